@@ -234,7 +234,7 @@ Examples:
     /// List or approve join requests from the local network
     #[command(after_help = help::APPROVE)]
     Approve {
-        /// ID or ID prefix of the joining device
+        /// Name, ID or ID prefix of the joining device
         #[arg(requires = "answer")]
         device: Option<String>,
         /// Six-digit code shown on that device

@@ -11,7 +11,7 @@ use tonic::{Code, Streaming};
 
 pub(crate) use self::devices::{is_nobody_whole, lack, names, standing};
 pub(crate) use self::live::{Block, can_move, show};
-pub(crate) use self::text::{counted, left, speed};
+pub(crate) use self::text::{counted, left, limit, speed};
 use crate::client::Channel;
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::{CALL_TIMEOUT, Session};

@@ -1,8 +1,9 @@
 //! Requests to the daemon that several commands make.
 
-use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::overview_service_client::OverviewServiceClient;
 use p2p_sync_proto::v1::selection_service_client::SelectionServiceClient;
 use p2p_sync_proto::v1::web_service_client::WebServiceClient;
+use p2p_sync_proto::{FOLDER_METADATA, findings, v1};
 
 use crate::client::{Channel, Locks, MAX_RESPONSE};
 use crate::exit::{Exit, Failure, TOO_OLD};
@@ -16,6 +17,47 @@ pub(crate) async fn status(session: &Session<'_>) -> Result<v1::Status, Failure>
     response
         .status
         .ok_or_else(|| Failure::new(Exit::Protocol, "EMPTY_STATUS", "The daemon sent an empty status"))
+}
+
+/// Asks for the overview of a named folder, or of the selected one.
+pub(crate) async fn overview(
+    session: &Session<'_>,
+    folder: Option<&str>,
+) -> Result<v1::GetOverviewResponse, Failure> {
+    let mut request = tonic::Request::new(v1::GetOverviewRequest {});
+    let Some(name) = folder.and_then(|name| name.parse().ok()) else {
+        let call = async |channel: Channel| OverviewServiceClient::new(channel).get_overview(request).await;
+        return session.call_on(CALL_TIMEOUT, call).await;
+    };
+    request.metadata_mut().insert(FOLDER_METADATA, name);
+    let call = async {
+        let mut client = OverviewServiceClient::new(session.device_channel().await?);
+        Ok(client.get_overview(request).await?.into_inner())
+    };
+    session.in_time(CALL_TIMEOUT, call).await
+}
+
+/// Returns the findings of a daemon that has no overview.
+pub(crate) fn findings_in(status: &v1::Status) -> Vec<v1::Finding> {
+    let mut all: Vec<_> = status.warnings.iter().map(findings::of_warning).collect();
+    findings::sort(&mut all);
+    all
+}
+
+/// Returns the number of each folder's problems. A failed folder, which may not answer, is not asked.
+pub(crate) async fn problem_counts(session: &Session<'_>, list: &v1::ListFoldersResponse) -> Vec<u64> {
+    let mut counts = Vec::new();
+    for folder in list.folders.iter().filter(|_| !session.out.json) {
+        let status = folder.status.clone().unwrap_or_default();
+        let all = match status.folder.as_ref().map(v1::FolderStatus::state) {
+            Some(v1::FolderState::Failed) => Vec::new(),
+            _ => overview(session, Some(&folder.name))
+                .await
+                .map_or_else(|_| findings_in(&status), |it| it.findings),
+        };
+        counts.push(findings::Kind::Problem.count(&all));
+    }
+    counts
 }
 
 /// Asks for the web UI's fixed address.

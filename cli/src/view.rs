@@ -258,19 +258,5 @@ pub(crate) const NO_LIMIT: &str = "none";
 
 /// Returns a speed in the units in which lines are sold.
 pub(crate) fn speed_limit(bytes_per_second: Option<u64>) -> String {
-    let Some(bytes) = bytes_per_second else {
-        return NO_LIMIT.to_owned();
-    };
-    let (unit, name) = if bytes >= 1_000_000 {
-        (1_000_000, "MB/s")
-    } else {
-        (1_000, "kB/s")
-    };
-    let hundredths = (u128::from(bytes) * 100 + unit / 2) / unit;
-    let (whole, part) = (hundredths / 100, hundredths % 100);
-    let part = format!(".{part:02}");
-    format!(
-        "{whole}{}{name}",
-        part.trim_end_matches('0').trim_end_matches('.')
-    )
+    bytes_per_second.map_or_else(|| NO_LIMIT.to_owned(), p2p_sync_proto::words::rate_limit)
 }

@@ -53,7 +53,7 @@ groups:
 
       # Every other status warning, except those that are only advice.
       - alert: P2pSyncNeedsAttention
-        expr: p2psync_warnings{code!~"ALL_PEERS_OFFLINE|DEVICE_ABSENT|RELAY_DOWN|FOLDER_SHARED|LONE_OWNER|RECOVERY_UNREAD"} > 0
+        expr: p2psync_warnings{code!~"ALL_PEERS_OFFLINE|DEVICE_ABSENT|RELAY_DOWN|FOLDER_PUT_BACK|FOLDER_RESET|FOLDER_SHARED|LONE_OWNER|RECOVERY_UNREAD"} > 0
         for: 30m
         labels: {severity: warning}
         annotations:

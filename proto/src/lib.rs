@@ -9,6 +9,8 @@
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod conflict;
 mod erased;
+#[cfg_attr(not(internal_docs), doc(hidden))]
+pub mod findings;
 mod health;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod home_path;

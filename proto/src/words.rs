@@ -274,6 +274,23 @@ pub fn speed(rate: Option<u64>, left: Option<prost_types::Duration>) -> String {
     rate + &left
 }
 
+/// Returns a bandwidth limit in the decimal units in which it is set.
+#[must_use]
+pub fn rate_limit(bytes: u64) -> String {
+    let (unit, name) = if bytes >= 1_000_000 {
+        (1_000_000, "MB/s")
+    } else {
+        (1_000, "kB/s")
+    };
+    let hundredths = (u128::from(bytes) * 100 + unit / 2) / unit;
+    let (whole, part) = (hundredths / 100, hundredths % 100);
+    let part = format!(".{part:02}");
+    format!(
+        "{whole}{}{name}",
+        part.trim_end_matches('0').trim_end_matches('.')
+    )
+}
+
 /// Returns what a device lacks, with its name; `None` if it lacks nothing, or is away.
 #[must_use]
 pub fn lack(device: &DeviceProgress) -> Option<String> {

@@ -13,6 +13,7 @@ mod conflicts;
 mod crash;
 mod departing;
 mod disks;
+mod findings;
 mod folders;
 mod forged;
 mod guards;

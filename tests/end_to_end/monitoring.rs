@@ -13,7 +13,7 @@ use crate::healing::{IN_SYNC, wait_for_log, wait_for_status};
 use crate::page::Browser;
 
 /// Waits until the output of `look` contains all texts, and returns it.
-fn wait_for(texts: &[&str], look: impl Fn() -> Result<String>) -> Result<String> {
+pub(crate) fn wait_for(texts: &[&str], look: impl Fn() -> Result<String>) -> Result<String> {
     wait_until(&texts.join(" and "), PATIENCE, || {
         let output = look().unwrap_or_else(|error| error.to_string());
         Ok(if texts.iter().all(|text| output.contains(text)) {
@@ -56,7 +56,7 @@ fn http(port: u16, request_line: &str) -> Result<String> {
 }
 
 /// Returns a scrape in which the folder's label is abbreviated as `F`.
-fn scrape(device: &Device, port: u16) -> Result<String> {
+pub(crate) fn scrape(device: &Device, port: u16) -> Result<String> {
     let label = format!(
         "folder=\"{}\"",
         device.state().canonicalize()?.with_file_name("folder").display()
@@ -93,7 +93,7 @@ fn an_offline_member_keeps_its_last_seen_time_and_backlog_across_a_restart() -> 
         offline["backlog"]["files"].is_null() && offline["backlog"]["events"].as_u64() > Some(0),
         "{offline}"
     );
-    let shown = ["last seen 20", " behind", "Connection refused"];
+    let shown = ["ffline since ", " behind", "Connection refused"];
     wait_for(&shown, || group[0].ctl_ok(["peers"]))?;
     let browser = Browser::open(&group[0])?;
     wait_for(&shown, || browser.get("/members"))?;

@@ -3,6 +3,7 @@
 mod admin;
 mod files;
 mod folders;
+mod settings;
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use p2p_sync_proto::findings::{Kind, sort};
 use p2p_sync_proto::v1::doctor_service_client::DoctorServiceClient;
 use p2p_sync_proto::v1::{self, Finding, Severity};
 use serde::Serialize;
@@ -18,6 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 struct Json<'a> {
     schema: &'static str,
     healthy: bool,
+    problems: u64,
     findings: Vec<FindingJson<'a>>,
 }
 
@@ -25,6 +27,7 @@ struct Json<'a> {
 struct FindingJson<'a> {
     check: &'a str,
     severity: &'static str,
+    kind: &'static str,
     #[serde(serialize_with = "or_null")]
     code: &'a str,
     message: &'a str,
@@ -60,7 +63,10 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         return printed;
     }
     // Also if the reader has gone: the exit code is the result.
-    let message = format!("Found {}", counted(errors as u64, "problem", "problems"));
+    let message = format!(
+        "Found {}",
+        counted(Kind::Problem.count(&findings), "problem", "problems")
+    );
     Err(Failure::new(exit, "UNHEALTHY", message).into())
 }
 
@@ -75,9 +81,11 @@ fn unreachable(failure: &Failure) -> Finding {
 }
 
 fn json(findings: &[Finding], healthy: bool) -> Json<'_> {
+    let problems = Kind::Problem.count(findings);
     let findings = findings.iter().map(|finding| FindingJson {
         check: &finding.check,
         severity: finding.severity().label(),
+        kind: Kind::of(finding).label(),
         code: &finding.code,
         message: &finding.message,
         fix: &finding.fix,
@@ -85,19 +93,32 @@ fn json(findings: &[Finding], healthy: bool) -> Json<'_> {
     Json {
         schema: "p2psync.doctor/1",
         healthy,
+        problems,
         findings: findings.collect(),
     }
 }
 
 fn render(findings: &[Finding]) -> String {
     let mut text = String::new();
-    for finding in findings {
-        let (severity, check) = (finding.severity().label(), prose(&finding.check));
+    let mut findings = findings.to_vec();
+    sort(&mut findings);
+    for finding in &findings {
+        let severity = match Kind::of(finding) {
+            Kind::Recommendation => "advice",
+            _ => finding.severity().label(),
+        };
+        let check = prose(&finding.check);
         let _ = writeln!(text, "{severity:<9}{check}: {}", prose(&finding.message));
         for (number, line) in finding.fix.lines().enumerate() {
             let label = if number == 0 { "fix:" } else { "" };
             let _ = writeln!(text, "{:9}{label:<6}{}", "", prose(line));
         }
     }
-    text
+    let problems = counted(Kind::Problem.count(&findings), "problem", "problems");
+    let advice = counted(
+        Kind::Recommendation.count(&findings),
+        "recommendation",
+        "recommendations",
+    );
+    format!("{text}\n{problems}, {advice}\n")
 }

@@ -148,5 +148,8 @@ async fn share(session: &mut Session<'_>, request: v1::ShareFolderRequest) -> Re
 
 async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
     let list = folders::fetch(session, false).await?;
-    session.out.answer(&ListJson::from(&list), || render(&list))
+    let problems = crate::queries::problem_counts(session, &list).await;
+    session
+        .out
+        .answer(&ListJson::from(&list), || render(&list, &problems))
 }

@@ -44,7 +44,22 @@ struct PeerJson<'a> {
 
 /// Lists the members, or `all` devices. JSON always lists all.
 pub(crate) async fn list(session: &mut Session<'_>, all: bool) -> Result<(), Stop> {
-    let v1::ListPeersResponse { peers, relays } = queries::peers_and_relays(session).await?;
+    let v1::ListPeersResponse { mut peers, relays } = queries::peers_and_relays(session).await?;
+    if !all && !session.out.json {
+        // An incoming connection's port cannot be dialled.
+        let details = queries::overview(session, None).await.unwrap_or_default().peers;
+        for peer in peers
+            .iter_mut()
+            .filter(|peer| !p2p_sync_proto::words::is_relayed(peer))
+        {
+            let known = details
+                .iter()
+                .find(|it| peer.device.iter().any(|device| device.id == it.device_id));
+            if let Some(known) = known.filter(|it| !it.listen_address.is_empty()) {
+                peer.address.clone_from(&known.listen_address);
+            }
+        }
+    }
     session
         .out
         .answer(&json(&peers, &relays), || render(&peers, &relays, all))

@@ -125,6 +125,11 @@ fn holder(device: v1::DeviceProgress) -> HolderJson {
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, follows: bool) -> Result<(), Stop> {
+    if !session.out.json
+        && let Some(limit) = text::limit(crate::queries::status(session).await?.limits)
+    {
+        session.out.bytes(format!("Limited to {limit}\n").as_bytes())?;
+    }
     if follows {
         return keep_showing(session).await;
     }

@@ -11,7 +11,8 @@ use crate::{Session, folders, progress, queries};
 
 pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
     if let Some(list) = folders::unselected(session).await? {
-        return folder::show_status(session, &list);
+        let problems = queries::problem_counts(session, &list).await;
+        return folder::show_status(session, &list, &problems);
     }
     let status = queries::status(session).await?;
     if status.version != env!("CARGO_PKG_VERSION") {
@@ -28,7 +29,9 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         // Without it, because the daemon is older or stops just now, there is still the rest.
         let progress = progress::fetch(session).await.ok().flatten();
         let peers = queries::peers(session).await.unwrap_or_default();
+        let overview = queries::overview(session, None).await.ok();
         let rest = text::Rest {
+            findings: overview.as_ref().map(|it| &it.findings[..]),
             progress: progress.as_ref(),
             peers: &peers,
         };

@@ -93,7 +93,17 @@ pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(),
     let request = v1::WhyRequest { path };
     let call = async |mut client: Client| client.why(request).await;
     let answer = session.call(CALL_TIMEOUT, call).await?;
-    let text = render(&answer, &again);
+    let mut text = render(&answer, &again);
+    if !session.out.json
+        && crate::queries::overview(session, None)
+            .await
+            .is_ok_and(|it| it.reverted_edits.contains(&answer.path))
+    {
+        text = format!(
+            "{}\nYour edit was undone and kept as an old version; see: syncctl history {again}",
+            text.trim_end()
+        );
+    }
     session.out.answer(&Json::from(answer), || text)
 }
 

@@ -6,7 +6,7 @@ use textwrap::core::display_width;
 
 use super::devices::{count, is_nobody_whole, lack, standing};
 use crate::output::{escape, size};
-use crate::view::device_text;
+use crate::view::{device_text, speed_limit};
 
 /// Cells of a bar.
 const CELLS: u32 = 16;
@@ -54,6 +54,18 @@ pub(crate) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
     }
     lines.extend(at_rest(progress));
     lines
+}
+
+/// Returns how fast files may travel now, if not as fast as they can.
+pub(crate) fn limit(limits: Option<v1::LimitsNow>) -> Option<String> {
+    let limits = limits?;
+    let all = [("up", limits.upload), ("down", limits.download)].into_iter();
+    let mut parts: Vec<String> = all
+        .filter(|(_, limit)| limit.is_some())
+        .map(|(way, limit)| format!("{} {way}", speed_limit(limit)))
+        .collect();
+    parts.extend(limits.of_devices.then(|| "per-device limits".to_owned()));
+    (!parts.is_empty()).then(|| format!("{}; see: syncctl limit", parts.join(", ")))
 }
 
 /// Returns how things stand where nothing is under way.

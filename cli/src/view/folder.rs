@@ -60,14 +60,18 @@ impl From<&v1::ListFoldersResponse> for ListJson {
 }
 
 /// Shows `syncctl status` for all folders. Its JSON extends that of the default folder, which scripts may expect.
-pub(crate) fn show_status(session: &mut Session<'_>, list: &v1::ListFoldersResponse) -> Result<(), Stop> {
+pub(crate) fn show_status(
+    session: &mut Session<'_>,
+    list: &v1::ListFoldersResponse,
+    problems: &[u64],
+) -> Result<(), Stop> {
     #[derive(Serialize)]
     struct Json {
         #[serde(flatten)]
         default: StatusJson,
         folders: Vec<FolderJson>,
     }
-    let (all, text) = (ListJson::from(list), || render(list));
+    let (all, text) = (ListJson::from(list), || render(list, problems));
     let default = list.folders.iter().find(|folder| folder.is_default);
     match default.and_then(|folder| folder.status.clone()) {
         Some(status) => {
@@ -78,8 +82,9 @@ pub(crate) fn show_status(session: &mut Session<'_>, list: &v1::ListFoldersRespo
     }
 }
 
-pub(crate) fn render(list: &v1::ListFoldersResponse) -> String {
-    let row = |folder: &v1::Folder| {
+/// `problems` has a count for each folder.
+pub(crate) fn render(list: &v1::ListFoldersResponse, problems: &[u64]) -> String {
+    let row = |(folder, problems): (&v1::Folder, &u64)| {
         let status = folder.status.clone().unwrap_or_default();
         let peers = status.peers.unwrap_or_default();
         let mut state = match status
@@ -92,11 +97,8 @@ pub(crate) fn render(list: &v1::ListFoldersResponse) -> String {
             v1::FolderState::InSync if peers.connected == 0 => "peers offline".to_owned(),
             state => folder_state(state).replace('_', " "),
         };
-        if !status.warnings.is_empty() {
-            state += &format!(
-                ", {}",
-                counted(status.warnings.len() as u64, "warning", "warnings")
-            );
+        if *problems > 0 {
+            state += &format!(", {}", counted(*problems, "problem", "problems"));
         }
         let devices = match peers.total {
             0 => "none".to_owned(),
@@ -110,7 +112,7 @@ pub(crate) fn render(list: &v1::ListFoldersResponse) -> String {
     };
     let header = ["FOLDER", "STATE", "PEERS", "PATH"].map(str::to_owned).to_vec();
     let rows: Vec<_> = std::iter::once(header)
-        .chain(list.folders.iter().map(row))
+        .chain(list.folders.iter().zip(problems).map(row))
         .collect();
     let mut text = match list.folders.len() {
         0 => "No folder is synced; add one with: syncctl folder add PATH\n".to_owned(),
@@ -127,7 +129,8 @@ pub(crate) fn render(list: &v1::ListFoldersResponse) -> String {
             .as_ref()
             .is_some_and(|folder| !folder.failure.is_empty())
     });
-    if let Some(folder) = failed.or_else(|| first(|status| !status.warnings.is_empty())) {
+    let troubled = list.folders.iter().zip(problems).find(|(_, count)| **count > 0);
+    if let Some(folder) = failed.or(troubled.map(|(folder, _)| folder)) {
         text += &format!("\nFor details: syncctl --folder {} status\n", folder.name);
     }
     text + &render_offers(list)
@@ -203,7 +206,7 @@ mod tests {
             work    peers offline   0/2 online  /home/anna/Work
             club    removed         0/1 online  /home/anna/Club
         "]]
-        .assert_eq(&render(&list));
+        .assert_eq(&render(&list, &[0; 3]));
         list.folders.truncate(2);
         list.folders[1].path = "/home/anna/Documents/Customers/Northern region/Contracts".into();
         expect_test::expect![[r"
@@ -213,6 +216,6 @@ mod tests {
             work    peers offline   0/2 online
               /home/anna/Documents/Customers/Northern region/Contracts
         "]]
-        .assert_eq(&render(&list));
+        .assert_eq(&render(&list, &[0; 3]));
     }
 }

@@ -20,8 +20,11 @@ use p2p_sync_proto::v1::limit_service_server::LimitService;
 use p2p_sync_proto::v1::lock_service_server::LockService;
 use p2p_sync_proto::v1::member_service_server::MemberService;
 use p2p_sync_proto::v1::merge_service_server::MergeService;
+use p2p_sync_proto::v1::overview_service_server::OverviewService;
 use p2p_sync_proto::v1::progress_service_server::ProgressService;
+use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalService;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryService;
+use p2p_sync_proto::v1::transfer_service_server::TransferService;
 use p2p_sync_proto::v1::version_service_server::VersionService;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -56,6 +59,9 @@ pub trait FolderApi:
     + MergeService
     + ProgressService<FollowProgressStream = Responses<v1::FollowProgressResponse>>
     + RecoveryService
+    + RecoveryRenewalService
+    + OverviewService
+    + TransferService
     + VersionService
     + Files
     + Queries

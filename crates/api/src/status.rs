@@ -1,4 +1,4 @@
-//! Builds gRPC statuses with a machine-readable reason, and splits warnings for display.
+//! Builds gRPC statuses with a machine-readable reason.
 
 use p2p_sync_proto::reason;
 use tonic::{Code, Status};
@@ -23,18 +23,6 @@ pub fn refused(reason: &'static str, message: impl Into<String>) -> Status {
 /// Returns the status for an argument that cannot be read.
 pub fn invalid(reason: &'static str, message: impl Into<String>) -> Status {
     with_reason(Code::InvalidArgument, reason, message)
-}
-
-/// Splits a status warning into the problem and the advice, which begins with the clause that names the first command.
-pub fn split_advice(code: &str, message: &str) -> (String, String) {
-    let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
-    match before_command.rfind(". ").max(before_command.rfind("; ")) {
-        Some(at) => (message[..at].to_owned(), message[at + 2..].to_owned()),
-        None => (
-            message.to_owned(),
-            format!("look up {code} in the manual (troubleshooting.md)"),
-        ),
-    }
 }
 
 /// Returns the status for a call that ended with its folder's run.

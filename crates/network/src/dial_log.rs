@@ -1,14 +1,16 @@
-//! Failed dials and the relays in use. The network writes them and the event loop reads them.
+//! Failed dials, the relays in use and the peers' versions. The network writes them and the event loop reads them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use libp2p::multiaddr::Protocol;
-use libp2p::{Multiaddr, PeerId};
+use libp2p::{Multiaddr, PeerId, identify};
 
 /// How long a relay may take to grant a reservation before it counts as down.
 const RESERVATION_TIME: Duration = Duration::from_secs(30);
+/// The characters of a reported version that are kept.
+const MAX_VERSION: usize = 32;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)] // Internal.
@@ -34,7 +36,16 @@ pub struct RelayHealth {
     pub last_error: Option<DialFailure>,
 }
 
-/// A cloneable handle. Only members and relays are recorded, which bounds its size.
+/// What a connected peer reports about itself.
+#[derive(Debug, Clone, Default)]
+#[doc(hidden)] // Internal.
+pub struct Identity {
+    pub version: String,
+    /// Where it listens at the connection's IP address.
+    pub address: Option<Multiaddr>,
+}
+
+/// A cloneable handle. Only members, relays and connected peers are recorded, which bounds its size.
 #[derive(Debug, Clone, Default)]
 #[doc(hidden)] // Internal.
 pub struct DialLog(Arc<Mutex<Log>>);
@@ -45,6 +56,7 @@ struct Log {
     failures: BTreeMap<(PeerId, bool), DialFailure>,
     /// Each relay's address, and when it was added or last up.
     relays: BTreeMap<PeerId, (Multiaddr, Instant)>,
+    identities: BTreeMap<PeerId, Identity>,
 }
 
 impl DialLog {
@@ -57,6 +69,36 @@ impl DialLog {
 
     pub(crate) fn add_relay(&self, peer: PeerId, address: Multiaddr) {
         self.lock().relays.insert(peer, (address, Instant::now()));
+    }
+
+    /// Records what a peer reported on its connection from `remote`, and forgets the peers that have gone.
+    pub(crate) fn identified(
+        &self,
+        peer: PeerId,
+        info: &identify::Info,
+        remote: &Multiaddr,
+        is_connected: impl Fn(&PeerId) -> bool,
+    ) {
+        let version = info.agent_version.strip_prefix("p2p-sync/").unwrap_or_default();
+        let is_direct = |address: &Multiaddr| address.iter().all(|part| part != Protocol::P2pCircuit);
+        let mut direct = info.listen_addrs.iter().filter(|address| is_direct(address));
+        let identity = Identity {
+            version: version
+                .chars()
+                .take_while(char::is_ascii_graphic)
+                .take(MAX_VERSION)
+                .collect(),
+            address: direct
+                .find(|address| address.iter().next() == remote.iter().next())
+                .cloned(),
+        };
+        let mut log = self.lock();
+        log.identities.retain(|peer, _| is_connected(peer));
+        log.identities.insert(peer, identity);
+    }
+
+    pub fn identity(&self, peer: PeerId) -> Option<Identity> {
+        self.lock().identities.get(&peer).cloned()
     }
 
     /// Returns why a peer cannot be reached. A connection clears the record.

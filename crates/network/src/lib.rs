@@ -81,7 +81,7 @@ pub use behaviour::{
 pub use codec::{MAX_JOIN_REQUEST, MAX_JOIN_RESPONSE, MAX_LEDGER_REQUEST, MAX_LEDGER_RESPONSE};
 pub use convert::ConvertError;
 #[doc(hidden)] // Internal.
-pub use dial_log::{DialFailure, DialLog, RelayHealth, RelayState};
+pub use dial_log::{DialFailure, DialLog, Identity, RelayHealth, RelayState};
 pub use forwarded::{Around, Duplex};
 pub use forwarder::{ForwardError, forward};
 #[doc(hidden)] // Internal.

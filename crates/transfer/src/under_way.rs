@@ -9,6 +9,7 @@ use p2p_sync_core::content::CHUNK_SIZE;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 
 use super::TransferStats;
+use super::wire::{Request, Want};
 
 /// Contents noted in each direction: those under way are far fewer, and no more are shown.
 const MAX_NOTED: usize = 1_024;
@@ -35,6 +36,8 @@ pub struct Going {
 #[derive(Default)]
 pub(super) struct UnderWay {
     coming: Mutex<BTreeMap<ContentHash, Coming>>,
+    /// The bytes received of chunks that are not stored yet. On a slow link a chunk takes longer than a rate is averaged.
+    receiving: Mutex<BTreeMap<(ContentHash, u64), u64>>,
     going: Mutex<BTreeMap<(DeviceId, ContentHash), Going>>,
 }
 
@@ -52,6 +55,32 @@ impl TransferStats {
     /// Forgets contents that are of no interest any more.
     pub fn keep_coming(&self, keep: impl Fn(&ContentHash) -> bool) {
         lock(&self.under_way.coming).retain(|content, _| keep(content));
+        lock(&self.under_way.receiving).retain(|(content, _), _| keep(content));
+    }
+
+    /// Returns the bytes that were received but are not yet counted as stored, by content.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn receiving(&self) -> BTreeMap<ContentHash, u64> {
+        let mut sums = BTreeMap::new();
+        for ((content, _), bytes) in lock(&self.under_way.receiving).iter() {
+            *sums.entry(*content).or_default() += bytes;
+        }
+        sums
+    }
+
+    /// Records how much of an answer has arrived; 0 once it is stored.
+    pub(super) fn note_receiving(&self, request: &Request, bytes: usize) {
+        let key = match request.want {
+            Want::Chunk(index) => (request.content, index),
+            _ => (request.content, 0),
+        };
+        let mut receiving = lock(&self.under_way.receiving);
+        if bytes == 0 {
+            receiving.remove(&key);
+        } else if receiving.len() < MAX_NOTED || receiving.contains_key(&key) {
+            receiving.insert(key, bytes as u64);
+        }
     }
 
     /// Returns what members fetch from here, or fetched.

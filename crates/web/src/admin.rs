@@ -7,8 +7,8 @@ use super::guard::Refusal;
 use super::query::Query;
 use super::routes::Call;
 use super::{
-    Site, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding, parts, recovery,
-    settings, storage, ui,
+    Site, attention, controls, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding,
+    parts, recovery, settings, storage, ui,
 };
 
 pub(super) const MEMBERS: &str = "/members";
@@ -41,6 +41,12 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             storage::preview(site, visitor, query).await?,
         ),
         "/recovery" => ("Recovery phrase", SETTINGS, recovery::view(visitor)),
+        "/recovery/new" => ("New recovery phrase", SETTINGS, recovery::renewal(visitor)),
+        attention::REVERTED => (
+            "Undone edits",
+            HEALTH,
+            doctor::reverted_edits(site, visitor).await?,
+        ),
         "/leave-group" => (
             "Leave the group",
             SETTINGS,
@@ -81,6 +87,11 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             Ok(view) => return Ok(Reply::view("Recovery phrase", SETTINGS, view)),
             Err(status) => (SETTINGS, Err(status)),
         },
+        "/recovery/new" => match recovery::renew(site).await {
+            Ok(notice) => ("/recovery", Ok(notice)),
+            Err(status) => (SETTINGS, Err(status)),
+        },
+        "/pause-hour" => ("/", controls::pause_for_an_hour(site).await),
         "/recovery/confirm" => match recovery::confirm(site, form).await {
             Ok(notice) => (SETTINGS, Ok(notice)),
             Err(status) => ("/recovery", Err(status)),

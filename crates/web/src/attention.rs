@@ -1,16 +1,19 @@
-//! Presents a folder's warnings, each with a button that leads to its remedy.
+//! Presents a folder's findings, each with a button that leads to its remedy.
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::status::split_advice;
+use p2p_sync_proto::findings::{Kind, is_about_absence, sentence};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::{counted, escape};
 
-use super::admin::{HEALTH, LOCKS, MEMBERS, SETTINGS};
+use super::admin::{LOCKS, MEMBERS, SETTINGS};
 use super::frame::QUESTIONS;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
+use super::{help, time};
 
-/// Returns the view in which a warning can be resolved, and the label of its button.
+pub(super) const REVERTED: &str = "/reverted";
+
+/// Returns the view in which a finding can be resolved, and the label of its button.
 pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
     Some(match code {
         "JOIN_REQUESTED"
@@ -23,28 +26,51 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "RECOVERY_UNREAD" => ("/recovery", "Back up"),
         "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "RELAY_DOWN" => (MEMBERS, "Members"),
         "FILES_WITHHELD" => (SETTINGS, "Review"),
-        "LOCK_BROKEN" => (LOCKS, "Locks"),
+        "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
+        "EDIT_REVERTED" => (REVERTED, "Get it back"),
+        "PATH_STUCK" => ("/#stuck", "Show paths"),
+        "FOLDER_FAILED" | "DEVICE_REMOVED" | "FOLDER_PAUSED" => ("/", "Overview"),
+        "DISK_FULL" | "DISK_LOW" => (SETTINGS, "Free space"),
+        "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
         "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),
         _ => return None,
     })
 }
 
-/// Returns a warning's message, without the commands if a button replaces them.
-pub(super) fn text(warning: &v1::Warning) -> String {
-    let message = match remedy(&warning.code) {
-        Some(_) => split_advice(&warning.code, &warning.message).0,
-        None => warning.message.clone(),
-    };
-    escape(message.as_bytes())
+pub(super) fn headline(problems: u64) -> String {
+    counted(problems, "problem needs attention", "problems need attention")
 }
 
-/// Returns a warning's row. `folder` names its folder among others.
-pub(super) fn warning(visitor: &Visitor, folder: Option<&str>, mood: Mood, warning: &v1::Warning) -> Markup {
-    let button = match remedy(&warning.code) {
-        Some((to, label)) => html! { a.button.quiet[mood != Mood::Look] href=(visitor.at(to)) { (label) } },
-        None => html! { a.button.quiet href=(visitor.at(HEALTH)) { "Details" } },
+pub(super) fn mood(finding: &v1::Finding) -> Mood {
+    match (Kind::of(finding), finding.severity()) {
+        _ if is_about_absence(finding) => Mood::Idle,
+        (Kind::Problem, v1::Severity::Error) if !is_question(&finding.code) => Mood::Bad,
+        (Kind::Problem, _) => Mood::Look,
+        (_, v1::Severity::Ok) => Mood::Well,
+        _ => Mood::Idle,
+    }
+}
+
+/// Returns whether a finding is answered in the Pending view.
+pub(super) fn is_question(code: &str) -> bool {
+    remedy(code).is_some_and(|(to, _)| to == QUESTIONS)
+}
+
+/// Returns a finding's row. A button replaces the commands of its fix.
+pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Finding) -> Markup {
+    let (mood, remedy) = (mood(finding), remedy(&finding.code));
+    let text = match remedy {
+        Some(_) if finding.fix.contains("syncctl ") => finding.message.clone(),
+        _ => sentence(finding),
     };
-    row(folder, mood, &text(warning), &button)
+    let button = html! {
+        @if let Some((to, label)) = remedy {
+            a.button.quiet[mood != Mood::Look] href=(visitor.at(to)) { (label) }
+        } @else if !finding.code.is_empty() {
+            a.button.quiet href=(help::link(visitor, "troubleshooting.md#status-warnings")) { "Help" }
+        }
+    };
+    row(title, mood, &time::localize(&escape(text.as_bytes())), &button)
 }
 
 pub(super) fn row(folder: Option<&str>, mood: Mood, text: &str, button: &Markup) -> Markup {
@@ -71,12 +97,18 @@ mod tests {
     #[test]
     fn a_command_is_dropped_only_if_a_button_replaces_it() {
         let shown = |code: &str| {
-            text(&v1::Warning {
+            let warning = v1::Warning {
                 code: code.to_owned(),
                 message: "2 conflicts; to resolve, run: syncctl conflict".to_owned(),
-            })
+            };
+            finding(
+                &Visitor::default(),
+                None,
+                &p2p_sync_proto::findings::of_warning(&warning),
+            )
+            .0
         };
-        assert_eq!(shown("CONFLICTS"), "2 conflicts");
-        assert!(shown("UNKNOWN").ends_with("syncctl conflict"));
+        assert!(shown("CONFLICTS").contains(">2 conflicts</p>"));
+        assert!(shown("UNKNOWN").contains("syncctl conflict"));
     }
 }

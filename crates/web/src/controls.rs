@@ -30,6 +30,7 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
             FolderState::Paused => (button("/resume", "Resume", "play")),
             FolderState::Scanning | FolderState::Syncing | FolderState::InSync => {
                 (button("/pause", "Pause", "pause"))
+                @if listed.is_none() { (button("/pause-hour", "Pause for an hour", "clock")) }
                 (button("/rescan", "Rescan", "sync"))
             },
             FolderState::Failed if listed.is_none() => {
@@ -47,6 +48,17 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
 pub(super) async fn pause(site: &Site) -> Result<String, Status> {
     site.rpcs.pause(Request::new(v1::PauseRequest {})).await?;
     Ok("Sync paused.".to_owned())
+}
+
+pub(super) async fn pause_for_an_hour(site: &Site) -> Result<String, Status> {
+    let duration = Some(prost_types::Duration {
+        seconds: 3_600,
+        nanos: 0,
+    });
+    site.rpcs
+        .pause_for(Request::new(v1::PauseForRequest { duration }))
+        .await?;
+    Ok("Sync paused for an hour.".to_owned())
 }
 
 pub(super) async fn resume(site: &Site) -> Result<String, Status> {

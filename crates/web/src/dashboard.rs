@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use maud::{Markup, html};
+use p2p_sync_proto::findings::{self, Kind};
 use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::{counted, device_text, escape, size};
 
@@ -102,13 +103,14 @@ async fn rows<'a>(folders: &Folders, list: &'a List, visitor: &Visitor) -> Vec<R
 }
 
 fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
-    let mut items: Vec<Markup> = list
-        .offers
+    let mut problems: Vec<_> = rows.iter().flat_map(Row::problems).collect();
+    problems.sort_by_key(|(_, finding)| findings::urgency(finding));
+    let summary = summary(rows, problems.len() as u64);
+    let mut items: Vec<Markup> = problems
         .iter()
-        .map(|offer| offers::row(visitor, offer))
+        .map(|(row, it)| attention::finding(&row.visitor, Some(&row.folder.name), it))
         .collect();
-    items.extend(rows.iter().flat_map(Row::decisions));
-    items.extend(rows.iter().filter_map(Row::problem));
+    items.extend(list.offers.iter().map(|offer| offers::row(visitor, offer)));
     let for_all = |action: &str, label: &str, symbol: &str, states: &[FolderState]| {
         let applies = rows
             .iter()
@@ -132,13 +134,13 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .map(Now::rates)
         .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     html! {
-        (ui::heading("Dashboard", "", &actions))
+        (ui::heading("Dashboard", &summary, &actions))
         (attention::section(&items))
         @if !rows.is_empty() {
             dl.stats {
                 (ui::stat("Devices online", &format!("{online} of {}", devices.len())))
                 (ui::stat("To download", &size(needed)))
-                (overview::rates(rates))
+                (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }
         }
         div.columns {
@@ -168,6 +170,20 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     }
 }
 
+/// Says in one sentence whether all is well.
+fn summary(rows: &[Row<'_>], problems: u64) -> String {
+    let well = rows
+        .iter()
+        .filter(|row| row.report.verdict().0 == Mood::Well)
+        .count();
+    match problems {
+        _ if rows.is_empty() => String::new(),
+        0 if well == rows.len() => "Everything is up to date.".to_owned(),
+        0 => "No problems found.".to_owned(),
+        _ => format!("{}.", attention::headline(problems)),
+    }
+}
+
 /// Lists each member of any folder once, by name.
 fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
     let mut by_id: BTreeMap<String, Vec<(Standing, &str)>> = BTreeMap::new();
@@ -179,7 +195,11 @@ fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
     }
     let devices = by_id.into_values().filter_map(|all| {
         let (standings, folders): (Vec<_>, _) = all.into_iter().unzip();
-        let standing = standings.into_iter().max_by_key(Standing::weight)?;
+        let rates = standings
+            .iter()
+            .fold((0, 0), |sum, it| (sum.0 + it.rates.0, sum.1 + it.rates.1));
+        let mut standing = standings.into_iter().max_by_key(Standing::weight)?;
+        standing.rates = rates;
         Some(Shared { standing, folders })
     });
     let mut devices: Vec<Shared<'a>> = devices.collect();
@@ -195,36 +215,15 @@ impl Row<'_> {
         }
     }
 
-    /// Returns the warnings that the user can answer in the web UI.
-    fn decisions(&self) -> Vec<Markup> {
-        let warnings = self.now().map(|now| now.warnings(false)).unwrap_or_default();
-        let warnings = warnings
-            .into_iter()
-            .filter(|it| attention::remedy(&it.code).is_some());
-        let row = |warning| attention::warning(&self.visitor, Some(&self.folder.name), Mood::Look, warning);
-        warnings.map(row).collect()
-    }
-
-    /// Returns the most serious of the other problems.
-    fn problem(&self) -> Option<Markup> {
-        let (mood, text) = match &self.report {
-            Report::Answered(now) => {
-                let folder = now.folder();
-                let mut warnings = now.warnings(false).into_iter();
-                match folder.state() {
-                    FolderState::Failed | FolderState::Removed => self.report.verdict(),
-                    _ if folder.stuck_total > 0 => (Mood::Look, overview::stuck_paths(&folder)),
-                    _ => (
-                        Mood::Look,
-                        attention::text(warnings.find(|it| attention::remedy(&it.code).is_none())?),
-                    ),
-                }
-            }
-            Report::Hung => (Mood::Bad, now::HUNG.to_owned()),
-            Report::Starting | Report::Pending => return None,
-        };
-        let button = html! { a.button.quiet href=(self.visitor.at("/")) { "Details" } };
-        Some(attention::row(Some(&self.folder.name), mood, &text, &button))
+    fn problems(&self) -> Vec<(&Self, v1::Finding)> {
+        let hung = matches!(self.report, Report::Hung).then(|| v1::Finding {
+            severity: v1::Severity::Error.into(),
+            code: "NOT_RESPONDING".to_owned(),
+            message: now::HUNG.to_owned(),
+            ..v1::Finding::default()
+        });
+        let found = self.now().into_iter().flat_map(|now| now.findings(Kind::Problem));
+        found.cloned().chain(hung).map(|it| (self, it)).collect()
     }
 
     fn view(&self) -> Markup {
@@ -238,7 +237,7 @@ impl Row<'_> {
             div.title { h3 { a href=(self.visitor.at("/")) { (self.folder.name) } } (ui::badge(mood, &state)) }
             p { (escape(&self.folder.path)) @if let Some((_, mode, _)) = one_way { " \u{b7} " (mode) } }
             @if let Some(now) = now {
-                @if now.is_loaded() { p { (connected(now)) } }
+                @if now.is_loaded() { p { (overview::contents(now)) " \u{b7} " (connected(now)) } }
                 @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
                 @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }

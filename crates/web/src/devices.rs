@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, Holds};
-use p2p_sync_proto::words::{self, device_text, escape, left, speed};
+use p2p_sync_proto::words::{self, device_text, escape, left, size, speed};
 
 use super::now::Now;
 use super::time;
@@ -18,6 +18,9 @@ pub(super) struct Standing {
     way: Option<String>,
     health: v1::PeerHealth,
     lacks: Option<v1::Amount>,
+    version: String,
+    /// Bytes received from it and sent to it per second.
+    pub(super) rates: (u64, u64),
 }
 
 impl Standing {
@@ -47,9 +50,12 @@ impl Standing {
             Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Out of sync"),
             Holds::Away => (Mood::Idle, "Offline"),
         };
+        let details = now.overview.peers.iter().find(|it| it.device_id == device.id);
         Self {
             mood,
             state,
+            version: details.map(|it| it.version.clone()).unwrap_or_default(),
+            rates: now.peer_rates.get(&device.id).copied().unwrap_or_default(),
             way: connected.map(|peer| words::way(peer, &now.peers)),
             health: peer.and_then(|peer| peer.health.clone()).unwrap_or_default(),
             lacks: progress.lacks,
@@ -72,17 +78,23 @@ impl Standing {
     pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
         let content = html! {
             div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, self.state)) }
-            p {
-                @match (&self.way, self.health.last_seen) {
-                    (Some(way), _) => { "Connected " (way) },
-                    (None, Some(seen)) => { "Not connected, " span.nowrap { "last seen " (time::local(seen)) } },
-                    (None, None) => "Never connected to this device",
-                }
-                @if let Some(backlog) = self.health.backlog().filter(|_| self.lacks.is_none()) { ", " (backlog) }
+            @if let Some(way) = &self.way {
+                p { "Connected " (way) @if !self.version.is_empty() { " \u{b7} version " (self.version) } }
+                p { "Download " (size(self.rates.0)) "/s \u{b7} upload " (size(self.rates.1)) "/s" }
+            } @else if let Some(seen) = self.health.last_seen {
+                p { "Offline since " span.nowrap { (time::recent(seen)) } }
+            } @else {
+                p { "Never connected to this device" }
             }
             (more)
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
-            (last_error(self.health.last_error.as_ref()))
+            @if self.way.is_none() && (self.health.backlog().is_some() || self.health.last_error.is_some()) {
+                details {
+                    summary id={ "details-" (self.device.id) } { "Details" }
+                    @if let Some(backlog) = self.health.backlog() { p { "Backlog: " (backlog) } }
+                    @if let Some(error) = &self.health.last_error { p { "Last attempt: " (escape(error.message.as_bytes())) } }
+                }
+            }
         };
         ui::row(&ui::tile(self.mood, "device"), &content, actions)
     }

@@ -19,7 +19,7 @@ use super::folders::List;
 use super::guard::Refusal;
 use super::sessions::Visitor;
 use super::ui::{self, icon};
-use super::{Server, questions};
+use super::{Server, help, questions};
 
 /// The navigation of a folder: each view's path, name and icon.
 const VIEWS: &[(&str, &str, &str)] = &[
@@ -116,6 +116,7 @@ impl Frame<'_> {
                                 @for folder in &self.list.folders { (self.folder_link(folder, "/")) }
                             }
                         }
+                        a.help href=(help::link(self.visitor, help::topic(place))) aria-label="Help" { (icon("info")) span { "Help" } }
                         (self.visitor.outside().form("/leave", &sign_out))
                     }
                     main id="main" tabindex="-1" {

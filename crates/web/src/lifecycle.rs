@@ -13,7 +13,7 @@ use super::folders::{Folders, List};
 use super::frame::Reply;
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{adding, invites, ui};
+use super::{adding, invites, sync_settings, ui};
 
 pub(super) const SHARE: &str = "/share";
 pub(super) const MOVE: &str = "/move";
@@ -37,6 +37,7 @@ impl Subject<'_> {
             }
             (SHARE, Some(form)) => Some(self.share(form).await),
             (MOVE, Some(form)) => Some(self.relocate(form).await),
+            (sync_settings::EDIT, Some(form)) => Some(sync_settings::save(self, form).await),
             (REMOVE, Some(_)) => Some(self.remove().await),
             _ => None,
         };
@@ -51,6 +52,11 @@ impl Subject<'_> {
                 "Move",
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
+            ),
+            sync_settings::EDIT => (
+                "Settings of",
+                SETTINGS,
+                sync_settings::fields(self, form).unwrap_or_else(|error| ui::notice(&ui::failure(&error))),
             ),
             REMOVE => ("Remove", SETTINGS, self.removal_fields()),
             _ => return None,

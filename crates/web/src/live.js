@@ -32,8 +32,12 @@
     }
     const focused = place(document.activeElement);
     shown = html;
+    const opened = [...live.querySelectorAll("details[open] > summary[id]")].map((it) => it.id);
     live.innerHTML = html;
-    const again = [...live.querySelectorAll("a, button")].find((it) => focused && place(it) === focused);
+    for (const id of opened) {
+      document.getElementById(id)?.parentElement?.setAttribute("open", "");
+    }
+    const again = [...live.querySelectorAll("a, button, summary")].find((it) => focused && place(it) === focused);
     if (again instanceof HTMLElement) {
       again.focus({ preventScroll: true });
     }
@@ -165,4 +169,12 @@
       menu.querySelector("summary")?.focus();
     }
   });
+})();
+
+// Shows the current view in a navigation bar that scrolls.
+(() => {
+  const current = document.querySelector(".sidebar nav [aria-current]");
+  if (current instanceof HTMLElement && current.parentElement) {
+    current.parentElement.scrollLeft = current.offsetLeft - (current.parentElement.clientWidth - current.offsetWidth) / 2;
+  }
 })();

@@ -1,18 +1,16 @@
 //! A folder's state at one moment, and the verdict on it.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use p2p_sync_proto::words::counted;
+use p2p_sync_proto::findings::{Kind, is_about_absence};
 use p2p_sync_proto::{v1, v1::Elsewhere, v1::FolderState};
 use tonic::{Request, Status};
 
 use super::samples::Graph;
 use super::site::Report;
 use super::ui::Mood;
-use super::{Site, locked};
-
-/// Warnings that can wait for a quiet hour. With nothing else all is well.
-const ADVICE: [&str; 4] = ["RECOVERY_UNREAD", "LONE_OWNER", "FOLDER_PUT_BACK", "FOLDER_RESET"];
+use super::{Site, attention, locked};
 
 pub(super) const HUNG: &str = "The folder is very busy, or its disk hangs.";
 
@@ -22,6 +20,11 @@ pub(super) struct Now {
     pub(super) status: v1::Status,
     pub(super) peers: Vec<v1::Peer>,
     pub(super) progress: v1::Progress,
+    pub(super) overview: v1::GetOverviewResponse,
+    /// The bytes in the group's files, once they are measured.
+    pub(super) size: Option<u64>,
+    /// Bytes received and sent per second, by device id.
+    pub(super) peer_rates: BTreeMap<String, (u64, u64)>,
     pub(super) graph: Option<Graph>,
     /// Bytes received and sent per second, if the last two samples are recent.
     sampled: Option<(u64, u64)>,
@@ -56,12 +59,26 @@ impl Now {
         )
         .await?;
         let status = status.into_inner().status.unwrap_or_default();
+        let overview = rpcs
+            .get_overview(Request::new(v1::GetOverviewRequest {}))
+            .await?
+            .into_inner();
+        let size = site.size.get(rpcs, status.events).await;
+        let peer_rates = overview.peers.iter().filter_map(|peer| {
+            let mut all = locked(&site.peer_samples);
+            let samples = all.entry(peer.device_id.clone()).or_default();
+            samples.take(Instant::now(), peer.bytes_in, peer.bytes_out);
+            Some((peer.device_id.clone(), samples.rates()?))
+        });
         let mut samples = locked(&site.samples);
         samples.take(Instant::now(), status.bytes_in, status.bytes_out);
         Ok(Self {
             status,
             peers: peers.into_inner().peers,
             progress: progress.into_inner().progress.unwrap_or_default(),
+            peer_rates: peer_rates.collect(),
+            overview,
+            size,
             graph: samples.graph(),
             sampled: samples.rates(),
         })
@@ -76,29 +93,31 @@ impl Now {
         self.status.folder.clone().unwrap_or_default()
     }
 
-    /// Returns the warnings that are advice, or the others. Stuck paths have lines of their own.
-    pub(super) fn warnings(&self, advice: bool) -> Vec<&v1::Warning> {
-        let all = self.status.warnings.iter();
-        all.filter(|warning| {
-            warning.code != "PATH_STUCK" && ADVICE.contains(&warning.code.as_str()) == advice
-        })
-        .collect()
+    /// Returns the findings of a kind, the most urgent first.
+    pub(super) fn findings(&self, kind: Kind) -> impl Iterator<Item = &v1::Finding> {
+        kind.select(&self.overview.findings)
+    }
+
+    /// Returns whether there are problems beyond all other devices being offline.
+    pub(super) fn needs_attention(&self) -> bool {
+        let is_alone = self.progress.elsewhere() == Elsewhere::NobodyConnected;
+        self.findings(Kind::Problem)
+            .any(|it| !(is_alone && is_about_absence(it)))
     }
 
     /// Says in a few words how things are.
     fn verdict(&self) -> (Mood, String) {
         let folder = self.folder();
-        let concerns = self.warnings(false).len() as u64 + u64::from(folder.stuck_total > 0);
         let is_elsewhere = self.progress.elsewhere();
         match folder.state() {
             FolderState::Failed => (Mood::Bad, "Sync stopped".to_owned()),
             FolderState::Removed => (Mood::Bad, "Removed from the group".to_owned()),
             FolderState::Paused => (Mood::Look, "Paused".to_owned()),
             _ if !folder.mass_changes.is_empty() => (Mood::Look, "Waiting for your decision".to_owned()),
-            _ if concerns > 0 => {
-                let things = counted(concerns, "issue needs attention", "issues need attention");
-                (Mood::Look, things)
-            }
+            _ if self.needs_attention() => (
+                Mood::Look,
+                attention::headline(Kind::Problem.count(&self.overview.findings)),
+            ),
             FolderState::Starting | FolderState::Unspecified => (Mood::Busy, "Starting".to_owned()),
             FolderState::Scanning => (Mood::Busy, "Scanning".to_owned()),
             FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
@@ -143,6 +162,7 @@ mod tests {
         let now = Now {
             status: now.status.clone(),
             progress: now.progress.clone(),
+            overview: now.overview.clone(),
             ..Now::default()
         };
         overview::view(&Report::Answered(now.into()), &Visitor::default()).0
@@ -162,10 +182,13 @@ mod tests {
     }
 
     fn warn(now: &mut Now, code: &str, message: &str) {
-        now.status.warnings.push(v1::Warning {
+        let warning = v1::Warning {
             code: code.to_owned(),
             message: message.to_owned(),
-        });
+        };
+        now.overview
+            .findings
+            .push(p2p_sync_proto::findings::of_warning(&warning));
     }
 
     #[test]
@@ -175,7 +198,10 @@ mod tests {
         assert_eq!(now.verdict(), (Mood::Well, "Up to date".to_owned()));
         assert!(view(&now).contains("Recommendations"));
         warn(&mut now, "CONFLICTS", "1 conflict");
-        assert_eq!(now.verdict(), (Mood::Look, "1 issue needs attention".to_owned()));
+        assert_eq!(
+            now.verdict(),
+            (Mood::Look, "1 problem needs attention".to_owned())
+        );
         assert!(view(&now).contains("1 conflict"));
         let behind = self::now(FolderState::InSync, Elsewhere::NotYet);
         assert_eq!(behind.verdict().0, Mood::Busy);

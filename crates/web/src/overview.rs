@@ -1,8 +1,9 @@
 //! A folder's overview: its state, what needs attention, and each device's progress.
 
 use maud::{Markup, html};
+use p2p_sync_proto::findings::Kind;
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
-use p2p_sync_proto::words::{counted, device_text, escape, number, role, size, speed};
+use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, role, size, speed};
 
 use super::admin::MEMBERS;
 use super::devices::{self, Standing};
@@ -28,17 +29,16 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
         return verdict(report, about, &html! {});
     };
     let folder = now.folder();
-    let warnings = now.warnings(false);
-    let row = |mood, warning: &&v1::Warning| attention::warning(visitor, None, mood, warning);
-    let mut rows: Vec<Markup> = warnings
-        .iter()
-        .take(MAX_ROWS)
-        .map(|it| row(Mood::Look, it))
-        .collect();
-    if warnings.len() > MAX_ROWS {
-        rows.push(html! { li { "and " (warnings.len() - MAX_ROWS) " more" } });
+    let rows_of = |kind| -> Vec<Markup> {
+        now.findings(kind)
+            .map(|it| attention::finding(visitor, None, it))
+            .collect()
+    };
+    let (mut rows, advice) = (rows_of(Kind::Problem), rows_of(Kind::Recommendation));
+    if rows.len() > MAX_ROWS {
+        let more = rows.split_off(MAX_ROWS).len();
+        rows.push(html! { li { "and " (more) " more" } });
     }
-    let advice = now.warnings(true);
     html! {
         (verdict(report, &explanation(now), &controls::buttons(visitor, folder.state(), None)))
         (attention::section(&rows))
@@ -46,9 +46,9 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
         @if now.is_loaded() {
             @if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
             dl.stats {
-                (ui::stat("Files and directories", &number(folder.files_total)))
+                (ui::stat("Contents", &contents(now)))
                 (ui::stat("To download", &size(folder.bytes_needed)))
-                (rates(now.rates()))
+                (rates(now.rates(), now.status.limits))
             }
         }
         div.columns {
@@ -57,7 +57,7 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
                 (members(now, visitor))
                 (merges::recent(visitor, &now.status.merges))
                 @if !advice.is_empty() {
-                    section { h2 { "Recommendations" } ul.rows { @for it in &advice { (row(Mood::Idle, it)) } } }
+                    section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } }
                 }
             }
             div {
@@ -91,6 +91,10 @@ fn explanation(now: &Now) -> String {
     let text = match (folder.state(), now.progress.elsewhere()) {
         (FolderState::Removed, _) => "This device is no longer a member. Its files were kept.",
         _ if !folder.failure.is_empty() => return escape(folder.failure.as_bytes()),
+        (FolderState::Paused, _) if folder.paused_until.is_some() => {
+            let until = folder.paused_until.map(super::time::recent).unwrap_or_default();
+            return format!("No changes are sent or received until {until}.");
+        }
         (FolderState::Paused, _) => "No changes are sent or received.",
         _ if !folder.mass_changes.is_empty() => {
             return format!(
@@ -100,7 +104,7 @@ fn explanation(now: &Now) -> String {
         }
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) => "Changes are being sent or received.",
-        (FolderState::InSync, _) if !now.warnings(false).is_empty() => "Other files keep syncing.",
+        (FolderState::InSync, _) if now.needs_attention() => "This device has all known changes.",
         (FolderState::InSync, Elsewhere::Everywhere) => "All connected devices have the latest changes.",
         (FolderState::InSync, Elsewhere::Alone) => "These files are only on this device.",
         (FolderState::InSync, Elsewhere::NobodyConnected) => {
@@ -135,10 +139,27 @@ fn first_steps(visitor: &Visitor) -> Markup {
 }
 
 /// Returns the entries of a `dl.stats` for the download and upload rate.
-pub(super) fn rates((down, up): (u64, u64)) -> Markup {
+pub(super) fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Markup {
+    let limits = limits.unwrap_or_default();
     html! {
-        (ui::stat("Download rate", &format!("{}/s", size(down))))
-        (ui::stat("Upload rate", &format!("{}/s", size(up))))
+        @for (name, rate, limit) in [("Download rate", down, limits.download), ("Upload rate", up, limits.upload)] {
+            div {
+                dt { (name) }
+                dd { (size(rate)) "/s" }
+                @if let Some(limit) = limit { dd.hint { "limited to " (rate_limit(limit)) } }
+                @else if limits.of_devices { dd.hint { "per-device limits apply" } }
+            }
+        }
+    }
+}
+
+pub(super) fn contents(now: &Now) -> String {
+    let folder = now.folder();
+    let items = counted(folder.files_total, "item", "items");
+    match now.size {
+        Some(bytes) if folder.left_out.is_empty() => format!("{items}, {}", size(bytes)),
+        Some(bytes) => format!("{items} here, {} in all", size(bytes)),
+        None => items,
     }
 }
 
@@ -184,7 +205,7 @@ fn transfers(now: &Now) -> Markup {
     }
 }
 
-pub(super) fn stuck_paths(folder: &v1::FolderStatus) -> String {
+fn stuck_paths(folder: &v1::FolderStatus) -> String {
     counted(
         folder.stuck_total,
         "path cannot be synced",
@@ -197,7 +218,7 @@ fn stuck(folder: &v1::FolderStatus) -> Markup {
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
     html! {
         @if folder.stuck_total > 0 {
-            section.attention {
+            section.attention #stuck {
                 h2 { (stuck_paths(folder)) }
                 ul.effects {
                     @for stuck in shown {
@@ -215,12 +236,14 @@ fn traffic(graph: &Graph) -> Markup {
         @if graph.most > 0 {
             section {
                 h2 { "Traffic in the last 10 minutes" }
+                p.axis { (size(graph.most)) "/s" }
                 svg.graph viewBox={ "0 -2 " (WIDTH) " " (HEIGHT + 4) } preserveAspectRatio="none" role="img"
                     aria-label={ "Transfer rate in the last 10 minutes, peak " (size(graph.most)) " per second" } {
                     polyline.received points=(graph.received) {}
                     polyline.sent points=(graph.sent) {}
                 }
-                p.legend { span.received { "received" } " " span.sent { "sent" } " peak " (size(graph.most)) "/s" }
+                p.axis { span { "10 minutes ago" } span { "now" } }
+                p.legend { span.received { "received" } " " span.sent { "sent" } }
             }
         }
     }

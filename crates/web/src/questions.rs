@@ -19,12 +19,13 @@ const APPLIED: &str = "MASS_CHANGE_APPLIED";
 /// Missing files that are named; the rest is counted.
 const MAX_NAMED: usize = 10;
 
-/// Returns how many questions there are.
+/// Returns how many of the folder's problems are answered here.
 pub(super) fn count(site: &Site) -> usize {
-    let folder = site.rpcs.last_status().folder.unwrap_or_default();
-    let held = usize::from(folder.deletions_held > 0) + usize::from(folder.join_held > 0);
-    let conflicts = usize::try_from(folder.conflicts).unwrap_or_default();
-    site.rpcs.joining_devices().len() + folder.mass_changes.len() + held + conflicts
+    let warnings = site.rpcs.last_status().warnings;
+    warnings
+        .iter()
+        .filter(|it| super::attention::is_question(&it.code))
+        .count()
 }
 
 /// Returns the folder's status, and whether an applied mass change has yet to be accepted.

@@ -36,6 +36,25 @@ pub(super) fn view(visitor: &Visitor) -> Markup {
     ui::dialog("Back up the recovery phrase", None, &content)
 }
 
+pub(super) fn renewal(visitor: &Visitor) -> Markup {
+    let content = html! {
+        ul.effects {
+            li { "If every owner device is lost, the new phrase makes another member an owner." }
+            li { "That owner cannot remove this device or more senior owners. Only the folder's first phrase can, and it stays valid." }
+            li { "A phrase that you created here this way before stops working." }
+        }
+        (visitor.form("/recovery/new", &ui::submit("Create phrase", &visitor.at(SETTINGS))))
+    };
+    ui::dialog("New recovery phrase", None, &content)
+}
+
+pub(super) async fn renew(site: &Site) -> Result<String, Status> {
+    site.rpcs
+        .renew_recovery(Request::new(v1::RenewRecoveryRequest {}))
+        .await?;
+    Ok("Created a recovery phrase.".to_owned())
+}
+
 pub(super) async fn show(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let fields = html! {
         p { "Then enter these words from your copy. The phrase is erased from this device and cannot be shown again." }

@@ -26,7 +26,7 @@ use super::login::{self, LOGIN};
 use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, adding, offers, origin, views};
+use super::{Server, adding, help, offers, origin, views};
 use crate::config::Origin;
 
 const STYLE: &str = concat!(include_str!("style.css"), include_str!("files.css"));
@@ -191,6 +191,9 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
             adding::answer(&server.folders, list, visitor, path, form.as_ref()).await
         }
         (adding::SUGGESTIONS, None) => adding::suggestions(visitor, &call.query).await?,
+        (path, None) if path.starts_with(help::HELP) && !list.is_single() => {
+            help::page(path).ok_or_else(Refusal::not_found)?
+        }
         _ => return of_folder(server, list, None, call).await,
     };
     let frame = Frame {
@@ -224,7 +227,8 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         folder,
         visitor: &visitor,
     };
-    let reply = match subject.answer(&call.path, call.form.as_ref()).await {
+    let reply = subject.answer(&call.path, call.form.as_ref()).await;
+    let reply = match reply.or_else(|| help::page(&call.path)) {
         Some(reply) => reply,
         None => views::answer(site, &folder.name, list.is_single(), call).await?,
     };

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const KEPT: Duration = Duration::from_secs(600);
 /// Between two samples, however many look.
 const PAUSE: Duration = Duration::from_secs(1);
-/// An average over a longer time is not shown as the current rate.
+/// The time over which the current rate is averaged.
 const RECENT: Duration = Duration::from_secs(10);
 /// Units of the graph.
 pub(super) const WIDTH: u64 = 600;
@@ -57,11 +57,12 @@ impl Samples {
         }
     }
 
-    /// Returns the bytes received and sent per second between the last two samples, unless they are far apart.
+    /// Returns the bytes received and sent per second over the recent samples, if there are two.
     pub(super) fn rates(&self) -> Option<(u64, u64)> {
         let mut newest = self.0.iter().rev();
-        let (after, before) = (newest.next()?, newest.next()?);
-        (after.at - before.at <= RECENT).then(|| after.rates_since(before))
+        let after = newest.next()?;
+        let before = newest.take_while(|it| after.at - it.at <= RECENT).last()?;
+        Some(after.rates_since(before))
     }
 
     /// Returns the graph; `None` before there are two samples.

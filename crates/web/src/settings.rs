@@ -1,7 +1,6 @@
 //! The Settings view.
 //!
-//! It changes only what the control API can change. No form writes the configuration file, so a browser cannot set hooks or
-//! merge programs.
+//! No form writes the configuration file, so a browser cannot set hooks or merge programs.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
@@ -11,7 +10,7 @@ use tonic::{Request, Status};
 use super::lifecycle::{MOVE, REMOVE};
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{Site, ignoring, limits, storage, ui};
+use super::{Site, help, ignoring, limits, storage, sync_settings, ui};
 
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
     let status = site.rpcs.last_status();
@@ -20,28 +19,33 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
         limits::section(site, visitor),
         storage::section(site, visitor),
     );
+    let section = |title, topic, content| section(title, &help::link(visitor, topic), content);
     html! {
         (ui::heading("Settings", "", &html! {}))
         div.columns.even {
             div {
-                (section("Ignore rules", rules))
-                (section("Selective sync", Ok(selection(visitor, &status))))
-                (section("Old versions", versions))
+                h2.scope { "This folder" }
+                (section("Folder", "folders.md", Ok(folder(visitor, &status))))
+                (section("Ignore rules", "ignoring.md", rules))
+                (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
+                (section("Old versions", "versions.md#retention", versions))
             }
             div {
-                (section("Bandwidth limits", bandwidth))
-                (section("This device", Ok(device(visitor, &status))))
-                (section("Folder", Ok(folder(visitor, &status))))
+                h2.scope { "This device" }
+                (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
+                (section("Name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
     }
 }
 
 /// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
-fn section(title: &str, content: Result<Markup, Status>) -> Markup {
+fn section(title: &str, manual: &str, content: Result<Markup, Status>) -> Markup {
     let content = content
         .unwrap_or_else(|status| html! { p.faint { (ui::message(&escape(status.message().as_bytes()))) } });
-    html! { section { h2 { (title) } (content) } }
+    html! {
+        section { div.heading { h3 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
+    }
 }
 
 fn selection(visitor: &Visitor, status: &v1::Status) -> Markup {
@@ -67,6 +71,8 @@ fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
         (visitor.form("/rename", &fields))
         @if status.warnings.iter().any(|warning| warning.code == "RECOVERY_UNREAD") {
             div.acts { a.button.quiet href=(visitor.at("/recovery")) { (ui::icon("key")) "Back up the recovery phrase" } }
+        } @else if status.role() == v1::Role::Owner {
+            div.acts { a.button.quiet href=(visitor.at("/recovery/new")) { (ui::icon("key")) "New recovery phrase\u{2026}" } }
         }
     }
 }
@@ -75,6 +81,7 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
     html! {
         p { @if let Some(folder) = &status.folder { (escape(&folder.path)) } }
         div.acts {
+            a.button href=(visitor.at(sync_settings::EDIT)) { "Direction, retention and addresses\u{2026}" }
             a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
             @if status.peers.is_some_and(|peers| peers.total > 0) {
                 a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave group\u{2026}" }

@@ -2,6 +2,7 @@
 //!
 //! All work for a folder runs on that folder's runtime, so a folder that hangs blocks neither the server nor other folders.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::files::thumbnails::Thumbnails;
+use super::folder_size::FolderSize;
 use super::now::Now;
 use super::samples::Samples;
 
@@ -24,6 +26,9 @@ const FRESH_FOR: Duration = Duration::from_secs(10);
 pub struct Site {
     pub(super) rpcs: Arc<dyn FolderApi>,
     pub(super) samples: Mutex<Samples>,
+    /// By device id.
+    pub(super) peer_samples: Mutex<BTreeMap<String, Samples>>,
+    pub(super) size: FolderSize,
     pub(super) thumbnails: Thumbnails,
     runtime: Handle,
     query: watch::Sender<StatusQuery>,
@@ -69,6 +74,8 @@ impl Site {
         Self {
             rpcs,
             samples: Mutex::default(),
+            peer_samples: Mutex::default(),
+            size: FolderSize::default(),
             thumbnails: Thumbnails::default(),
             runtime,
             query: watch::Sender::default(),

@@ -26,7 +26,8 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     Ok(html! {
         p.faint {
             "Replaced and deleted files are kept for " (counted(usage.keep_seconds.div_ceil(DAY), "day", "days"))
-            ", in up to " (size(usage.max_bytes)) "."
+            ", in up to " (size(usage.max_bytes)) ". "
+            a href=(visitor.at(super::sync_settings::EDIT)) { "Change" }
         }
         table {
             thead { tr { th { "Kind" } th.right { "Versions" } th.right { "Size" } } }

@@ -10,6 +10,28 @@ pub(super) fn local(time: prost_types::Timestamp) -> String {
     shown(time.seconds)
 }
 
+/// Like [`local`], without today's date.
+pub(super) fn recent(time: prost_types::Timestamp) -> String {
+    let (text, now) = (local(time), shown(Timestamp::now().as_second()));
+    match text.split_once(' ') {
+        Some((date, clock)) if now.starts_with(date) => clock.to_owned(),
+        _ => text,
+    }
+}
+
+/// Rewrites the RFC 3339 times that follow "since" in a daemon's message like [`recent`].
+pub(super) fn localize(message: &str) -> String {
+    let mut parts = message.split(" since ");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| {
+        let (time, rest) = part.split_at(part.find('Z').map_or(0, |at| at + 1));
+        format!(
+            "{text} since {}{rest}",
+            time.parse().map_or_else(|_| time.to_owned(), recent)
+        )
+    })
+}
+
 /// Returns a time of a file to the minute.
 pub(super) fn of_nanos(nanos: i64) -> String {
     shown(nanos.div_euclid(1_000_000_000))

@@ -1,38 +1,27 @@
-//! The RPC behind `syncctl doctor`. It gathers the facts; `machine` and `group` judge them.
+//! The list of findings behind `status`, `doctor`, the web UI and the metrics. `machine` and `group` hold the checks.
 
 mod group;
 mod machine;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_daemon_api::status::split_advice;
+use p2p_sync_daemon_api::folder::Queries as _;
+use p2p_sync_proto::findings::{of_warning, sort};
 use p2p_sync_proto::v1::doctor_service_server::DoctorService;
-use p2p_sync_proto::v1::lock_service_server::LockService as _;
+use p2p_sync_proto::v1::overview_service_server::OverviewService;
 use p2p_sync_proto::v1::{self, Finding, Severity};
 use tonic::{Request, Response, Status};
 
 use super::health::peer_list;
 use super::service::Rpcs;
-use crate::sync::api::Warning;
+use crate::sync::api::StatusSnapshot;
+use crate::sync::health::{Disk, Report};
 
-/// How long the event loop may take to list the voters; `syncctl` waits 15 s for all checks.
-const VOTERS_TIMEOUT: Duration = Duration::from_secs(8);
-/// Status warnings that mean that some changes do not sync until the user acts.
-const BLOCKING: &[&str] = &[
-    "DAMAGE_UNREPAIRED",
-    "DATABASE_REBUILDING",
-    "DELETIONS_HELD",
-    "GROUP_RULES_MISSING",
-    "JOIN_FAILED",
-    "JOIN_HELD",
-    "MASS_CHANGES",
-    "PATH_STUCK",
-    "SAMBA_BRIDGE_DOWN",
-    "STATE_LOST",
-    "STATE_OLD",
-];
+/// How long the event loop may take to publish its status; `syncctl` waits 15 s for all checks.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[tonic::async_trait]
 impl DoctorService for Rpcs {
@@ -40,75 +29,105 @@ impl DoctorService for Rpcs {
         &self,
         _request: Request<v1::RunChecksRequest>,
     ) -> Result<Response<v1::RunChecksResponse>, Status> {
-        self.refresh().await;
-        let snapshot = self.backend.status.borrow().clone();
-        let (status, report) = (snapshot.to_proto(), self.health_report());
-        let mut findings = Vec::new();
-        if snapshot.ejection().is_some() {
-            add_other_warnings(&mut findings, snapshot.all_warnings());
-            return Ok(Response::new(v1::RunChecksResponse { findings }));
-        }
-        findings.push(machine::daemon(&status));
-        let mut ports = Vec::new();
-        if let Some(health) = &self.health {
-            ports.clone_from(&health.lock().ports);
-            let [folder, state] = health.disks().await;
-            findings.push(machine::disk(&folder, snapshot.engine.bytes_needed));
-            findings.push(machine::disk(&state, 0));
-        }
-        if report.is_live {
-            findings.push(machine::watches(snapshot.watcher_degraded.as_deref()));
-            findings.push(machine::port(
-                &ports,
-                &snapshot.listen,
-                report.listen_error.as_deref(),
-            ));
-            findings.extend(group::peers(&status, &peer_list(&snapshot, &report)));
-            findings.push(self.check_voters(&status).await);
-            findings.push(group::clock(&snapshot, &report, SystemTime::now()));
-            findings.push(group::recovery(snapshot.engine.recovery_unread));
-        } else {
-            let checks = ["watches", "port", "peers", "voters", "clock", "recovery"];
-            findings.extend(checks.map(|check| Check(check).skipped("Sync is not running")));
-        }
-        add_other_warnings(&mut findings, snapshot.all_warnings());
+        let is_hung = tokio::time::timeout(ENGINE_TIMEOUT, self.wait_for_status())
+            .await
+            .is_err();
+        let mut findings = self.findings().await;
+        findings.extend(is_hung.then(|| {
+            Check("daemon").error(
+                "NOT_RESPONDING",
+                "The sync engine does not respond",
+                "check the disk and the log; if this lasts, restart the daemon",
+            )
+        }));
         Ok(Response::new(v1::RunChecksResponse { findings }))
     }
 }
 
-impl Rpcs {
-    async fn check_voters(&self, status: &v1::Status) -> Finding {
-        let check = Check("voters");
-        if status.role() == v1::Role::Unspecified {
-            return check.skipped("This device is not in a group");
-        }
-        let listing = self.list_voters(Request::new(v1::ListVotersRequest {}));
-        match tokio::time::timeout(VOTERS_TIMEOUT, listing).await {
-            Ok(Ok(list)) => group::voters(&list.into_inner().voters),
-            Ok(Err(refusal)) => check.skipped(refusal.message()),
-            Err(_) => Check("daemon").error(
-                "NOT_RESPONDING",
-                "The sync engine does not respond",
-                "check the disk and the log; if this lasts, restart the daemon",
-            ),
-        }
+#[tonic::async_trait]
+impl OverviewService for Rpcs {
+    async fn get_overview(
+        &self,
+        _request: Request<v1::GetOverviewRequest>,
+    ) -> Result<Response<v1::GetOverviewResponse>, Status> {
+        let (mut findings, report) = (self.findings().await, self.health_report());
+        sort(&mut findings);
+        let peers = report.devices.iter().map(|(id, device)| v1::PeerDetails {
+            device_id: id.to_hex(),
+            version: device.identity.version.clone(),
+            listen_address: device
+                .identity
+                .address
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+            bytes_in: device.traffic.download.load(Ordering::Relaxed),
+            bytes_out: device.traffic.upload.load(Ordering::Relaxed),
+        });
+        Ok(Response::new(v1::GetOverviewResponse {
+            findings,
+            reverted_edits: report
+                .reverted_edits
+                .iter()
+                .map(|path| path.as_bytes().to_vec())
+                .collect(),
+            peers: peers.collect(),
+        }))
     }
 }
 
-/// Appends the status warnings whose codes no check has reported.
-fn add_other_warnings(findings: &mut Vec<Finding>, mut warnings: Vec<Warning>) {
-    warnings.retain(|warning| findings.iter().all(|finding| finding.code != warning.code));
-    findings.extend(warnings.into_iter().map(|Warning { code, message }| {
-        let (message, fix) = match code {
-            "PATH_STUCK" => (message, "list the paths and causes: syncctl status".to_owned()),
-            _ => split_advice(code, &message),
+impl Rpcs {
+    async fn findings(&self) -> Vec<Finding> {
+        let snapshot = self.backend.status.borrow().clone();
+        let disks = match &self.health {
+            Some(health) if snapshot.ejection().is_none() => health.disks().await.into(),
+            _ => Vec::new(),
         };
-        if BLOCKING.contains(&code) {
-            Check("status").error(code, message, fix)
-        } else {
-            Check("status").warning(code, message, fix)
-        }
-    }));
+        findings(&snapshot, &self.health_report(), &disks)
+    }
+}
+
+/// Runs all checks, and appends the status warnings that they do not cover.
+pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk]) -> Vec<Finding> {
+    let status = snapshot.to_proto();
+    if snapshot.ejection().is_some() {
+        return status.warnings.iter().map(of_warning).collect();
+    }
+    let mut findings = vec![machine::daemon(&status)];
+    let needed = [snapshot.engine.bytes_needed, 0];
+    findings.extend(
+        disks
+            .iter()
+            .zip(needed)
+            .map(|(disk, needed)| machine::disk(disk, needed)),
+    );
+    if report.is_live {
+        findings.push(machine::watches(snapshot.watcher_degraded.as_deref()));
+        findings.push(machine::port(
+            &report.ports,
+            &snapshot.listen,
+            report.listen_error.as_deref(),
+        ));
+        findings.extend(group::peers(&status, &peer_list(snapshot, report)));
+        findings.push(group::locking(snapshot, report));
+        findings.push(group::clock(snapshot, report, SystemTime::now()));
+        findings.push(group::recovery(
+            snapshot.engine.recovery_unread,
+            report.recovery.as_ref(),
+        ));
+    } else {
+        let checks = ["watches", "port", "peers", "voters", "clock", "recovery"];
+        findings.extend(checks.map(|check| Check(check).skipped("Sync is not running")));
+    }
+    findings.extend(group::reverted_edits(&report.reverted_edits));
+    add_other_warnings(&mut findings, status.warnings);
+    findings
+}
+
+/// Appends the status warnings whose codes no check has reported.
+fn add_other_warnings(findings: &mut Vec<Finding>, mut warnings: Vec<v1::Warning>) {
+    warnings.retain(|warning| findings.iter().all(|finding| finding.code != warning.code));
+    findings.extend(warnings.iter().map(of_warning));
 }
 
 /// Builds the findings of the check with this name.

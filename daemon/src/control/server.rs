@@ -26,6 +26,7 @@ use p2p_sync_proto::v1::limit_service_server::LimitServiceServer;
 use p2p_sync_proto::v1::lock_service_server::LockServiceServer;
 use p2p_sync_proto::v1::member_service_server::MemberServiceServer;
 use p2p_sync_proto::v1::merge_service_server::MergeServiceServer;
+use p2p_sync_proto::v1::overview_service_server::OverviewServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
@@ -223,6 +224,7 @@ impl ControlService {
             .add_service(TreeServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(WaitServiceServer::new(rpcs.clone()))
+            .add_service(OverviewServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(RecoveryRenewalServiceServer::new(rpcs.clone()))
             .add_service(health);
@@ -321,6 +323,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <TreeServiceServer<Rpcs> as NamedService>::NAME,
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <WaitServiceServer<Rpcs> as NamedService>::NAME,
+        <OverviewServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryRenewalServiceServer<Rpcs> as NamedService>::NAME,
     ];

@@ -104,6 +104,7 @@ impl Running {
         let limits = StreamLimits {
             limiter,
             ends: places,
+            traffic: Arc::default(),
         };
         network_service.limit_forwarded(limits.clone());
         for address in &options.peers {

@@ -3,7 +3,9 @@
 
 pub(crate) mod lending;
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::FutureExt;
@@ -22,7 +24,7 @@ use tokio::sync::watch;
 use self::lending::Lender;
 use crate::network::{self, Ends, Fused, StreamOpener};
 use crate::store::{StoreView, StoreWriter};
-use crate::transfer::bandwidth::{Limited, Limiter, is_near};
+use crate::transfer::bandwidth::{Both, Limited, Limiter, is_near};
 use crate::transfer::{BoxStream, ContentIndex, OpenError, StreamSource};
 use crate::watcher::FileWatcher;
 
@@ -242,6 +244,8 @@ impl StreamSource for SwarmStreams {
 pub(crate) struct StreamLimits {
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) ends: watch::Receiver<Ends>,
+    /// The bytes that have passed, by device.
+    pub(crate) traffic: Arc<Mutex<BTreeMap<DeviceId, Arc<Both<AtomicU64>>>>>,
 }
 
 impl StreamLimits {
@@ -250,5 +254,11 @@ impl StreamLimits {
         let ends = self.ends.borrow().get(&device).cloned();
         self.limiter
             .limit(device, is_near(ends.into_iter().flatten()), stream)
+            .counted(self.counters(device))
+    }
+
+    pub(crate) fn counters(&self, device: DeviceId) -> Arc<Both<AtomicU64>> {
+        let mut traffic = self.traffic.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(traffic.entry(device).or_default())
     }
 }

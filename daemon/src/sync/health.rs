@@ -7,19 +7,23 @@ mod presence;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use libp2p::Multiaddr;
+use p2p_sync_core::engine::{RecoveryStatus, VoterStatus};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::own_dir;
 
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{LogSizes, Presence, Sighting};
 use crate::config::DEFAULT_ABSENT_AFTER;
-use crate::network::{DialFailure, RelayHealth};
+use crate::network::{DialFailure, Identity, RelayHealth};
 use crate::support::address::port_of;
+use crate::transfer::bandwidth::Both;
 
 /// The code of the warning that no other member is connected.
 pub(crate) const ALL_PEERS_OFFLINE: &str = "ALL_PEERS_OFFLINE";
@@ -40,6 +44,11 @@ pub(crate) struct Report {
     pub(crate) clock_leads: BTreeMap<DeviceId, Duration>,
     /// A configured address that is not listened on, with the reason.
     pub(crate) listen_error: Option<String>,
+    /// As in [`State`].
+    pub(crate) ports: Vec<u16>,
+    pub(crate) voters: Vec<VoterStatus>,
+    pub(crate) recovery: Option<RecoveryStatus>,
+    pub(crate) reverted_edits: Vec<RelPath>,
 }
 
 /// Another member's connection history and backlog.
@@ -51,6 +60,9 @@ pub(crate) struct DeviceHealth {
     pub(crate) events_behind: Option<u64>,
     /// Whether it has been offline for longer than `notify.absent_after`.
     pub(crate) is_absent: bool,
+    /// Empty while it is offline.
+    pub(crate) identity: Identity,
+    pub(crate) traffic: Arc<Both<AtomicU64>>,
 }
 
 /// A cloneable handle to the monitoring data of one run of the daemon.
@@ -71,6 +83,7 @@ pub(crate) struct State {
     /// Why the web UI's settings are not in effect.
     pub(crate) web_problem: Option<tokio::sync::watch::Receiver<Option<String>>>,
     pub(crate) report: Arc<Report>,
+    measuring: [disks::Turn; 2],
 }
 
 impl Health {
@@ -85,6 +98,7 @@ impl Health {
             metrics_error: None,
             web_problem: None,
             report: Arc::default(),
+            measuring: Default::default(),
         })))
     }
 
@@ -104,8 +118,14 @@ impl Health {
         };
         // Nothing is written to the disk of a read-only folder.
         let folder = own_dir::redirected(&folder).unwrap_or(folder);
-        let folder = Disk::measure("folder", folder, min_free);
-        let state = Disk::measure("state", state_dir, Reserve::Bytes(disks::STATE_RESERVE));
+        let [folder_turn, state_turn] = self.lock().measuring.clone();
+        let folder = Disk::measure("folder", folder, min_free, folder_turn);
+        let state = Disk::measure(
+            "state",
+            state_dir,
+            Reserve::Bytes(disks::STATE_RESERVE),
+            state_turn,
+        );
         tokio::join!(folder, state).into()
     }
 }

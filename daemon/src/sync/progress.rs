@@ -176,6 +176,8 @@ pub(crate) struct Sample {
     pub(crate) lacks: Lacks,
     /// Bytes of content that came since the start.
     pub(crate) content_in: u64,
+    /// Further bytes that came and are not stored yet, by content.
+    pub(crate) receiving: BTreeMap<ContentHash, u64>,
     pub(crate) unpublished: u64,
     /// Whether something that changed in the folder is still being looked at.
     pub(crate) is_looking: bool,
@@ -219,9 +221,19 @@ pub(crate) struct Tracker {
 
 impl Tracker {
     /// Takes a sample and returns the progress.
-    pub(crate) fn take(&mut self, sample: Sample) -> Progress {
+    pub(crate) fn take(&mut self, mut sample: Sample) -> Progress {
         let at = sample.at;
-        let folder = self.folder.take(at, sample.lacks, Some(sample.content_in));
+        // Nothing is shown as complete before it is stored.
+        let within = |received: u64, to_go: u64| received.min(to_go.saturating_sub(1));
+        let receiving = within(sample.receiving.values().sum(), sample.lacks.bytes);
+        let folder = self
+            .folder
+            .take(at, sample.lacks, Some(sample.content_in + receiving), receiving);
+
+        for file in sample.files.iter_mut().filter(|file| file.to.is_none()) {
+            let received = sample.receiving.get(&file.content).copied().unwrap_or(0);
+            file.done += within(received, file.size.saturating_sub(file.done));
+        }
         let elsewhere = elsewhere(&sample);
         let files = self.take_files(at, sample.files);
         self.devices.retain(|device, _| {
@@ -262,7 +274,7 @@ impl Tracker {
             return Holds::Unknown;
         };
         let course = self.devices.entry(sample.device).or_default();
-        let amount = course.take(at, lacks, None);
+        let amount = course.take(at, lacks, None, 0);
         if sample.has_all && sample.leaves_out {
             Holds::Chosen
         } else if sample.has_all {
@@ -363,8 +375,8 @@ struct Course {
 
 impl Course {
     /// `came` is how much came ever; `None`: what is done is all that is known. Of a task that is seen first that is done
-    /// which is there already.
-    fn take(&mut self, at: BootInstant, lacks: Lacks, came: Option<u64>) -> Amount {
+    /// which is there already. `receiving` is the part of the lacking bytes that has come but is not stored.
+    fn take(&mut self, at: BootInstant, lacks: Lacks, came: Option<u64>, receiving: u64) -> Amount {
         let to_go = (lacks.paths, lacks.bytes);
         let is_new = self.to_go == (0, 0) && self.busy_at.is_none_or(|busy| at.since(busy) > SAME_TASK);
         let fell = self.to_go.1.saturating_sub(to_go.1);
@@ -385,13 +397,16 @@ impl Course {
         self.work.note(at, self.worked);
         let pace = Speed {
             bytes_per_second: self.bytes.rate().filter(|_| to_go.1 > 0),
-            left: self.work.left(cost(to_go.0, to_go.1)).filter(|_| to_go != (0, 0)),
+            left: self
+                .work
+                .left(cost(to_go.0, to_go.1 - receiving))
+                .filter(|_| to_go != (0, 0)),
         };
         Amount {
             paths_done: self.done.0,
             paths_to_go: to_go.0,
-            bytes_done: self.done.1,
-            bytes_to_go: to_go.1,
+            bytes_done: self.done.1 + receiving,
+            bytes_to_go: to_go.1 - receiving,
             pace,
         }
     }

@@ -88,7 +88,7 @@ pub(super) fn render(peers: &[&v1::Peer], relays: &[v1::Relay]) -> String {
             continue;
         };
         let seen = (peer.state() == v1::PeerState::Disconnected).then(|| match health.last_seen {
-            Some(time) => format!("last seen {}", when::local(time)),
+            Some(time) => format!("offline since {}", when::local(time)),
             None => "not seen yet".to_owned(),
         });
         let facts: Vec<String> = seen.into_iter().chain(health.backlog()).collect();

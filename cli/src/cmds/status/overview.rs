@@ -19,7 +19,8 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
     if let Ok(Some(list)) = folders::unselected(session).await
         && !session.out.json
     {
-        return folder::show_status(session, &list);
+        let problems = queries::problem_counts(session, &list).await;
+        return folder::show_status(session, &list, &problems);
     }
     let status = queries::status(session).await;
     let text = render(status.as_ref());

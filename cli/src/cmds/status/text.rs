@@ -3,15 +3,16 @@
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
+use p2p_sync_proto::findings::{Kind, sentence};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::{FolderState, Progress};
 pub(crate) use p2p_sync_proto::words::state;
 use p2p_sync_proto::words::{mass_change, typed_device, undo_command};
 
 use crate::output::{escape, number, prose, short, span};
-use crate::progress::{counted, lack, left, speed, standing};
+use crate::progress::{counted, lack, left, limit, speed, standing};
 use crate::view::reach::{host_port, ways};
-use crate::view::{is_ejected, role, speed_limit};
+use crate::view::{device_text, is_ejected, role};
 use crate::when;
 
 /// Columns of a line's name.
@@ -27,15 +28,25 @@ const MAX_LEFT_OUT: usize = 5;
 /// Devices whose lack is shown.
 const MAX_LACKING: usize = 3;
 
-/// What is told of the other devices.
+/// The answers that complete the status.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Rest<'a> {
     pub(super) progress: Option<&'a Progress>,
     pub(super) peers: &'a [v1::Peer],
+    /// `None` if the daemon is too old to list them.
+    pub(super) findings: Option<&'a [v1::Finding]>,
 }
 
 /// Returns the status for people.
-pub(super) fn render(status: &v1::Status, Rest { progress, peers }: &Rest<'_>, now: SystemTime) -> String {
+pub(super) fn render(
+    status: &v1::Status,
+    Rest {
+        progress,
+        peers,
+        findings,
+    }: &Rest<'_>,
+    now: SystemTime,
+) -> String {
     let folder = status.folder.clone().unwrap_or_default();
     let mut rows = Rows::default();
     let until = folder
@@ -55,17 +66,19 @@ pub(super) fn render(status: &v1::Status, Rest { progress, peers }: &Rest<'_>, n
     rows.add(
         "Peers",
         &members
-            .map(|progress| others(progress, &folder))
+            .map(|progress| others(progress, &folder, peers))
             .unwrap_or_default(),
     );
     if folder.state() != FolderState::Removed {
         rows.add("Network", &ways(peers));
     }
     rows.add("Limit", &limit(status.limits).into_iter().collect::<Vec<_>>());
-    rows.add("Warning", &warnings(status));
+    let findings = findings.map_or_else(|| crate::queries::findings_in(status), <[_]>::to_vec);
+    rows.add("Problems", &problems(&findings));
     rows.add("Stuck", &stuck(&folder));
     rows.add("Changed", &applied(&folder.applied_mass_changes));
     rows.add("Merged", &merges(&status.merges));
+    rows.add("Advice", &finding_lines(Kind::Recommendation.select(&findings)));
     let mut place = escape(&folder.path);
     if is_loaded(status) {
         let _ = write!(place, ", {}", counted(folder.files_total, "item", "items"));
@@ -151,7 +164,30 @@ fn to_go(folder: &v1::FolderStatus, progress: Option<&Progress>) -> Vec<String> 
 }
 
 /// Returns how the other devices stand.
-fn others(progress: &Progress, folder: &v1::FolderStatus) -> Vec<String> {
+fn others(progress: &Progress, folder: &v1::FolderStatus, peers: &[v1::Peer]) -> Vec<String> {
+    let offline = peers
+        .iter()
+        .filter(|peer| peer.state() == v1::PeerState::Disconnected);
+    let dated = offline.filter_map(|peer| Some((peer.device.as_ref()?, peer.health.as_ref()?.last_seen?)));
+    let dated: Vec<_> = dated.take(MAX_LACKING).collect();
+    let mut rest = progress.clone();
+    rest.devices.retain(|it| {
+        dated
+            .iter()
+            .all(|(device, _)| it.device.as_ref().is_none_or(|it| it.id != device.id))
+    });
+    let mut lines = backlogs(&rest, folder);
+    lines.extend(dated.iter().map(|(device, time)| {
+        format!(
+            "{} is offline (since {})",
+            device_text(device),
+            when::local(*time)
+        )
+    }));
+    lines
+}
+
+fn backlogs(progress: &Progress, folder: &v1::FolderStatus) -> Vec<String> {
     // A device's backlog includes held changes, so it would read as if the devices that kept the files lacked them.
     if !folder.mass_changes.is_empty() {
         let mut away = progress.clone();
@@ -176,50 +212,33 @@ fn others(progress: &Progress, folder: &v1::FolderStatus) -> Vec<String> {
     lines
 }
 
-/// Returns how fast files may travel now, if not as fast as they can.
-fn limit(limits: Option<v1::LimitsNow>) -> Option<String> {
-    let limits = limits?;
-    let all = [("up", limits.upload), ("down", limits.download)].into_iter();
-    let mut parts: Vec<String> = all
-        .filter(|(_, limit)| limit.is_some())
-        .map(|(way, limit)| format!("{} {way}", speed_limit(limit)))
-        .collect();
-    parts.extend(limits.of_devices.then(|| "per-device limits".to_owned()));
-    (!parts.is_empty()).then(|| format!("{}; see: syncctl limit", parts.join(", ")))
+fn problems(findings: &[v1::Finding]) -> Vec<String> {
+    let mut lines = finding_lines(Kind::Problem.select(findings));
+    if let count @ 2.. = Kind::Problem.count(findings) {
+        lines.insert(0, format!("{count} problems, the most urgent first:"));
+    }
+    lines
 }
 
-/// Returns one line for each kind of warning. The warning about stuck paths is left out, since they are listed.
-fn warnings(status: &v1::Status) -> Vec<String> {
-    let names_stuck = status
-        .folder
-        .as_ref()
-        .is_some_and(|folder| !folder.stuck.is_empty());
-    let mut kinds: Vec<(&v1::Warning, usize)> = Vec::new();
-    for warning in &status.warnings {
-        if warning.code == "PATH_STUCK" && names_stuck {
-            continue;
-        }
-        match kinds.iter_mut().find(|(first, _)| first.code == warning.code) {
+/// Returns one line for each code.
+fn finding_lines<'a>(findings: impl Iterator<Item = &'a v1::Finding>) -> Vec<String> {
+    let mut codes: Vec<(&v1::Finding, usize)> = Vec::new();
+    for finding in findings {
+        match codes.iter_mut().find(|(first, _)| first.code == finding.code) {
             Some((_, more)) => *more += 1,
-            None => kinds.push((warning, 0)),
+            None => codes.push((finding, 0)),
         }
     }
-    let lines = kinds.into_iter().map(|(warning, more)| {
-        let text = warning_text(warning);
-        match more {
-            0 => text,
-            more => format!("{text} (and {more} more like this: syncctl status --json)"),
-        }
+    let lines = codes.into_iter().map(|(finding, more)| match more {
+        // Its fix is to read the next row.
+        _ if finding.code == "PATH_STUCK" => prose(&finding.message),
+        0 => prose(&sentence(finding)),
+        more => format!(
+            "{} (and {more} more like this: syncctl doctor)",
+            prose(&sentence(finding))
+        ),
     });
-    at_most(lines.collect(), "warnings: syncctl status --json")
-}
-
-fn warning_text(warning: &v1::Warning) -> String {
-    let message = prose(&warning.message);
-    match warning.code.as_str() {
-        "PATH_STUCK" => format!("{message}; for details: syncctl why PATH"),
-        _ => message,
-    }
+    at_most(lines.collect(), "kinds: syncctl doctor")
 }
 
 /// Returns one line for each cause for which paths are stuck.

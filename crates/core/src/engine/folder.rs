@@ -87,6 +87,8 @@ pub(super) struct Folder {
     awaits_scan: bool,
     /// The number of local changes that were not published because this device's role does not allow them.
     pub(super) rejected: u64,
+    /// The last files whose edits were reverted for that reason, newest first.
+    pub(super) reverted_edits: Vec<RelPath>,
     /// The minutes by which local time is ahead of UTC.
     pub(super) utc_offset: i16,
 }
@@ -118,6 +120,7 @@ impl Folder {
             scan_no: ScanNo::default(),
             awaits_scan: false,
             rejected: 0,
+            reverted_edits: Vec::new(),
             utc_offset: 0,
         }
     }

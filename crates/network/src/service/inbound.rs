@@ -385,6 +385,9 @@ impl NetworkService {
             return;
         };
         if let Some(link) = entry.links.get(&connection_id) {
+            self.dial_log.identified(peer_id, &info, &link.address, |peer| {
+                self.links.get(peer).is_some()
+            });
             let mut listening = best_first(info.listen_addrs, &link.address);
             let router = entry.direct().and_then(|seen_at| at_router(&listening, seen_at));
             listening.splice(0..0, router);

@@ -2,6 +2,8 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use futures::{AsyncRead, AsyncWrite};
@@ -17,6 +19,7 @@ pub struct Limited<S> {
     stream: S,
     member: Member,
     credit: Both<Credit>,
+    counters: Option<Arc<Both<AtomicU64>>>,
 }
 
 /// Bytes that are paid for.
@@ -33,7 +36,15 @@ impl<S> Limited<S> {
             stream,
             member,
             credit: Both::default(),
+            counters: None,
         }
+    }
+
+    /// Adds the bytes that pass to these counters.
+    #[must_use]
+    pub fn counted(mut self, counters: Arc<Both<AtomicU64>>) -> Self {
+        self.counters = Some(counters);
+        self
     }
 
     /// Waits until bytes may pass, and returns how many.
@@ -57,6 +68,9 @@ impl<S> Limited<S> {
     fn passed(&mut self, direction: Direction, bytes: usize) {
         let credit = &mut self.credit[direction];
         credit.bytes = credit.bytes.saturating_sub(bytes);
+        if let Some(counters) = &self.counters {
+            counters[direction].fetch_add(bytes as u64, Ordering::Relaxed);
+        }
     }
 }
 

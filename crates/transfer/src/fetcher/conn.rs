@@ -183,7 +183,9 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
             None => self.shared.pool.take().await,
         };
         let start = buffer.filled().len();
-        let read = self.exact(&mut buffer.spare()[..len]).await;
+        let stats = &self.shared.stats;
+        let report = |left: usize| stats.note_receiving(&ask.request, len - left);
+        let read = self.fill(&mut buffer.spare()[..len], report).await;
         buffer.advance(len);
         batch.buffer = Some(buffer);
         read?;
@@ -246,14 +248,21 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         Ok(filled)
     }
 
-    /// Fills `out`. Silence is a stall only while the peer owes an answer.
-    async fn exact(&mut self, mut out: &mut [u8]) -> Result<(), CloseReason> {
+    async fn exact(&mut self, out: &mut [u8]) -> Result<(), CloseReason> {
+        self.fill(out, |_| {}).await
+    }
+
+    /// Fills `out`, and reports how much is left after each partial read. Silence is a stall only while the peer owes an answer.
+    async fn fill(&mut self, mut out: &mut [u8], report: impl Fn(usize)) -> Result<(), CloseReason> {
         let limit = self.shared.timing.stall;
         while !out.is_empty() {
             match tokio::time::timeout(limit, self.inner.step(out)).await {
                 Ok(count) => out = &mut out[count?..],
                 Err(_) if self.pending.waiting() < limit => {}
                 Err(_) => return Err(CloseReason::Stalled),
+            }
+            if !out.is_empty() {
+                report(out.len());
             }
         }
         Ok(())

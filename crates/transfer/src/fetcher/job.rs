@@ -377,6 +377,7 @@ impl Fetcher {
     fn handle_stored(&mut self, device: DeviceId, ask: &Ask) {
         let content = ask.request.content;
         let shared = Arc::clone(&self.shared);
+        shared.stats.note_receiving(&ask.request, 0);
         shared.stats.add_content(ask.request.payload_len());
         let Some(job) = self.jobs.get_mut(&content) else {
             // The job was cancelled meanwhile; unless the file is reported, nobody removes it.

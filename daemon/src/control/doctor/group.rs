@@ -2,10 +2,13 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use p2p_sync_core::engine::RecoveryStatus;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::findings::of_warning;
 use p2p_sync_proto::v1::{self, Finding, PeerState, RelayState};
 use p2p_sync_proto::words::{counted, device_text, listed, span};
 
-use super::{Check, split_advice};
+use super::Check;
 use crate::control::convert::named;
 use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
@@ -30,10 +33,16 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse) -> Vec<Fi
         (0, _) => check.ok("The folder is not shared yet"),
         (_, 0) => check.error(
             ALL_PEERS_OFFLINE,
-            format!("No other device is connected: {}", listed(offline.map(with_error).collect()).unwrap_or_default()),
-            "start another device, check the network and firewall, or dial one: syncctl peers connect ADDRESS",
+            format!(
+                "No other device is connected, so changes stay on this one: {}",
+                listed(offline.map(with_absence).collect()).unwrap_or_default()
+            ),
+            "if one is switched on, see why: syncctl peers",
         ),
-        _ => check.ok(format!("{connected} of {} connected", counted(total.into(), "other device", "other devices"))),
+        _ => check.ok(format!(
+            "{connected} of {} connected",
+            counted(total.into(), "other device", "other devices")
+        )),
     }];
     for relay in list
         .relays
@@ -55,22 +64,48 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse) -> Vec<Fi
         .iter()
         .filter(|warning| warning.code == DEVICE_ABSENT)
     {
-        let (message, fix) = split_advice(DEVICE_ABSENT, &warning.message);
+        let Finding { message, fix, .. } = of_warning(warning);
         findings.push(check.warning(DEVICE_ABSENT, message, fix));
     }
     findings
 }
 
-fn with_error(peer: &v1::Peer) -> String {
+fn with_absence(peer: &v1::Peer) -> String {
     let name = name(peer.device.as_ref());
-    match peer.health.as_ref().and_then(|health| health.last_error.as_ref()) {
-        Some(error) => format!("{name} ({})", error.message),
-        None => name,
+    match peer.health.as_ref().and_then(|health| health.last_seen) {
+        Some(time) => format!("{name} has been offline since {time}"),
+        None => format!("{name} is offline"),
     }
 }
 
 fn name(device: Option<&v1::Device>) -> String {
     device.map(device_text).unwrap_or_default()
+}
+
+pub(super) fn locking(snapshot: &StatusSnapshot, report: &Report) -> Finding {
+    if snapshot.engine.role.is_none() || report.voters.is_empty() {
+        return Check("voters").skipped("This device is not in a group");
+    }
+    let all = report.voters.iter().map(|voter| v1::Voter {
+        device: Some(crate::control::convert::device(voter.device, &voter.name)),
+        reachable: voter.is_online,
+        removed: !voter.is_member,
+    });
+    let mut finding = voters(&all.collect::<Vec<_>>());
+    // The engine's warning, which only devices that may lock get, also says why each voter is missing.
+    if let Some(warning) = snapshot
+        .to_proto()
+        .warnings
+        .iter()
+        .find(|it| it.code == finding.code)
+    {
+        Finding {
+            message: finding.message,
+            fix: finding.fix,
+            ..
+        } = of_warning(warning);
+    }
+    finding
 }
 
 pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
@@ -143,15 +178,43 @@ pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime)
     }
 }
 
-pub(super) fn recovery(is_unread: bool) -> Finding {
+pub(super) fn recovery(is_unread: bool, status: Option<&RecoveryStatus>) -> Finding {
     let check = Check("recovery");
-    if is_unread {
+    if let Some(key) = status.and_then(|status| status.orphans.first()) {
+        check.warning(
+            "RECOVERY_ORPHANED",
+            "A former owner's recovery phrase is still valid",
+            format!(
+                "a more senior owner can revoke it: syncctl member remove {}",
+                key.short().to_hex()
+            ),
+        )
+    } else if is_unread {
         check.warning(
             "RECOVERY_UNREAD",
             "The recovery phrase is not backed up",
             "write it down: syncctl recovery show",
         )
+    } else if status.is_some_and(|status| !status.is_covered) {
+        check.warning(
+            "RECOVERY_MISSING",
+            "The group has no usable recovery phrase, unless you have one from a former owner",
+            "create one on an owner: syncctl recovery new",
+        )
     } else {
         check.ok("No recovery phrase awaits backup on this device")
     }
+}
+
+pub(super) fn reverted_edits(paths: &[RelPath]) -> Option<Finding> {
+    let names = listed(paths.iter().map(ToString::to_string).collect())?;
+    let edits = match paths {
+        [_] => format!("Your edit of {names} was undone and kept as an old version"),
+        _ => format!("Your edits of {names} were undone and kept as old versions"),
+    };
+    Some(Check("status").warning(
+        "EDIT_REVERTED",
+        format!("{edits}, because this device may not publish changes there"),
+        "Find the version: syncctl history PATH. Then save a copy: syncctl restore PATH --version ID -o COPY",
+    ))
 }

@@ -116,11 +116,11 @@ fn only_current_members_clocks_are_compared() {
 
 #[test]
 fn every_other_status_warning_is_shown_once_with_a_fix() {
-    let warning = |code, message: &str| Warning {
-        code,
+    let warning = |code: &str, message: &str| v1::Warning {
+        code: code.to_owned(),
         message: message.to_owned(),
     };
-    let mut findings = vec![group::recovery(true)];
+    let mut findings = vec![group::recovery(true, None)];
     let warnings = vec![
         warning("RECOVERY_UNREAD", "Again"),
         warning(

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use p2p_sync_proto::findings::Kind;
 use p2p_sync_proto::v1::{self, FolderState, PeerState, RelayState};
 use p2p_sync_proto::words::{escape, folder_state, is_relayed, short};
 use prometheus_client::encoding::text::encode_registry;
@@ -11,6 +12,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
+use crate::control::doctor::findings;
 use crate::control::health::peer_list;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::{Disk, DiskSpace, Report};
@@ -45,6 +47,7 @@ pub(super) fn render<'a>(
         series.add_daemon(&status);
         series.add_state(folder.state());
         series.add_disks(disks);
+        series.add_findings(&findings(snapshot, report, disks));
         // After a storage failure these values are unknown, and neither zero nor the last value would be true.
         if report.is_live {
             series.add_folder(&folder, status.events);
@@ -79,6 +82,23 @@ impl Series {
             .into_iter()
             .map(|(code, count)| (vec![("code", code.to_owned())], count));
         self.gauges("warnings", "Current status warnings", warnings);
+    }
+
+    fn add_findings(&mut self, findings: &[v1::Finding]) {
+        self.gauge(
+            "problems",
+            "Findings that need attention",
+            Kind::Problem.count(findings),
+        );
+        let mut counts: BTreeMap<Labels, u64> = BTreeMap::new();
+        for finding in findings.iter().filter(|finding| !finding.code.is_empty()) {
+            let labels = vec![
+                ("code", finding.code.clone()),
+                ("kind", Kind::of(finding).label().to_owned()),
+            ];
+            *counts.entry(labels).or_default() += 1;
+        }
+        self.gauges("findings", "Current findings", counts);
     }
 
     fn add_state(&mut self, current: FolderState) {

@@ -15,6 +15,7 @@ use tracing::warn;
 use super::EventLoop;
 use crate::network::{DialLog, RelayState, unchecked_peer_of};
 use crate::support::address::host_port;
+use crate::sync::adapters::StreamLimits;
 use crate::sync::api::Warning;
 use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 
@@ -88,7 +89,12 @@ impl Monitor {
         }
     }
 
-    fn observe(&mut self, status: &Status, knows_members: bool) -> BTreeMap<DeviceId, DeviceHealth> {
+    fn observe(
+        &mut self,
+        status: &Status,
+        knows_members: bool,
+        streams: &StreamLimits,
+    ) -> BTreeMap<DeviceId, DeviceHealth> {
         let (wall, now) = (SystemTime::now(), Instant::now());
         let members = others(status).map(|peer| Sighting {
             device: peer.device,
@@ -109,6 +115,11 @@ impl Monitor {
                 last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
                 events_behind: self.presence.events_behind(device, &self.logs),
                 is_absent: self.presence.is_absent(device, limit, wall, now),
+                identity: peer
+                    .filter(|_| member.is_connected)
+                    .and_then(|peer| self.dials.identity(peer))
+                    .unwrap_or_default(),
+                traffic: streams.counters(*device),
             };
             (member.device, health)
         });
@@ -153,10 +164,14 @@ impl EventLoop {
         let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
         let report = Report {
             is_live: true,
-            devices: monitor.observe(status, knows_members),
+            devices: monitor.observe(status, knows_members, &self.services.limits),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
             listen_error: self.listening.error(),
+            ports: monitor.health.lock().ports.clone(),
+            voters: self.engine.lock_status(clock::now().wall_ms).voters,
+            recovery: self.engine.recovery_status(),
+            reverted_edits: self.engine.reverted_edits().to_vec(),
         };
         monitor.save(false);
         let mut warnings = warnings(&report, status);

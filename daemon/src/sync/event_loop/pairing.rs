@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use super::commands::{answer, joined};
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{Approved, ControlError, JoinStep, PairingCommand, ReplyTo};
+use crate::sync::api::{Approved, ControlError, JoinStep, PairingCommand, ReplyTo, Warning};
 
 /// A command about pairing that the engine has not answered yet.
 pub(super) enum WaitingPair {
@@ -33,22 +33,49 @@ impl EventLoop {
                 reply,
             } => (
                 PairCommand::Approve {
-                    device,
+                    device: self.requester(device),
                     code,
                     role,
                     person,
                 },
                 WaitingPair::Approve(reply),
             ),
-            PairingCommand::Refuse { device, reply } => {
-                (PairCommand::Refuse { device }, WaitingPair::Refuse(reply))
-            }
+            PairingCommand::Refuse { device, reply } => (
+                PairCommand::Refuse {
+                    device: self.requester(device),
+                },
+                WaitingPair::Refuse(reply),
+            ),
         };
         self.next_command += 1;
         let id = CommandId(self.next_command);
         self.waiting.insert(id, Waiting::Pair(waiting));
         let command = Command::Pair(command);
         self.input(Input::Command { id, command })
+    }
+
+    /// Replaces the name of exactly one join request with its id. A stranger chooses its name, so an id goes first.
+    fn requester(&self, typed: String) -> String {
+        let requests = self.engine.status().join_requests;
+        let prefix = typed.replace('-', "").to_ascii_lowercase();
+        let mut matching = requests
+            .iter()
+            .filter(|it| it.name == typed || it.device.to_hex().starts_with(&prefix));
+        match (matching.next(), matching.next()) {
+            (Some(only), None) if only.name == typed => only.device.to_hex(),
+            _ => typed,
+        }
+    }
+
+    pub(super) fn approval_warning(&self) -> Option<Warning> {
+        let mut waiting = self.waiting.values();
+        waiting
+            .any(|it| matches!(it, Waiting::Pair(WaitingPair::Join(..))))
+            .then(|| Warning {
+                code: "JOIN_UNAPPROVED",
+                message: "This device is waiting for approval; on the other device, run: syncctl approve"
+                    .to_owned(),
+            })
     }
 
     /// Gives up the joins, and looks at the local network, whose callers are gone. A join by ticket needs no caller, so it

@@ -121,6 +121,7 @@ impl EventLoop {
             .chain(self.damage_warnings())
             .chain(self.document_warnings())
             .chain(self.fenced_warning())
+            .chain(self.approval_warning())
             .chain(connections)
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
@@ -240,6 +241,7 @@ impl EventLoop {
                 && matches!(status.state, FolderState::Syncing | FolderState::InSync),
             lacks: self.to_download(),
             content_in: self.services.stats.content_in(),
+            receiving: self.services.stats.receiving(),
             unpublished: (self.engine.local_backlog() + self.unsent_databases()) as u64,
             is_looking: self.is_looking()
                 || self.engine.has_unpublished_files()

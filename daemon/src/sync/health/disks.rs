@@ -11,6 +11,9 @@ pub(super) const STATE_RESERVE: u64 = 4 << 20;
 /// A network share may never answer.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Held while a disk is measured, so that one that hangs occupies a single thread however often it is polled.
+pub(super) type Turn = std::sync::Arc<tokio::sync::Mutex<()>>;
+
 /// The file system of a directory.
 #[derive(Debug)]
 pub(crate) struct Disk {
@@ -32,9 +35,9 @@ pub(crate) struct DiskSpace {
 }
 
 impl Disk {
-    pub(super) async fn measure(name: &'static str, path: PathBuf, reserve: Reserve) -> Self {
+    pub(super) async fn measure(name: &'static str, path: PathBuf, reserve: Reserve, turn: Turn) -> Self {
         let dir = path.clone();
-        let measuring = tokio::task::spawn_blocking(move || -> io::Result<DiskSpace> {
+        let measure = move |_turn| -> io::Result<DiskSpace> {
             let space = p2p_sync_platform::fs::space_at(&dir)?;
             Ok(DiskSpace {
                 total: space.total,
@@ -43,7 +46,11 @@ impl Disk {
                 is_read_only: space.is_read_only,
                 is_out_of_inodes: space.is_out_of_inodes,
             })
-        });
+        };
+        let measuring = async {
+            let turn = turn.lock_owned().await;
+            tokio::task::spawn_blocking(move || measure(turn)).await
+        };
         let space = match tokio::time::timeout(TIMEOUT, measuring).await {
             Ok(Ok(space)) => space,
             _ => Err(io::ErrorKind::TimedOut.into()),

@@ -17,6 +17,7 @@ fn with(progress: &Progress) -> Rest<'_> {
     let peers = &[];
     Rest {
         progress: Some(progress),
+        findings: None,
         peers,
     }
 }
@@ -28,7 +29,7 @@ fn the_status_as_text() {
         "\
 State     syncing
 Download  2 files, 1.5 MiB
-Warning   1 conflict
+Problems  1 conflict
 Folder    /srv/sync, 12,480 items
 Group     07070707, 1 of 2 other devices connected; this device: owner
 Device    atlas (Anna), 0a0a0a0a
@@ -50,7 +51,7 @@ Peers     nas needs 2 files, 1.0 GiB, 45.0 MiB/s, 23s left
           old is out of sync
           lap\\x1btop is up to date
           phone is offline
-Warning   "
+Problems  "
         ),
         "{text}"
     );

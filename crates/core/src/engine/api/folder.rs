@@ -73,6 +73,12 @@ impl SyncEngine {
         self.store(view).installed(path).is_some()
     }
 
+    /// Returns the last files since the start whose edits were reverted because of the role or mode, newest first.
+    #[must_use]
+    pub fn reverted_edits(&self) -> &[RelPath] {
+        &self.parts.folder.reverted_edits
+    }
+
     /// Returns the files and links that exist only here because this device's role does not allow publishing them.
     pub fn local_only(&self) -> impl Iterator<Item = &RelPath> {
         let is_file = |(_, found): &(&RelPath, &Fingerprint)| found.mode & S_IFMT != S_IFDIR;

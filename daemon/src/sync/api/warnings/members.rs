@@ -21,8 +21,7 @@ pub(crate) fn rejected_by_role(engine: &Engine) -> Option<Warning> {
             Some(Role::Viewer) => "this device is a viewer",
             _ => "this device has no write access there; see: syncctl member list",
         };
-        let message =
-            format!("{what} not published: {why}. If a role change undid any, see: syncctl quarantine list");
+        let message = format!("{what} not published: {why}");
         Warning {
             code: "CHANGES_REJECTED",
             message,
@@ -158,10 +157,7 @@ mod tests {
         let mut viewer = engine(&[Role::Viewer, Role::Owner]);
         viewer.rejected = 3;
         let text = rejected_by_role(&viewer).unwrap().message;
-        assert_eq!(
-            text,
-            "3 changes were not published: this device is a viewer. If a role change undid any, see: syncctl quarantine list"
-        );
+        assert_eq!(text, "3 changes were not published: this device is a viewer");
         let mut editor = engine(&[Role::Editor, Role::Owner]);
         editor.rejected = 1;
         let text = rejected_by_role(&editor).unwrap().message;

@@ -13,6 +13,9 @@ use crate::engine::io::{Notification, Observed};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
+/// The number of reverted edits that the status can name.
+const MAX_REVERTED_EDITS: usize = 20;
+
 impl Folder {
     /// Handles a change that this device may not publish; returns `false` if it may.
     pub(super) fn reject(
@@ -40,7 +43,16 @@ impl Folder {
         }
         self.local_only.remove(path);
         match &change.after {
-            Some(after) if wanted => self.record_refused(path, after, cx),
+            Some(after) if wanted => {
+                if after.entry.node.content().is_some()
+                    && have.is_some_and(|have| !has_same_content(have, after))
+                {
+                    self.reverted_edits.retain(|known| known != path);
+                    self.reverted_edits.insert(0, path.clone());
+                    self.reverted_edits.truncate(MAX_REVERTED_EDITS);
+                }
+                self.record_refused(path, after, cx);
+            }
             // A change of its date or mode, as through a hard link, does not make a deleted file the user's own.
             Some(after) if have.is_some_and(|have| has_same_content(have, after)) => {
                 self.record_refused(path, after, cx);

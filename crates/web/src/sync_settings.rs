@@ -1,0 +1,102 @@
+//! The form for a folder's direction, retention and addresses. Its fields are named after their configuration keys.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use tonic::Status;
+
+use super::admin::SETTINGS;
+use super::frame::Reply;
+use super::lifecycle::Subject;
+use super::query::Query;
+use super::{adding, help, ui};
+
+pub(super) const EDIT: &str = "/settings/sync";
+
+const MODE: &str = "folder.mode";
+const PEERS: &str = "network.peers";
+/// Each mode's value and label, and the effect of changing to it.
+const MODES: [(&str, &str, &str); 3] = [
+    (
+        "send-receive",
+        "Send and receive",
+        "Files that exist only here are sent, and other devices' changes are applied.",
+    ),
+    (
+        "send-only",
+        "Send only",
+        "Files that exist only here are sent. Other devices' changes are not applied.",
+    ),
+    (
+        "receive-only",
+        "Receive only",
+        "New files stay on this device. Edits and deletions made here are undone.",
+    ),
+];
+/// Each retention field's key, label and hint.
+const RETENTION: [(&str, &str, &str); 2] = [
+    (
+        "versions.keep",
+        "Keep old versions for",
+        "Such as 12h or 90d. Older versions are deleted permanently.",
+    ),
+    (
+        "versions.max_size",
+        "Space for old versions",
+        "Such as 10GiB, or 25% of the disk. Versions beyond it are deleted permanently.",
+    ),
+];
+
+/// Returns the field that holds the value which the form first showed.
+fn original(key: &str) -> String {
+    format!("was.{key}")
+}
+
+/// Shows the current settings, or those of a form that was refused.
+pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<Markup, Status> {
+    let current = subject.folders.service()?.settings(&subject.folder.name)?;
+    let shown = |field: &str, key: &str| {
+        refused.map_or_else(
+            || current.get(key).cloned().unwrap_or_default(),
+            |form| form.text(field),
+        )
+    };
+    let manual = help::link(subject.visitor, "web-ui.md#folder-settings");
+    Ok(html! {
+        p.faint { "These apply to this folder on this device. " a href=(manual) { "More about them" } }
+        @for key in current.keys() { input type="hidden" name=(original(key)) value=(shown(&original(key), key)); }
+        fieldset {
+            legend { "Direction" }
+            @for (value, label, effect) in MODES {
+                label.check {
+                    input type="radio" name=(MODE) value=(value) checked[shown(MODE, MODE) == value];
+                    span { (label) " " span.hint { (effect) } }
+                }
+            }
+        }
+        @for (key, label, hint) in RETENTION {
+            label for=(key) { (label) }
+            input id=(key) name=(key) type="text" value=(shown(key, key)) required autocomplete="off" autocapitalize="none";
+            p.hint { (hint) }
+        }
+        label for=(PEERS) { "Addresses of other devices" }
+        textarea id=(PEERS) name=(PEERS) rows="3" placeholder="nas.example.org:22010" spellcheck="false" { (shown(PEERS, PEERS)) }
+        p.hint { "One per line. They are needed only for members that are not found automatically." }
+        (ui::submit("Save", &subject.visitor.at(SETTINGS)))
+    })
+}
+
+/// Saves only the edited fields, so that an outdated page does not undo a later change.
+pub(super) async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
+    let (device, name) = (subject.folders.service()?, &subject.folder.name);
+    let keys = device.settings(name)?.into_keys();
+    let edited = keys.filter(|key| form.text(key) != form.text(&original(key)));
+    let changes: BTreeMap<_, _> = edited.map(|key| (key.clone(), form.text(&key))).collect();
+    device
+        .edit_settings(name, adding::as_user(subject.visitor, changes))
+        .await?;
+    Ok(Reply::Done {
+        back: subject.visitor.at(EDIT),
+        notice: "Settings saved.".to_owned(),
+    })
+}

@@ -1,0 +1,163 @@
+//! Classifies, orders and counts findings. `status`, `doctor`, the web UI and the metrics all use these functions, so that
+//! "problem" means the same everywhere.
+
+use std::cmp::Reverse;
+
+use crate::v1::{Finding, Severity, Warning};
+
+/// Status warnings that mean that some changes do not sync until the user acts.
+const BLOCKING: &[&str] = &[
+    "DAMAGE_UNREPAIRED",
+    "DATABASE_REBUILDING",
+    "DELETIONS_HELD",
+    "GROUP_RULES_MISSING",
+    "JOIN_FAILED",
+    "JOIN_HELD",
+    "MASS_CHANGES",
+    "PATH_STUCK",
+    "SAMBA_BRIDGE_DOWN",
+    "STATE_LOST",
+    "STATE_OLD",
+];
+/// Codes that can wait. With nothing else, all is well.
+const RECOMMENDATIONS: &[&str] = &[
+    "EDIT_REVERTED",
+    "FOLDER_PUT_BACK",
+    "FOLDER_RESET",
+    "FOLDER_SHARED",
+    "LONE_OWNER",
+    "RECOVERY_MISSING",
+    "RECOVERY_UNREAD",
+];
+/// Codes that repeat the folder's state, which every display shows anyway.
+const STATES: &[&str] = &["FOLDER_PAUSED", "FOLDER_STARTING"];
+/// The start of the fix for a warning that names no command.
+const SEE_MANUAL: &str = "look up ";
+
+/// What a finding asks of the user, in order of urgency.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Kind {
+    /// Something does not work, or awaits a decision.
+    Problem,
+    /// Something to do when convenient.
+    Recommendation,
+    /// Nothing.
+    Information,
+}
+
+impl Kind {
+    /// Classifies a finding. An unknown code is a problem.
+    #[must_use]
+    pub fn of(finding: &Finding) -> Self {
+        match &*finding.code {
+            code if finding.severity() < Severity::Warning || STATES.contains(&code) => Self::Information,
+            code if RECOMMENDATIONS.contains(&code) => Self::Recommendation,
+            _ => Self::Problem,
+        }
+    }
+
+    /// Returns the findings of this kind.
+    pub fn select(self, findings: &[Finding]) -> impl Iterator<Item = &Finding> {
+        findings.iter().filter(move |finding| Self::of(finding) == self)
+    }
+
+    /// Counts the findings of this kind.
+    #[must_use]
+    pub fn count(self, findings: &[Finding]) -> u64 {
+        self.select(findings).count() as u64
+    }
+
+    /// Returns the kind as JSON and the metrics spell it.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Problem => "problem",
+            Self::Recommendation => "recommendation",
+            Self::Information => "information",
+        }
+    }
+}
+
+/// Returns whether a finding may only mean that other devices are switched off.
+#[must_use]
+pub fn is_about_absence(finding: &Finding) -> bool {
+    matches!(&*finding.code, "ALL_PEERS_OFFLINE" | "LOCKS_UNAVAILABLE")
+}
+
+/// Puts the most urgent findings first.
+pub fn sort(findings: &mut [Finding]) {
+    findings.sort_by_key(urgency);
+}
+
+/// Returns the key of [`sort`].
+#[must_use]
+pub fn urgency(finding: &Finding) -> impl Ord + use<> {
+    (
+        Kind::of(finding),
+        is_about_absence(finding),
+        Reverse(finding.severity),
+    )
+}
+
+/// Converts a status warning. The fix begins with the clause that names the first command.
+#[must_use]
+pub fn of_warning(Warning { code, message }: &Warning) -> Finding {
+    let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
+    let (message, fix) = match before_command.rfind(". ").max(before_command.rfind("; ")) {
+        Some(at) => (&message[..at], message[at + 2..].to_owned()),
+        None if code == "PATH_STUCK" => (
+            &message[..],
+            "list the paths and causes: syncctl status".to_owned(),
+        ),
+        None => (
+            &message[..],
+            format!("{SEE_MANUAL}{code} in the manual (troubleshooting.md)"),
+        ),
+    };
+    let severity = if BLOCKING.contains(&code.as_str()) {
+        Severity::Error
+    } else {
+        Severity::Warning
+    };
+    Finding {
+        check: "status".to_owned(),
+        severity: severity.into(),
+        code: code.clone(),
+        message: message.to_owned(),
+        fix,
+    }
+}
+
+/// Returns the message with its fix, unless that only refers to the manual.
+#[must_use]
+pub fn sentence(Finding { message, fix, .. }: &Finding) -> String {
+    if fix.is_empty() || fix.starts_with(SEE_MANUAL) {
+        return message.clone();
+    }
+    let mark = if fix.starts_with(char::is_uppercase) {
+        '.'
+    } else {
+        ';'
+    };
+    format!("{message}{mark} {fix}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn held_changes_come_first_and_recommendations_last() {
+        let codes = ["LONE_OWNER", "ALL_PEERS_OFFLINE", "NEW_CODE", "MASS_CHANGES"];
+        let mut findings = codes.map(|code| {
+            of_warning(&Warning {
+                code: code.to_owned(),
+                message: String::new(),
+            })
+        });
+        sort(&mut findings);
+        assert_eq!(Kind::Problem.count(&findings), 3);
+        assert!(findings.iter().map(|it| &it.code).eq(codes.iter().rev()));
+    }
+}
