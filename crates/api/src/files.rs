@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Entry, Fingerprint};
+use p2p_sync_core::tree::{Entry, Fingerprint, Node};
 use p2p_sync_folder::installer::Incoming;
 use tonic::Status;
 
@@ -48,6 +48,27 @@ pub trait Files {
     async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, WriteError>;
 
     async fn make_directory(&self, path: RelPath) -> Result<(), WriteError>;
+
+    /// Renames a synced file or directory. Never replaces an entry.
+    async fn rename(&self, from: RelPath, to: RelPath) -> Result<(), WriteError>;
+
+    /// Describes what [`delete`](Self::delete) would remove, or fails as it would.
+    async fn preview_delete(&self, path: RelPath) -> Result<DeletePreview, WriteError>;
+
+    /// Moves a synced file or directory to the old versions, unless it has changed since the preview with this `state`.
+    async fn delete(&self, path: RelPath, state: String) -> Result<(), WriteError>;
+
+    /// Waits for a limited time until the ledger has this node at a path. Returns whether it does.
+    async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, Status>;
+}
+
+#[derive(Debug)]
+pub struct DeletePreview {
+    /// Includes symbolic links.
+    pub files: u64,
+    pub bytes: u64,
+    /// Differs whenever an entry does.
+    pub state: String,
 }
 
 /// Why a file or directory was not written. The strings are messages for the user.

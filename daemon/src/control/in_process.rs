@@ -6,13 +6,15 @@ use std::time::SystemTime;
 use p2p_sync_core::access::Role;
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 use p2p_sync_daemon_api::files::{
-    Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload, UploadRequest, Uploaded,
-    WriteError,
+    DeletePreview, Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload,
+    UploadRequest, Uploaded, WriteError,
 };
 use p2p_sync_daemon_api::folder::{FolderApi, Queries};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::device_text;
+use p2p_sync_proto::v1::lock_service_server::LockService as _;
+use p2p_sync_proto::words::{device_text, escape};
 use tokio::sync::oneshot;
 use tonic::Status;
 
@@ -146,9 +148,53 @@ impl Files for Rpcs {
         self.write_files(|reply| FilesCommand::MakeDirectory(path, reply))
             .await
     }
+
+    async fn rename(&self, from: RelPath, to: RelPath) -> Result<(), WriteError> {
+        self.check_locks_below(&from).await?;
+        self.write_files(|reply| FilesCommand::Rename(from, to, reply))
+            .await
+    }
+
+    async fn preview_delete(&self, path: RelPath) -> Result<DeletePreview, WriteError> {
+        self.check_locks_below(&path).await?;
+        self.write_files(|reply| FilesCommand::PreviewDelete(path, reply))
+            .await
+    }
+
+    async fn delete(&self, path: RelPath, state: String) -> Result<(), WriteError> {
+        self.check_locks_below(&path).await?;
+        self.write_files(|reply| FilesCommand::Delete(path, state, reply))
+            .await
+    }
+
+    async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, Status> {
+        self.read_files(|reply| FilesCommand::WaitUntilPublished(path, node, reply))
+            .await
+    }
 }
 
 impl Rpcs {
+    /// Fails if another device has a lock inside a directory. A walk would miss a lock that only reserves a name.
+    async fn check_locks_below(&self, dir: &RelPath) -> Result<(), WriteError> {
+        let listed = self
+            .list_locks(tonic::Request::new(v1::ListLocksRequest {}))
+            .await;
+        let locks = listed.map_err(WriteError::Refused)?.into_inner().locks;
+        let prefix = [dir.as_bytes(), b"/"].concat();
+        for lock in locks.into_iter().filter(|lock| !lock.mine) {
+            if let Some(locked) = lock.paths.iter().find(|it| it.path.starts_with(&prefix)) {
+                let (path, holder) = (
+                    escape(&locked.path),
+                    device_text(&lock.holder.unwrap_or_default()),
+                );
+                return Err(WriteError::Lock(format!(
+                    "Cannot change {dir}: {path} is locked by {holder}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     async fn read_files<T>(&self, command: impl FnOnce(ReplyTo<T>) -> FilesCommand) -> Result<T, Status> {
         let answer = self.request(|reply| LoopRequest::Files(command(reply)));
         answer.await?.map_err(|error| from_error(&error))

@@ -6,8 +6,8 @@
 //! The installer then writes the restored file, and the scanner reports it like an edit.
 //!
 //! Submodules handle unauthorized writes that await the user's decision ([`quarantine`]), conflict resolution
-//! ([`conflicts`]), selective sync ([`choice`]), the file browser ([`browsing`], [`uploads`]), and
-//! files on demand ([`tree`]).
+//! ([`conflicts`]), selective sync ([`choice`]), the file browser ([`browsing`], [`uploads`],
+//! [`file_actions`]), and files on demand ([`tree`]).
 //!
 //! A crash interrupts a restore between two files. Restored files stay, and the files they replaced are kept.
 
@@ -16,6 +16,7 @@ mod browsing;
 pub(crate) mod choice;
 mod conflicts;
 mod events;
+mod file_actions;
 pub(crate) mod git;
 pub(crate) mod group_rules;
 mod locked;
@@ -43,7 +44,7 @@ use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_folder::ignore_rules::GroupVersions;
+use p2p_sync_folder::ignore_rules::{GroupVersions, Rules};
 use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -105,6 +106,10 @@ pub(crate) enum Ask {
         path: RelPath,
         reply: ReplyTo<WhyAnswer>,
     },
+    /// Return the ignore rules, if they have been read.
+    Rules(oneshot::Sender<Option<Arc<Rules>>>),
+    /// Return whether old versions are kept at all.
+    KeepsVersions(oneshot::Sender<bool>),
     /// Explain a path.
     Why {
         path: RelPath,

@@ -4,7 +4,8 @@
 //! first. But it is not reported to the engine: the scanner finds the difference and publishes it like any other edit.
 //!
 //! Other changes that a user asks for are made in the same way ([`Installer::change_for_user`]). If the daemon crashes during a
-//! removal, the removed entry may be installed again.
+//! removal, the removed entry may be installed again. A rename is an untracked move: recovery would take a journaled one for an
+//! install, and revert it.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
@@ -87,12 +88,12 @@ impl Installer {
                 results: Vec::new(),
                 token: InstallToken::default(),
             };
-            self.install_group(
-                group,
-                IntentAction::Restore,
-                &InstallContext::default(),
-                &mut batch,
-            );
+            if group.iter().all(|job| job.untracked_source().is_some()) {
+                self.move_untracked(group, &mut batch);
+            } else {
+                let context = InstallContext::default();
+                self.install_group(group, IntentAction::Restore, &context, &mut batch);
+            }
             outcomes.extend(batch.results.into_iter().map(|result| outcome(result.outcome)));
             self.finish(batch.token)?;
         }

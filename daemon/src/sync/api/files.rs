@@ -6,8 +6,10 @@ use std::time::SystemTime;
 use p2p_sync_core::engine::LockReport;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 pub(crate) use p2p_sync_daemon_api::files::{
-    Deleted, Listed, MAX_MATCHES, NameFilter, OpenVersion, RestorePreview, Upload, UploadRequest, Uploaded,
+    DeletePreview, Deleted, Listed, MAX_MATCHES, NameFilter, OpenVersion, RestorePreview, Upload,
+    UploadRequest, Uploaded,
 };
 use tokio::sync::oneshot;
 
@@ -50,6 +52,11 @@ pub(crate) enum FilesCommand {
     BeginUpload(UploadRequest, UploadReply<Upload>),
     FinishUpload(Box<Upload>, UploadReply<Uploaded>),
     MakeDirectory(RelPath, UploadReply<()>),
+    Rename(RelPath, RelPath, UploadReply<()>),
+    PreviewDelete(RelPath, UploadReply<DeletePreview>),
+    /// Delete a path if it still has the state of a preview.
+    Delete(RelPath, String, UploadReply<()>),
+    WaitUntilPublished(RelPath, Node, ReplyTo<bool>),
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -47,6 +47,10 @@ impl EventLoop {
                 Some(error) => drop(reply.send(Err(error))),
                 None => return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply))),
             },
+            Ask::Rules(reply) => drop(reply.send(self.rules.clone())),
+            Ask::KeepsVersions(reply) => {
+                let _ = reply.send(!self.services.changing.now.retention.keep.is_zero());
+            }
             Ask::Why { path, reply } => {
                 return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply)));
             }

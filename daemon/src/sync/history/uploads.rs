@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _};
+use p2p_sync_core::engine::{InstallAction, InstallJob, StateView as _, WhyReport};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
 use p2p_sync_folder::installer::RestoreOutcome;
@@ -20,6 +20,9 @@ use crate::sync::api::files::{Upload, UploadError, UploadRequest, Uploaded};
 
 const FILE_MODE: u32 = 0o644;
 const DIR_MODE: u32 = 0o755;
+/// How often the publication of an upload is awaited, and the bytes to hash that add one more time.
+const PUBLISH_WAITS: u64 = 5;
+const BYTES_PER_WAIT: u64 = 64 << 20;
 
 impl History {
     pub(super) async fn begin_upload(
@@ -80,6 +83,28 @@ impl History {
         Ok(expect.map_or(Uploaded::Created(path), |_| Uploaded::Replaced))
     }
 
+    pub(super) async fn wait_until_published(
+        self: &Arc<Self>,
+        path: RelPath,
+        node: Node,
+    ) -> Result<bool, ControlError> {
+        for _ in 0..PUBLISH_WAITS + node.size() / BYTES_PER_WAIT {
+            if !self
+                .check_writable(&path, &path)
+                .await
+                .is_ok_and(|report| !report.paused)
+            {
+                break;
+            }
+            self.recorded(&path, &[], Some(node.clone())).await?;
+            let current = self.entry(path.clone(), None, false).await?.entry;
+            if current.is_some_and(|entry| entry.node == node) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     pub(super) async fn make_directory(self: &Arc<Self>, path: RelPath) -> Result<(), UploadError> {
         if self.existing(path.clone()).await?.is_some() {
             return Err(UploadError::Exists(path));
@@ -94,7 +119,10 @@ impl History {
     }
 
     /// Returns the entry at a path. Fails unless its parent is a directory that is reached without following a link.
-    async fn existing(self: &Arc<Self>, path: RelPath) -> Result<Option<Fingerprint>, ControlError> {
+    pub(super) async fn existing(
+        self: &Arc<Self>,
+        path: RelPath,
+    ) -> Result<Option<Fingerprint>, ControlError> {
         self.blocking(move |this| {
             let found = this.installer.examine(&path);
             found.map_err(|_| ControlError::NoDirectory { path: path.parent() })
@@ -128,7 +156,11 @@ impl History {
     }
 
     /// Locks apply only to the `target`. A number must not get an ignored name published, so the `wanted` path is checked too.
-    async fn check_writable(&self, wanted: &RelPath, target: &RelPath) -> Result<(), UploadError> {
+    pub(super) async fn check_writable(
+        &self,
+        wanted: &RelPath,
+        target: &RelPath,
+    ) -> Result<WhyReport, UploadError> {
         let explain = async |path: &RelPath| {
             let (reply, answer) = oneshot::channel();
             let path = path.clone();
@@ -139,10 +171,10 @@ impl History {
             explain(wanted).await?;
         }
         let report = explain(target).await?.report;
-        match report.locks.into_iter().find(|lock| !lock.is_own) {
+        match report.locks.iter().find(|lock| !lock.is_own).cloned() {
             Some(lock) => Err(UploadError::Locked(report.path, Box::new(lock))),
             None if report.needs_lock => Err(UploadError::NeedsLock(report.path)),
-            None => Ok(()),
+            None => Ok(report),
         }
     }
 

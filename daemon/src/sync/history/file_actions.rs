@@ -1,0 +1,258 @@
+//! Renames and deletes files and directories, as edits of this device's user.
+//!
+//! Every entry is checked before the first one changes: it must be synced, unchanged on disk, and writable like an upload. The
+//! installer then makes the change, which keeps deleted files as old versions, and the scanner publishes it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{Cause, InstallAction, InstallJob, StateView as _};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Fingerprint, Node};
+use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_folder::installer::RestoreOutcome;
+use p2p_sync_folder::vfs::{Root, is_dir_fingerprint};
+use tokio::sync::oneshot;
+
+use super::{Ask, History};
+use crate::store::StoreView;
+use crate::sync::api::ControlError;
+use crate::sync::api::files::{DeletePreview, UploadError};
+
+/// Bounds the time between the first check and the change.
+const MAX_ENTRIES: usize = 10_000;
+
+/// A path and everything below it on disk.
+#[derive(Debug, Default)]
+struct Subtree {
+    entries: BTreeMap<RelPath, Fingerprint>,
+    /// Without the contents of ignored directories.
+    ignored: BTreeMap<RelPath, Fingerprint>,
+}
+
+impl Subtree {
+    fn state(&self) -> String {
+        ContentHash::of(format!("{:?}", self.entries).as_bytes()).to_hex()
+    }
+
+    /// Returns a path that differs between the disk and the store.
+    fn find_unsynced(&self, view: &StoreView, top: &RelPath) -> Option<RelPath> {
+        let differs = |(path, found): &(&RelPath, &Fingerprint)| {
+            view.installed(path)
+                .is_none_or(|known| match is_dir_fingerprint(found) {
+                    true => !known.entry.node.is_dir(),
+                    false => known.fingerprint != **found,
+                })
+        };
+        let next = |after: Option<&RelPath>| view.next_live_below(Some(top), after);
+        let mut live = std::iter::successors(next(None), |path| next(Some(path)));
+        let changed = self.entries.iter().find(differs).map(|(path, _)| path.clone());
+        changed.or_else(|| live.find(|path| !self.entries.contains_key(path)))
+    }
+}
+
+impl History {
+    pub(super) async fn rename(self: &Arc<Self>, from: RelPath, to: RelPath) -> Result<(), UploadError> {
+        let rules = self.ignore_rules().await?;
+        let tree = self.synced_subtree(&from, &rules).await?;
+        // A file that has not arrived yet also has its name.
+        let is_free = matches!(self.cause(to.clone()).await?, Cause::Unknown | Cause::Deleted);
+        if !is_free || self.existing(to.clone()).await?.is_some() {
+            return Err(UploadError::Exists(to));
+        }
+        let renamed = |path: &RelPath| {
+            let bytes = [to.as_bytes(), &path.as_bytes()[from.as_bytes().len()..]].concat();
+            RelPath::parse(bytes).map_err(|error| refusal(&from, error.to_string()))
+        };
+        for (path, found) in &tree.ignored {
+            if !rules.is_ignored(&renamed(path)?, is_dir_fingerprint(found)) {
+                return Err(refusal(&from, format!("{path} would no longer be ignored")));
+            }
+        }
+        for (path, found) in &tree.entries {
+            let path = renamed(path)?;
+            if rules.is_ignored(&path, is_dir_fingerprint(found)) {
+                return Err(refusal(&from, format!("{path} would be ignored")));
+            }
+            self.check_writable(&path, &path).await?;
+        }
+        // This is the form of `InstallJob::untracked_source`: one atomic rename that replaces nothing.
+        let action = InstallAction::Move {
+            from: from.clone(),
+            from_expect: Fingerprint::default(),
+            entry: Entry {
+                node: Node::Dir,
+                mode: 0,
+                mtime_ns: 0,
+            },
+        };
+        self.apply_and_publish(
+            from,
+            vec![InstallJob {
+                path: to,
+                expect: None,
+                action,
+            }],
+        )
+        .await
+    }
+
+    pub(super) async fn preview_delete(
+        self: &Arc<Self>,
+        path: RelPath,
+    ) -> Result<DeletePreview, UploadError> {
+        let tree = self.deletable_subtree(&path).await?;
+        let files = tree.entries.values().filter(|found| !is_dir_fingerprint(found));
+        Ok(DeletePreview {
+            files: files.clone().count() as u64,
+            bytes: files.map(|found| found.size).sum(),
+            state: tree.state(),
+        })
+    }
+
+    pub(super) async fn delete(self: &Arc<Self>, path: RelPath, state: String) -> Result<(), UploadError> {
+        let tree = self.deletable_subtree(&path).await?;
+        if tree.state() != state {
+            return Err(refusal(&path, "it has changed since the page was shown"));
+        }
+        // In reverse order, a directory follows its contents.
+        let jobs = tree.entries.into_iter().rev().map(|(path, found)| InstallJob {
+            path,
+            expect: Some(found),
+            action: InstallAction::Remove,
+        });
+        self.apply_and_publish(path, jobs.collect()).await
+    }
+
+    async fn deletable_subtree(self: &Arc<Self>, top: &RelPath) -> Result<Subtree, UploadError> {
+        let tree = self.synced_subtree(top, &self.ignore_rules().await?).await?;
+        if let Some(path) = tree.ignored.keys().next() {
+            return Err(refusal(
+                top,
+                format!("{path} is ignored, so it could not be restored"),
+            ));
+        }
+        let (reply, answer) = oneshot::channel();
+        self.ask(Ask::KeepsVersions(reply))?;
+        if !answer.await.map_err(|_| ControlError::Stopping)? {
+            return Err(refusal(
+                top,
+                "this device keeps no old versions, so it could not be restored",
+            ));
+        }
+        Ok(tree)
+    }
+
+    async fn synced_subtree(
+        self: &Arc<Self>,
+        top: &RelPath,
+        rules: &Arc<Rules>,
+    ) -> Result<Subtree, UploadError> {
+        if self.existing(top.clone()).await?.is_none() {
+            return Err(refusal(top, "it is not on this device"));
+        }
+        let is_paused = self.check_writable(top, top).await?.paused;
+        let (path, rules) = (top.clone(), Arc::clone(rules));
+        let tree = self
+            .blocking(move |this| Ok(this.walk_subtree(path, &rules)))
+            .await?;
+        let (tree, path) = (
+            tree.map_err(|error| refusal(top, error.to_string()))?,
+            top.clone(),
+        );
+        if tree.entries.is_empty() {
+            return Err(ControlError::Ignored { path }.into());
+        }
+        let not_synced = |path: &RelPath| refusal(top, format!("{path} is not synced; try again when it is"));
+        let (unsynced, tree) = self
+            .query(move |view| (tree.find_unsynced(view, &path), tree))
+            .await?;
+        if let Some(path) = unsynced {
+            // On a disk with coarse times, a fresh file's record is provisional until the next scan.
+            self.ask(Ask::Rescan(tree.entries.into_keys().collect()))?;
+            return Err(not_synced(&path));
+        }
+        if is_paused {
+            return Err(refusal(top, "sync is paused"));
+        }
+        for path in tree.entries.keys() {
+            let report = self.check_writable(path, path).await?;
+            if report.copy_of.is_some() || !report.copies.is_empty() {
+                return Err(refusal(top, format!("resolve the conflict in {path} first")));
+            }
+            if report.cause != Cause::InSync {
+                return Err(not_synced(path));
+            }
+        }
+        Ok(tree)
+    }
+
+    /// Follows no symbolic link. Blocks.
+    fn walk_subtree(&self, top: RelPath, rules: &Rules) -> io::Result<Subtree> {
+        let root = Root::open(self.installer.folder()).map_err(io::Error::other)?;
+        let (mut tree, mut pending) = (Subtree::default(), vec![top]);
+        while let Some(path) = pending.pop() {
+            let found = self.installer.examine(&path)?.ok_or(io::ErrorKind::NotFound)?;
+            if rules.is_ignored(&path, is_dir_fingerprint(&found)) {
+                tree.ignored.insert(path, found);
+                continue;
+            }
+            if is_dir_fingerprint(&found) {
+                for name in root.open_dir(Some(&path))?.names()? {
+                    pending.push(path.join(&name).map_err(io::Error::other)?);
+                }
+            }
+            tree.entries.insert(path, found);
+            if tree.entries.len() + pending.len() > MAX_ENTRIES {
+                return Err(io::Error::other(format!(
+                    "it has over {MAX_ENTRIES} entries; use a file manager"
+                )));
+            }
+        }
+        Ok(tree)
+    }
+
+    async fn ignore_rules(&self) -> Result<Arc<Rules>, ControlError> {
+        let (reply, answer) = oneshot::channel();
+        self.ask(Ask::Rules(reply))?;
+        answer
+            .await
+            .map_err(|_| ControlError::Stopping)?
+            .ok_or(ControlError::NotReady)
+    }
+
+    /// Runs the jobs that take `source` away, and waits briefly until the ledger shows it.
+    async fn apply_and_publish(
+        self: &Arc<Self>,
+        source: RelPath,
+        jobs: Vec<InstallJob>,
+    ) -> Result<(), UploadError> {
+        let outcomes = self.change(jobs).await?;
+        let targets = outcomes.iter().map(|(job, _)| job.path.clone());
+        self.ask(Ask::Rescan(targets.chain([source.clone()]).collect()))?;
+        let is_partial = outcomes
+            .iter()
+            .any(|(_, outcome)| *outcome == RestoreOutcome::Done);
+        let rest = if is_partial {
+            ". Other entries were deleted, and can be restored"
+        } else {
+            ""
+        };
+        for (job, outcome) in outcomes {
+            if let RestoreOutcome::Failed(why) = outcome {
+                return Err(refusal(&job.path, why + rest));
+            }
+        }
+        Ok(self
+            .recorded(&source, std::slice::from_ref(&source), None)
+            .await?)
+    }
+}
+
+fn refusal(path: &RelPath, why: impl Into<String>) -> UploadError {
+    let (path, why) = (path.clone(), why.into());
+    ControlError::NotChanged { path, why }.into()
+}
