@@ -271,9 +271,11 @@ fn the_log_describes_annotations_and_shows_a_directory_move_as_one_line() -> Res
     let log = group[1].ctl_ok(["log"])?;
     let words = log.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
-        words.contains("move a/ to b/") && words.contains("advertised its capabilities"),
+        words.contains("move a/ to b/") && !words.contains("advertised its capabilities"),
         "{log}"
     );
+    let all = group[1].ctl_ok(["log", "--all"])?;
+    ensure!(all.contains("advertised its capabilities"), "{all}");
     ensure!(!log.contains("moved from") && !log.contains("of kind"), "{log}");
     let event = log
         .lines()

@@ -87,7 +87,7 @@ def readers_get_wal_commits_and_never_harm_the_writer(group: Group) -> None:
     writer.close()
     expect_databases(group, "notes", "desk")
     wait_for_rows([desk, *others], 300)
-    log = group.devices[0].ctl("log").stdout
+    log = group.devices[0].ctl("log", "--all").stdout
     expect(("notes" in log, "notes-" in log), (True, False), "the log names the database, and no sidecar")
 
 
@@ -353,7 +353,7 @@ def a_reader_of_an_encrypted_database_never_harms_its_writer(group: Group) -> No
     writer.close()
     wait_for(nas, 500)
     group.settle()
-    expect("secret.db-" in group.devices[0].ctl("log").stdout, False, "a sidecar in the log")
+    expect("secret.db-" in group.devices[0].ctl("log", "--all").stdout, False, "a sidecar in the log")
 
 
 def a_leftover_journal_does_not_hide_a_transaction(group: Group) -> None:

@@ -118,7 +118,8 @@ Examples:
 pub(super) const LOG_HELP: &str =
     "Events are listed in causal order, newest first. The times shown come from each
 author's clock and may be out of order. Automatic locks and other bookkeeping
-are hidden unless you use --all or --json.
+are hidden unless you use --all or --json. A burst of file changes by one
+device is summarized in one row; --all lists each change.
 
 TIME is a local time ('2026-11-22 17:00') or an age (90m, 2h, 3d).
 

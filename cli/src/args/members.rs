@@ -44,7 +44,7 @@ selects all of their devices; write person:NAME if a device has the same name.
 To also revert a device's earlier changes, pass --cut the first sequence number
 to revert: the middle number of a version ID in `syncctl history`. If two
 machines shared one key (DEVICE_FORKED), numbers can be ambiguous; pass
---cut-event an event ID from `syncctl log` to revert only that machine's
+--cut-event an event ID from `syncctl log --all` to revert only that machine's
 changes. Members that the device removed after the cut stay removed.
 
 Examples:

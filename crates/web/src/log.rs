@@ -1,5 +1,6 @@
 //! The audit log view.
 
+mod bursts;
 mod export;
 mod filter;
 
@@ -17,14 +18,17 @@ use self::filter::{Change, FIELDS, Filter, Found, KINDS, kind};
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};
-use super::{Site, time};
+use super::{Site, files, merges, time};
 
 pub(super) const EXPORT: &str = "/log.csv";
 
-/// A page ends once it has this many events.
+/// A page ends once it has this many rows, or this many changes.
 const ENOUGH: usize = 30;
-/// Changes that are shown of each.
-const ITEMS: u32 = 10;
+const ENOUGH_CHANGES: usize = 5_000;
+/// A row with more file changes is collapsed.
+const FEW: usize = 3;
+/// Changes that an expanded row lists.
+const MAX_LISTED: usize = 500;
 /// How long a filter searches before the page offers to continue.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
@@ -46,7 +50,9 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         @if let Some(problem) = &problem { (ui::notice(&ui::failure(problem))) }
         @else {
             section {
-                @if !found.is_empty() { ul.rows.log { @for (event, changes) in &found { (row(visitor, event, changes)) } } }
+                @if !found.is_empty() {
+                    ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, files::may_write(site))) } }
+                }
                 @else if next.is_empty() { (ui::empty("log", "No matching events", "Change or clear the filters.")) }
                 @else { (ui::empty("log", "No matches so far", "Older events have not been searched yet.")) }
                 @if !next.is_empty() {
@@ -61,11 +67,11 @@ async fn search(site: &Site, query: &Query) -> Result<(Found, String), Status> {
     let filter = Filter::of(&*site.rpcs, query).await?;
     let (mut found, mut token, deadline) = (Vec::new(), query.text("from"), Instant::now() + SEARCH_TIME);
     loop {
-        let (mut page, next) = filter.page(&*site.rpcs, token, Some(ITEMS)).await?;
-        page.iter_mut()
-            .for_each(|(_, changes)| changes.truncate(ITEMS as usize));
+        let (mut page, next) = filter.page(&*site.rpcs, token, true).await?;
         found.append(&mut page);
-        if next.is_empty() || found.len() >= ENOUGH || Instant::now() >= deadline {
+        let changes: usize = found.iter().map(|(_, changes)| changes.len()).sum();
+        let is_full = changes >= ENOUGH_CHANGES || bursts::split(&found).count() >= ENOUGH;
+        if next.is_empty() || is_full || Instant::now() >= deadline {
             return Ok((found, next));
         }
         token = next;
@@ -109,8 +115,12 @@ fn form(site: &Site, visitor: &Visitor, query: &Query) -> Markup {
     }
 }
 
-fn row(visitor: &Visitor, event: &v1::Event, changes: &[Change]) -> Markup {
-    let more = u64::from(event.items_total).saturating_sub(changes.len() as u64);
+fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -> Markup {
+    let (event, changes) = &burst[0];
+    let [began, ended] =
+        [&burst[burst.len() - 1].0, event].map(|it| it.time.map(time::local).unwrap_or_default());
+    let all = burst.iter().flat_map(|(_, changes)| changes);
+    let (routine, notable): (Vec<_>, Vec<_>) = all.partition(|change| bursts::is_routine(change));
     let (mood, symbol) = match changes
         .first()
         .map(|change| (change.item.void, kind(&change.item)))
@@ -128,15 +138,36 @@ fn row(visitor: &Visitor, event: &v1::Event, changes: &[Change]) -> Markup {
     let content = html! {
         div.title {
             strong { (event.author.as_ref().map(device_text).unwrap_or_default()) }
-            span.faint { (event.time.map(time::local).unwrap_or_default()) }
+            span.faint { @if began != ended { (began) " to " } (ended) }
         }
-        @for change in changes {
-            p.text { (sentence(change).markup(visitor)) @if change.item.void { " " (ui::badge(Mood::Bad, "Rejected")) } }
-        }
+        (list(visitor, &notable, may_write))
+        @if routine.len() <= FEW { (list(visitor, &routine, may_write)) }
+        @else { details { summary { (bursts::summary(&routine)) } (list(visitor, &routine, may_write)) } }
         @if changes.is_empty() { p { "acknowledged earlier events" } }
-        @if more > 0 { p { "and " (counted(more, "more change", "more changes")) } }
     };
     ui::row(&ui::tile(mood, symbol), &content, &html! {})
+}
+
+fn list(visitor: &Visitor, changes: &[&Change], may_write: bool) -> Markup {
+    let more = changes.len().saturating_sub(MAX_LISTED) as u64;
+    html! {
+        @for change in changes.iter().take(MAX_LISTED) {
+            @if let Some(merge) = merge_of(change) {
+                p.text { (Sentence(String::new(), &merge.path, format!(": {}", merge.summary())).markup(visitor)) }
+                @if may_write { (merges::undo_button(visitor, merge)) }
+            } @else {
+                p.text { (sentence(change).markup(visitor)) @if change.item.void { " " (ui::badge(Mood::Bad, "Rejected")) } }
+            }
+        }
+        @if more > 0 { p { "and " (counted(more, "more change", "more changes")) "; the CSV export has them all" } }
+    }
+}
+
+const fn merge_of(change: &Change) -> Option<&v1::Merge> {
+    match &change.item.what {
+        Some(What::Put(put)) => put.merge.as_ref(),
+        _ => None,
+    }
 }
 
 /// What a change's author did: text, a path that leads to its versions, and more text.

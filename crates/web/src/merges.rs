@@ -38,8 +38,8 @@ pub(super) fn undo_button(visitor: &Visitor, merge: &v1::Merge) -> Markup {
         merge.version.as_bytes(),
     );
     html! {
-        @if let Some(command) = merge.undo_command() {
-            (visitor.form(&action, &html! { button.quiet title=(command) { "Undo merge" } }))
+        @if merge.undo_command().is_some() {
+            (visitor.form(&action, &html! { button.quiet { "Undo merge" } }))
         }
     }
 }

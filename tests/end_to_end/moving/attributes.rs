@@ -84,7 +84,7 @@ fn a_renamed_directory_keeps_its_local_attributes() -> Result<()> {
         rename(&group[0], from, to)?;
         group[0].write(&format!("{from}/new"), from)?;
         eventually("the rename", || {
-            Ok(group[0].ctl_ok(["log"])?.contains(&format!("{to}/")))
+            Ok(group[0].ctl_ok(["log", "--all"])?.contains(&format!("{to}/")))
         })?;
     }
     group.devices[1].start()?;

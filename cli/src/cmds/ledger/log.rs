@@ -4,7 +4,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::follow_events_response::Change;
 use serde::Serialize;
 
-use super::event::{EventJson, heading, lines};
+use super::event::{EventJson, heading, lines, summarized};
 use crate::args::LogArgs;
 use crate::exit::Failure;
 use crate::output::{Stop, table};
@@ -16,6 +16,8 @@ const DEFAULT_LIMIT: u32 = 100;
 const DEFAULT_BEFORE: u32 = 10;
 /// Events in one answer, at most.
 const PAGE: u32 = 1_000;
+/// All items that an event can have.
+const ALL_ITEMS: u32 = 4_096;
 
 #[derive(Debug, Serialize)]
 struct Json {
@@ -55,6 +57,7 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         order: order.into(),
         oldest_first: args.oldest_first,
         brief: !session.out.json && !args.all,
+        max_items: if session.out.json { 0 } else { ALL_ITEMS },
         ..Default::default()
     };
     let listed = pages(session, request, args.limit.unwrap_or(DEFAULT_LIMIT)).await?;
@@ -64,7 +67,9 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         events: listed.events.iter().map(EventJson::of).collect(),
         more: listed.more,
     };
-    session.out.answer(&json, || render(&listed, args.all))
+    session
+        .out
+        .answer(&json, || render(&listed, args.all, args.path.is_some()))
 }
 
 /// Asks for pages until there are enough events.
@@ -96,10 +101,20 @@ async fn pages(
     }
 }
 
-fn render(listed: &Listed, all: bool) -> String {
-    let mut rows = vec![heading(all)];
-    rows.extend(listed.events.iter().flat_map(|event| lines(event, all)));
+fn render(listed: &Listed, all: bool, has_path: bool) -> String {
+    let (mut rows, has_summary) = if all || has_path {
+        (
+            listed.events.iter().flat_map(|event| lines(event, all)).collect(),
+            false,
+        )
+    } else {
+        summarized(&listed.events)
+    };
+    rows.insert(0, heading(all));
     let mut text = table(&rows);
+    if has_summary {
+        text.push_str("For every change and event ID, use --all\n");
+    }
     if listed.more {
         text.push_str("For more events, use -n N\n");
     }

@@ -24,14 +24,17 @@ const HEADER: &str =
 pub(crate) async fn export(site: &Site, query: &Query) -> Result<Response<Body>, Status> {
     let (filter, rpcs) = (Filter::of(&*site.rpcs, query).await?, site.rpcs.clone());
     // A bad filter must fail before the download begins. A later failure aborts it, so that it cannot pass as complete.
-    let (first, token) = filter.page(&*rpcs, String::new(), None).await?;
+    let (first, token) = filter.page(&*rpcs, String::new(), false).await?;
     let rest = stream::try_unfold(token, move |token| {
         let (filter, rpcs) = (filter.clone(), rpcs.clone());
         async move {
             if token.is_empty() {
                 return Ok(None);
             }
-            let (found, token) = filter.page(&*rpcs, token, None).await.map_err(io::Error::other)?;
+            let (found, token) = filter
+                .page(&*rpcs, token, false)
+                .await
+                .map_err(io::Error::other)?;
             Ok::<_, io::Error>(Some((rows(&found)?, token)))
         }
     });

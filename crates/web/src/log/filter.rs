@@ -15,14 +15,15 @@ use crate::time;
 /// The parameters of a filter.
 pub(super) const FIELDS: [&str; 5] = ["device", "path", "kind", "since", "until"];
 /// The values of `kind`, and their labels.
-pub(super) const KINDS: [(&str, &str); 7] = [
-    ("", "Everything"),
+pub(super) const KINDS: [(&str, &str); 8] = [
+    ("", "All changes"),
     ("write", "Added or changed"),
     ("delete", "Deleted"),
     ("move", "Moved"),
     ("lock", "Locks"),
     ("member", "Members and invites"),
     ("rejected", "Rejected"),
+    ("all", "With bookkeeping"),
 ];
 /// Events in one request.
 const PAGE: i32 = 50;
@@ -78,15 +79,15 @@ impl Filter {
         })
     }
 
-    /// Returns the matches among the next events, and the token of those after them. With `most`, bookkeeping is omitted, and
-    /// events may be cut to so many items.
+    /// Returns the matches among the next events, and the token of those after them. With `is_brief`, bookkeeping is omitted
+    /// unless the filter asks for it.
     pub(super) async fn page(
         &self,
         rpcs: &dyn FolderApi,
         token: String,
-        most: Option<u32>,
+        is_brief: bool,
     ) -> Result<(Found, String), Status> {
-        let filters_items = !self.kind.is_empty() || self.is_directory();
+        let filters_items = !matches!(&*self.kind, "" | "all") || self.is_directory();
         let request = v1::ListEventsRequest {
             path: if self.is_file {
                 self.path.clone()
@@ -97,10 +98,8 @@ impl Filter {
             since: self.since.map(|since| time::system(since).into()),
             page_size: PAGE,
             page_token: token,
-            max_items: most
-                .filter(|_| !filters_items)
-                .unwrap_or(u32::try_from(MAX_ITEMS).unwrap_or(u32::MAX)),
-            brief: most.is_some(),
+            max_items: u32::try_from(MAX_ITEMS).unwrap_or(u32::MAX),
+            brief: is_brief && self.kind != "all",
             ..Default::default()
         };
         let page = rpcs.list_events(Request::new(request)).await?.into_inner();
@@ -118,9 +117,6 @@ impl Filter {
                     changes.extend(self.has_path(&paths).then_some(Change { item, paths }));
                 }
             }
-            if filters_items {
-                event.items_total = u32::try_from(changes.len()).unwrap_or(u32::MAX);
-            }
             if !(filters_items && changes.is_empty()) {
                 found.push((event, changes));
             }
@@ -134,7 +130,7 @@ impl Filter {
 
     fn has_kind(&self, item: &v1::EventItem) -> bool {
         match &*self.kind {
-            "" => true,
+            "" | "all" => true,
             "rejected" => item.void,
             wanted => wanted == kind(item).0,
         }

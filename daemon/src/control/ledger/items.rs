@@ -72,11 +72,14 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
             Item::LockGrant(grant) => !grant.durable,
             Item::LockEnd(end) => leases.contains(&end.grant),
             Item::Reviewed { .. } => is_restore,
+            Item::Unknown {
+                tag: TAG_CAPABILITIES,
+            } => true,
             _ => shown.path.is_none() && moves.iter().any(|moved| is_part_of(item, moved)),
         };
         items.retain(|(index, item)| is_void(index) || !is_implied(item));
         // Annotations summarize the event, so the limit must not cut them off.
-        items.sort_by_key(|(_, item)| !matches!(item, Item::Unknown { tag } if *tag != TAG_CAPABILITIES));
+        items.sort_by_key(|(_, item)| !matches!(item, Item::Unknown { .. }));
         total = items.len();
     }
     let mut moves = moves.into_iter();

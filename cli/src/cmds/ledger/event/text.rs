@@ -186,20 +186,24 @@ pub(in crate::cmds::ledger) fn lines(event: &v1::Event, with_role: bool) -> Vec<
     } else if changes.is_empty() {
         changes.push(if event.void { VOID } else { "no changes" }.to_owned());
     }
-    let row = |change: String| {
-        let mut row: Vec<String> = vec![
-            event.id.chars().take(ID_SHOWN).collect(),
-            time(event),
-            author(event),
-        ];
-        row.extend(with_role.then(|| role_then(event).to_owned()));
-        row.push(change);
-        row
-    };
-    changes.into_iter().map(row).collect()
+    changes
+        .into_iter()
+        .map(|change| row(event, with_role, change))
+        .collect()
 }
 
-fn change(item: &v1::EventItem) -> String {
+pub(super) fn row(event: &v1::Event, with_role: bool, change: String) -> Vec<String> {
+    let mut row: Vec<String> = vec![
+        event.id.chars().take(ID_SHOWN).collect(),
+        time(event),
+        author(event),
+    ];
+    row.extend(with_role.then(|| role_then(event).to_owned()));
+    row.push(change);
+    row
+}
+
+pub(super) fn change(item: &v1::EventItem) -> String {
     let [verb, object, details] = judged(item);
     match &item.what {
         _ if details.is_empty() => format!("{verb} {object}"),

@@ -1,0 +1,77 @@
+//! Summarizes the file changes that a device made in quick succession. The web UI's log applies the same rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::event_item::What;
+
+use super::text::{change, lines, row};
+use crate::output::{counted, escape};
+
+/// The longest pause within a burst.
+const MAX_GAP_SECONDS: u64 = 60;
+/// More file changes than this become one row.
+const FEW: usize = 3;
+
+/// Returns the rows of the events, and whether any is a summary.
+pub(in crate::cmds::ledger) fn summarized(events: &[v1::Event]) -> (Vec<Vec<String>>, bool) {
+    let (mut rows, mut has_summary) = (Vec::new(), false);
+    for burst in events.chunk_by(continues) {
+        let items = || burst.iter().flat_map(|event| &event.items);
+        let changes: Vec<_> = items().filter_map(routine).collect();
+        if changes.len() <= FEW || !burst.iter().all(is_complete) {
+            rows.extend(burst.iter().flat_map(|event| lines(event, false)));
+            continue;
+        }
+        let notable = items().filter(|item| routine(item).is_none()).map(change);
+        rows.extend(
+            notable
+                .chain([summary(&changes)])
+                .map(|text| row(&burst[0], false, text)),
+        );
+        has_summary = true;
+    }
+    (rows, has_summary)
+}
+
+const fn is_complete(event: &v1::Event) -> bool {
+    !event.void && event.items.len() == event.items_total as usize
+}
+
+fn continues(a: &v1::Event, b: &v1::Event) -> bool {
+    let seconds = |event: &v1::Event| event.time.unwrap_or_default().seconds;
+    let can_join =
+        |event: &v1::Event| is_complete(event) && event.items.iter().all(|item| routine(item).is_some());
+    a.author == b.author && seconds(a).abs_diff(seconds(b)) <= MAX_GAP_SECONDS && can_join(a) && can_join(b)
+}
+
+/// Returns the verb and path of a file change; `None` if the item must stay visible. Both items of a move give the same answer.
+fn routine(item: &v1::EventItem) -> Option<(&'static str, &[u8])> {
+    match item.what.as_ref().filter(|_| !item.void)? {
+        What::Put(put) if put.merge.is_some() => None,
+        What::Put(put) if put.moved_from.is_empty() => Some(("write", &put.path)),
+        What::Put(put) => Some(("move", &put.path)),
+        What::Del(del) if del.moved_to.is_empty() => Some(("delete", &del.path)),
+        What::Del(del) => Some(("move", &del.moved_to)),
+        _ => None,
+    }
+}
+
+fn summary(changes: &[(&str, &[u8])]) -> String {
+    let mut by_verb = BTreeMap::<&str, BTreeSet<&[u8]>>::new();
+    for (verb, path) in changes {
+        by_verb.entry(verb).or_default().insert(path);
+    }
+    let parts = by_verb.into_iter().map(|(verb, mut paths)| {
+        let first = escape(paths.pop_first().unwrap_or_default());
+        match paths.len() as u64 {
+            0 => format!("{verb} {first}"),
+            others => format!("{verb} {first} and {}", counted(others, "other", "others")),
+        }
+    });
+    format!(
+        "{} changes: {}",
+        changes.len(),
+        parts.collect::<Vec<_>>().join("; ")
+    )
+}
