@@ -30,6 +30,7 @@ FLAGS = [
 DESKTOP, PHONE = (1280, 800), (390, 844)
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 TAB, ENTER, ESCAPE = "\ue004", "\ue007", "\ue00c"
+LEFT, RIGHT = "\ue012", "\ue014"
 
 # Finds a visible control by its accessible name, within the innermost row or section that contains some text.
 FIND = """
@@ -60,7 +61,7 @@ AUDIT = """
 const [isDark, width, done] = arguments;
 const runOnly = isDark ? { type: "rule", values: ["color-contrast", "link-in-text-block"] } : undefined;
 // An open menu covers other controls on purpose.
-const scope = document.querySelector(".switcher[open]") ?? document;
+const scope = document.querySelector(".switcher[open], .file-menu[open]") ?? document;
 axe.run(scope, { resultTypes: ["violations"], runOnly, preload: false, rules: { "target-size": { enabled: !isDark } } }).then(
   ({ violations }) => done([
     ...violations.filter(({ impact }) => impact === "serious" || impact === "critical")

@@ -100,8 +100,8 @@ fn side(visitor: &Visitor, path: &[u8], version: &v1::PathVersion, copy: &[u8], 
     html! {
         div.side {
             strong { (version.author.as_ref().map(device_text).unwrap_or_default()) }
-            @if copy.is_empty() { (ui::badge(Mood::Well, "Current file")) }
-            @else { span title=(escape(copy)) { (ui::badge(Mood::Look, "Conflict copy")) } }
+            @if copy.is_empty() { (ui::badge(Mood::Idle, "Current file")) }
+            @else { span title=(escape(copy)) { (ui::badge(Mood::Idle, "Conflict copy")) } }
             p.faint { span.nowrap { (version.time.map(time::local).unwrap_or_default()) } ", " span.nowrap { (size(version.size)) } }
             (differences::picture(visitor, path, version))
             div.acts { (keep) @if version.kind() == v1::VersionKind::File { a href=(download) { "Download" } } }

@@ -211,7 +211,7 @@ fn split(versions: [&v1::PathVersion; 2], hunks: &[Hunk], all: &str) -> Markup {
                     break;
                 }
                 rows.push(html! {
-                    @for cell in cells { @if let Some((stands, text)) = cell { (line(*stands, text)) } @else { span {} } }
+                    @for cell in cells { @if let Some((stands, text)) = cell { (side_line(*stands, text)) } @else { span {} } }
                 });
             }
         }
@@ -273,14 +273,23 @@ fn lines(hunks: &[Hunk], most: usize, all: Option<&str>) -> Markup {
     }
 }
 
-fn line(stands: Stands, text: &[u8]) -> Markup {
+fn line_text(text: &[u8]) -> Markup {
     let whole = text.strip_suffix(b"\n");
     let mut shown = escape_line(whole.unwrap_or(text));
     if let Some((end, _)) = shown.char_indices().nth(MAX_LINE) {
         shown.truncate(end);
         shown.push('\u{2026}');
     }
-    let rest = html! { (shown) @if whole.is_none() { i { " (no newline at end of file)" } } };
+    html! { (shown) @if whole.is_none() { i { " (no newline at end of file)" } } }
+}
+
+/// Neither side of a conflict is the older one, so both get the same mark.
+fn side_line(stands: Stands, text: &[u8]) -> Markup {
+    html! { @if stands == Stands::Both { (line(stands, text)) } @else { mark { "\u{2022} " (line_text(text)) } } }
+}
+
+fn line(stands: Stands, text: &[u8]) -> Markup {
+    let rest = line_text(text);
     html! {
         @match stands {
             Stands::Both => span { "  " (rest) },

@@ -1,5 +1,47 @@
-// Uploads, and the fallback for images that have no thumbnail.
+// Optional conveniences of the file browser: closing menus, the viewer's keys and path suggestions.
+(() => {
+  const openMenus = () => document.querySelectorAll(".file-menu[open]");
+  document.addEventListener("click", ({ target }) => {
+    for (const menu of openMenus()) {
+      if (target instanceof Element && (!menu.contains(target) || target.closest("a"))) {
+        menu.removeAttribute("open");
+      }
+    }
+  });
+  document.addEventListener("toggle", () => openMenus()[0]?.lastElementChild?.scrollIntoView({ block: "nearest" }), true);
+  document.addEventListener("keydown", (event) => {
+    if (event.altKey || event.ctrlKey || event.metaKey) {
+      return;
+    }
+    for (const menu of event.key === "Escape" ? openMenus() : []) {
+      menu.removeAttribute("open");
+      menu.querySelector("summary")?.focus();
+    }
+    const link = document.querySelector(`.viewer [aria-keyshortcuts="${CSS.escape(event.key)}"]`);
+    if (link instanceof HTMLElement) {
+      link.click();
+    }
+  });
 
+  // A reload must not repeat the download of "Lock and download".
+  if (location.search.includes("&download=")) {
+    history.replaceState(null, "", location.href.replace(/&download=[^&#]*/, ""));
+  }
+
+  const field = document.querySelector("[data-paths]");
+  if (field instanceof HTMLInputElement) {
+    field.addEventListener("input", async () => {
+      const q = field.value;
+      const answer = await fetch(`${field.dataset.paths}?${new URLSearchParams({ q })}`).catch(() => null);
+      const options = answer?.ok ? await answer.text() : "";
+      if (field.list && field.value === q) {
+        field.list.innerHTML = options;
+      }
+    });
+  }
+})();
+
+// Uploads, and the fallback for images that have no thumbnail.
 (() => {
   /** @param {EventTarget | null} image */
   const hide = (image) => image instanceof HTMLImageElement && image.closest(".thumb, .picture")?.classList.add("failed");
@@ -9,9 +51,10 @@
   const ids = ["upload", "exists", "dropzone", "uploads", "upload-status"];
   const [chooser, exists, zone, list, summary] = ids.map((id) => document.getElementById(id));
   const form = chooser?.closest("form");
-  if (!(chooser instanceof HTMLInputElement && exists instanceof HTMLSelectElement && form && zone && list && summary)) {
+  if (!(chooser instanceof HTMLInputElement && form && zone && list && summary)) {
     return;
   }
+  const policy = () => (exists instanceof HTMLSelectElement ? exists.value : "keep");
   const fields = new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, String(value)]));
 
   /**
@@ -133,13 +176,13 @@
     // The results above stay correct if the listing cannot be loaded.
     await refresh().catch(() => {});
     if (!running) {
-      summary.textContent = `Uploaded ${stored} of ${done}.`;
+      summary.textContent = chooser.multiple ? `Uploaded ${stored} of ${done}.` : "Finished.";
     }
   };
 
   chooser.addEventListener("change", () => {
     for (const file of chooser.files ?? []) {
-      uploads.push(new Upload(file, exists.value, list));
+      uploads.push(new Upload(file, policy(), list));
     }
     chooser.value = "";
     run();
@@ -157,9 +200,11 @@
       const file = item.getAsFile();
       if (file) {
         event.preventDefault();
-        const upload = new Upload(file, exists.value, list);
+        const upload = new Upload(file, policy(), list);
         if (item.webkitGetAsEntry()?.isDirectory) {
           upload.refusal = "A directory cannot be uploaded; create it and upload its files.";
+        } else if (!chooser.multiple && event.dataTransfer?.files.length !== 1) {
+          upload.refusal = "Drop only one file.";
         }
         uploads.push(upload);
       }

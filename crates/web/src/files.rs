@@ -3,16 +3,21 @@
 //! Bytes of a synced file reach the browser in three ways only, none of which it can execute: as an attachment of an opaque type
 //! ([`content`]), as escaped text in a page, and as an image that the daemon has encoded itself ([`thumbnails`]).
 
+pub(super) mod actions;
 pub(super) mod content;
 mod deleted;
 mod directory;
 mod listing;
+mod menu;
 mod natural;
 mod restore;
 mod state;
+pub(super) mod suggestions;
+mod symbols;
 pub(super) mod thumbnails;
 pub(super) mod upload;
 mod versions;
+mod viewer;
 
 use std::sync::Mutex;
 
@@ -26,16 +31,16 @@ use p2p_sync_proto::words::escape;
 use tonic::Status;
 
 pub(super) use self::restore::restore;
-use super::frame::Reply;
+use super::frame::{Reply, page_of};
 use super::guard::Refusal;
-use super::query::{Query, link};
+use super::query::{Query, encoded, link};
 use super::routes::Call;
 use super::sessions::Visitor;
 use super::ui::icon;
 use super::{Site, differences, parts, ui};
 
 /// The paths that [`look`] serves.
-pub(super) const VIEWS: [&str; 8] = [
+pub(super) const VIEWS: [&str; 13] = [
     "/files",
     "/file",
     "/deleted",
@@ -44,6 +49,11 @@ pub(super) const VIEWS: [&str; 8] = [
     "/compare",
     "/download",
     "/thumbnail",
+    "/photo",
+    "/files/rename",
+    "/files/delete",
+    upload::PATH,
+    suggestions::PATH,
 ];
 
 /// Entries on one page.
@@ -77,6 +87,18 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         "/directories" => ("Selective sync", directories(site, visitor, query).await?),
         "/restore" => ("Restore", restore::preview(site, visitor, query).await?),
         "/compare" => ("Differences", differences::view(site, visitor, query).await?),
+        "/photo" => ("Photo", viewer::view(site, visitor, query).await?),
+        "/files/rename" => ("Rename", actions::rename_form(site, visitor, query).await?),
+        "/files/delete" => ("Delete", actions::delete_form(site, visitor, query).await?),
+        upload::PATH => (
+            "Upload and unlock",
+            upload::unlock_form(site, visitor, query).await?,
+        ),
+        suggestions::PATH => {
+            return Ok(Reply::Raw(page_of(
+                &suggestions::options(site, &query.text("q")).await,
+            )));
+        }
         "/download" => return content::download(site, call).await.map(Reply::Raw),
         "/thumbnail" => return thumbnails::serve(site, query).await.map(Reply::Raw),
         _ => return Err(Refusal::not_found()),
@@ -105,6 +127,40 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 /// Returns the request's path; `None` is the whole folder.
 fn path_of(query: &Query) -> Result<Option<RelPath>, Status> {
     argument::rel_path(query.get("path").unwrap_or_default().to_vec())
+}
+
+/// Returns the parameters of the listing that a request came from. `back` is a query string, never a URL.
+fn origin(query: &Query) -> Query {
+    let parent = path_of(query).ok().flatten().and_then(|path| path.parent());
+    let default = format!("path={}", encoded(bytes(parent.as_ref())));
+    Query::parse(query.get("back").unwrap_or(default.as_bytes()))
+}
+
+/// Returns the query string that selects a listing.
+fn listing_parameters(listing: &Query) -> String {
+    let names = ["path", "dir", "q", "at", "view", "sort", "skip"];
+    let fields = names
+        .iter()
+        .filter_map(|name| Some(format!("{name}={}", encoded(listing.get(name)?))));
+    fields.collect::<Vec<_>>().join("&")
+}
+
+/// Returns the URL of the listing that a request came from.
+pub(super) fn back(query: &Query) -> String {
+    format!("/files?{}", listing_parameters(&origin(query)))
+}
+
+/// Returns the URL of a view or an action for a path, which leads back to a listing.
+fn from_listing(to: &str, path: &RelPath, listing: &Query) -> String {
+    link(
+        &link(to, "path", path.as_bytes()),
+        "back",
+        listing_parameters(listing).as_bytes(),
+    )
+}
+
+fn required_path(query: &Query) -> Result<RelPath, Status> {
+    argument::path(query.get("path").unwrap_or_default().to_vec())
 }
 
 fn bytes(path: Option<&RelPath>) -> &[u8] {
@@ -183,7 +239,7 @@ fn search_field(query: &Query, label: &str) -> Markup {
     html! {
         input type="search" name="q" value=(query.text("q")) aria-label=(label) placeholder=(label)
             autocomplete="off" spellcheck="false";
-        button.quiet { (icon("search")) "Search" }
+        button.quiet { (icon("search")) span.caption { "Search" } }
     }
 }
 

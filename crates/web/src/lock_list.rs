@@ -9,6 +9,7 @@ use p2p_sync_proto::words::{device_text, escape};
 use tonic::{Request, Status};
 
 use super::admin::LOCKS;
+use super::files::suggestions;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};
@@ -30,7 +31,7 @@ async fn list(site: &Site) -> Result<v1::ListLocksResponse, Status> {
 }
 
 /// Identifies one grant, so that a stale page cannot end a later lock on the same path.
-fn grant(lock: &v1::Lock) -> String {
+pub(super) fn grant(lock: &v1::Lock) -> String {
     format!("{}-{}", lock.epoch, lock.number)
 }
 
@@ -72,9 +73,12 @@ fn terms(lock: &v1::Lock) -> Markup {
 
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = list(site).await?;
+    let options = suggestions::options(site, "").await;
     let fields = html! {
         label for="path" { "File or directory" }
-        input id="path" name="path" type="text" placeholder="plans/floor.dwg" required autocapitalize="none";
+        input id="path" name="path" type="text" placeholder="plans/floor.dwg" required autocapitalize="none"
+            autocomplete="off" list="paths" data-paths=(visitor.at(suggestions::PATH));
+        datalist #paths { (options) }
         label for="note" { "Note (optional)" }
         input id="note" name="note" type="text" autocomplete="off";
         label for="hours" { "Release" }

@@ -5,10 +5,10 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape};
 use tonic::{Request, Status};
 
-use super::Site;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{Mood, icon};
+use super::{Site, files};
 
 /// The locks that are held.
 #[derive(Debug, Default)]
@@ -27,28 +27,60 @@ impl Locks {
             Some(below) => locked.directory && below.starts_with(b"/"),
             None => false,
         };
-        self.0.iter().find(|lock| lock.paths.iter().any(covers))
+        let covering = self.0.iter().filter(|lock| lock.paths.iter().any(covers));
+        covering.min_by_key(|lock| lock.is_automatic())
+    }
+
+    /// Returns this device's manual lock on exactly this path.
+    pub(super) fn own(&self, path: &[u8]) -> Option<&v1::Lock> {
+        let mut manual = self.0.iter().filter(|lock| lock.mine && !lock.is_automatic());
+        manual.find(|lock| lock.paths.iter().any(|locked| locked.path == path))
+    }
+
+    /// Returns whether a path has no lock, or only one that gives way to a manual lock.
+    pub(super) fn can_lock(&self, path: &[u8]) -> bool {
+        self.covering(path)
+            .is_none_or(|lock| lock.note == v1::Lock::SAVE_NOTE || (lock.mine && lock.is_automatic()))
+    }
+
+    pub(super) fn is_held_by_other(&self, path: &[u8]) -> bool {
+        self.covering(path).is_some_and(|lock| !lock.mine)
     }
 
     /// Returns the button that locks a file or releases this device's lock on it. `present` is its current version.
     pub(super) fn button(&self, visitor: &Visitor, path: &[u8], present: Option<&v1::PathVersion>) -> Markup {
         let form = |action: &str, fields: Markup| visitor.form(&link(action, "path", path), &fields);
-        // These give way to a manual lock.
-        let yields = |lock: &v1::Lock| lock.note == v1::Lock::SAVE_NOTE || (lock.mine && lock.is_automatic());
-        match self.covering(path).filter(|lock| !yields(lock)) {
-            Some(lock) if lock.mine && lock.paths.contains(&file(path)) => {
-                form("/unlock", html! { button.quiet { "Unlock" } })
-            }
-            None if present.is_some_and(|version| version.kind() == v1::VersionKind::File) => {
+        match self.own(path) {
+            Some(lock) if lock.paths.contains(&file(path)) => html! {
+                div.acts {
+                    (form("/unlock", html! { button.quiet { "Unlock" } }))
+                    a.button.quiet href=(link(&visitor.at(files::upload::PATH), "path", path)) { "Upload and unlock\u{2026}" }
+                }
+            },
+            None if self.can_lock(path)
+                && present.is_some_and(|version| version.kind() == v1::VersionKind::File) =>
+            {
                 let fields = html! {
                     div.acts {
                         input name="note" type="text" aria-label="Lock note" placeholder="Note (optional)" autocomplete="off";
                         button.quiet { "Lock" }
+                        button.quiet name="download" { "Lock and download" }
                     }
                 };
                 form("/lock", fields)
             }
             _ => html! {},
+        }
+    }
+
+    /// Starts the download that follows "Lock and download", if this device still holds the lock.
+    pub(super) fn download(&self, visitor: &Visitor, query: &Query) -> Markup {
+        html! {
+            @if let Some(path) = query.get("download").filter(|path| self.own(path).is_some()) {
+                @let url = link(&visitor.at("/download"), "path", path);
+                meta http-equiv="refresh" content={ "0; url=" (url) };
+                p.faint { "If the download does not start, " a href=(url) { "download " (escape(path)) } "." }
+            }
         }
     }
 
@@ -69,26 +101,46 @@ impl Locks {
     }
 }
 
-fn file(path: &[u8]) -> v1::LockedPath {
+pub(super) fn file(path: &[u8]) -> v1::LockedPath {
     v1::LockedPath {
         path: path.to_vec(),
         directory: false,
     }
 }
 
-pub(super) async fn lock(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
+fn target(query: &Query) -> v1::LockedPath {
+    v1::LockedPath {
+        path: query.get("path").unwrap_or_default().to_vec(),
+        directory: query.get("directory").is_some(),
+    }
+}
+
+/// Returns the view that has the button: a listing, or the file's page.
+pub(super) fn back(query: &Query) -> String {
+    match query.get("back") {
+        Some(_) => files::back(query),
+        None => link("/file", "path", &target(query).path),
+    }
+}
+
+/// Returns the view to go back to, and the result. `AcquireLock` answers only once the latest version is in the folder.
+pub(super) async fn lock(site: &Site, query: &Query, form: &Query) -> (String, Result<String, Status>) {
     let path = query.get("path").unwrap_or_default();
     let request = v1::AcquireLockRequest {
-        path: Some(file(path)),
+        path: Some(target(query)),
         note: form.text("note"),
         ..Default::default()
     };
-    site.rpcs.acquire_lock(Request::new(request)).await?;
-    Ok(format!("Locked {}.", escape(path)))
+    let granted = site.rpcs.acquire_lock(Request::new(request)).await;
+    let back = match form.get("download") {
+        Some(_) if granted.is_ok() => link(&back(query), "download", path),
+        _ => back(query),
+    };
+    (back, granted.map(|_| format!("Locked {}.", escape(path))))
 }
 
 pub(super) async fn unlock(site: &Site, query: &Query) -> Result<String, Status> {
-    release(site, file(query.get("path").unwrap_or_default())).await
+    release(site, target(query)).await
 }
 
 pub(super) async fn release(site: &Site, path: v1::LockedPath) -> Result<String, Status> {

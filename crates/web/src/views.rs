@@ -10,7 +10,7 @@ use super::dashboard::DASHBOARD;
 use super::frame::{self, QUESTIONS, Reply};
 use super::guard::Refusal;
 use super::now::Now;
-use super::query::{Query, link};
+use super::query::Query;
 use super::routes::Call;
 use super::site::{HUNG_AFTER, Report};
 use super::{Site, admin, conflicts, controls, files, locks, log, merges, overview, parts, questions, ui};
@@ -83,13 +83,17 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
 
 async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
-    let file = || link("/file", "path", query.get("path").unwrap_or_default());
     let (back, outcome) = match &*call.path {
         "/pause" => ("/".to_owned(), controls::pause(site).await),
         "/resume" => ("/".to_owned(), controls::resume(site).await),
         "/rescan" => ("/".to_owned(), controls::rescan(site).await),
-        "/lock" => (file(), locks::lock(site, query, form).await),
-        "/unlock" => (file(), locks::unlock(site, query).await),
+        "/lock" => locks::lock(site, query, form).await,
+        "/unlock" => (locks::back(query), locks::unlock(site, query).await),
+        "/files/rename" => files::actions::rename(site, query, form).await,
+        "/files/delete" => (
+            files::back(query),
+            files::actions::delete(site, query, form).await,
+        ),
         "/restore" => files::restore(site, query).await,
         files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
         "/mkdir" => files::upload::make_directory(site, query, form).await,

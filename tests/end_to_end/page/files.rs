@@ -116,7 +116,10 @@ fn encode(text: &str) -> String {
 
 fn listed(browser: &Browser, query: &str) -> Result<Vec<String>> {
     let page = get(browser, &format!("/files?{query}"))?.expect(200, "")?.text();
-    Ok(values(&page, r#"href="/file?path="#))
+    let mut links = values(&page, r#"href="/file?path="#);
+    // Each row's menu links to the same page.
+    links.retain(|link| !link.ends_with("#versions"));
+    Ok(links)
 }
 
 /// Returns the table row that shows a name.
@@ -331,6 +334,10 @@ fn names_stay_text_in_pages_headers_and_csv_cells() -> Result<()> {
         format!("/files?path={name}&at=2200-01-01"),
         format!("/files?q={name}&sort={name}&view={name}"),
         format!("/file?path={inner}"),
+        format!("/photo?path={inner}"),
+        format!("/files/rename?path={inner}&back={name}"),
+        format!("/files/delete?path={inner}&back={name}"),
+        "/paths".to_owned(),
         format!("/deleted?path={name}&q={name}"),
         format!("/restore?path={name}&at=2200-01-01"),
         format!("/log?path={name}"),

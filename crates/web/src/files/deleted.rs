@@ -6,11 +6,11 @@ use p2p_sync_core::tree::Node;
 use p2p_sync_daemon_api::files::{Deleted, NameFilter};
 use p2p_sync_proto::words::{device_text, escape, size};
 
-use super::{PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs};
+use super::{PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs, thumbnails};
 use crate::guard::Refusal;
 use crate::query::{Query, link};
 use crate::sessions::Visitor;
-use crate::ui::{self, Mood, icon};
+use crate::ui::{self, icon};
 use crate::{Site, time};
 
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
@@ -81,6 +81,12 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup 
             }
         }
     };
-    let symbol = if node.is_dir() { "folder" } else { "file" };
-    ui::row(&ui::tile(Mood::Idle, symbol), &content, &actions)
+    let has_thumbnail = matches!(node, Node::File { size, .. } if thumbnails::is_offered(path, *size));
+    let url = link(&visitor.at("/thumbnail"), "path", path);
+    let url = has_thumbnail.then(|| link(&url, "version", deleted.version.as_bytes()));
+    ui::row(
+        &thumbnails::small(node.is_dir(), path, url.as_deref()),
+        &content,
+        &actions,
+    )
 }

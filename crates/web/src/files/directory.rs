@@ -12,13 +12,14 @@ use p2p_sync_proto::words::{counted, escape, number, size};
 use super::listing::{self, Column, Details, Kind, Listing, ListingQuery};
 use super::state::{self, State};
 use super::{
-    PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs, thumbnails, upload,
+    PAGE, bytes, dir_of, from_listing, may_write, menu, pager, path_field, search_field, steps_to, tabs,
+    thumbnails, upload,
 };
 use crate::guard::Refusal;
 use crate::locks::Locks;
 use crate::query::{Query, link};
 use crate::sessions::Visitor;
-use crate::ui::{self, icon};
+use crate::ui::{self, Mood, icon};
 use crate::{Site, parts, time};
 
 /// Directory sizes need a pass over the ledger's tree, so larger folders show them only under "Selective sync".
@@ -37,6 +38,8 @@ struct ViewParams<'a> {
     query: &'a Query,
     wanted: ListingQuery,
     at: Option<Timestamp>,
+    locks: Locks,
+    may_change: bool,
 }
 
 struct Row {
@@ -48,35 +51,54 @@ struct Row {
     size: Option<u64>,
 }
 
-pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
+pub(super) fn listing_query(query: &Query) -> Result<ListingQuery, Refusal> {
     let at = time::parse(&query.text("at"))?;
     let sort = query.text("sort");
     let column = COLUMNS
         .iter()
         .find(|(_, name, _)| *name == sort.trim_start_matches('-'));
-    let wanted = ListingQuery {
+    Ok(ListingQuery {
         dir: dir_of(query)?,
         filter: NameFilter::new(&query.text("q")),
         at: at.map(time::system),
         column: column.map_or(Column::Name, |(column, ..)| *column),
         descending: sort.starts_with('-'),
         skip: usize::try_from(query.number("skip")).unwrap_or(usize::MAX),
+        photo: None,
+    })
+}
+
+pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
+    let (at, wanted) = (time::parse(&query.text("at"))?, listing_query(query)?);
+    let locks = match at {
+        None => Locks::held(site).await,
+        Some(_) => Locks::default(),
     };
     let listing = listing::list(site, wanted.clone()).await?;
-    let rows = rows(site, &wanted, &listing).await;
+    let rows = rows(site, &wanted, &listing, &locks).await;
     let place = ViewParams {
         visitor,
         query,
         wanted,
         at,
+        locks,
+        may_change: at.is_none() && may_write(site),
     };
+    let may_add = place.may_change && place.wanted.filter.is_empty();
     let dir = bytes(place.wanted.dir.as_ref());
     Ok(html! {
-        div.heading { (steps_to(&place.with(&["at", "view", "sort"]), dir)) }
+        (place.locks.download(visitor, query))
+        div.heading.files-heading {
+            (steps_to(&place.with(&["at", "view", "sort"]), dir))
+            div.acts {
+                @if may_add { (upload::button(visitor, dir)) }
+                (menu::popup("More", &html! { @if may_add { (upload::options(visitor, dir)) } (place.date_form()) }))
+            }
+        }
         (tabs(visitor, dir, "/files"))
         @if let Some(at) = at { (place.past(at, may_write(site))) }
-        @else if may_write(site) && place.wanted.filter.is_empty() { (upload::panel(visitor, dir)) }
-        section {
+        section #dropzone {
+            @if may_add { (upload::progress()) }
             (place.toolbar())
             div #listing {
                 @if rows.is_empty() { (place.empty()) }
@@ -88,20 +110,15 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     })
 }
 
-async fn rows(site: &Site, wanted: &ListingQuery, listing: &Listing) -> Vec<Row> {
+async fn rows(site: &Site, wanted: &ListingQuery, listing: &Listing, locks: &Locks) -> Vec<Row> {
     let is_now = wanted.at.is_none();
-    let locks = if is_now {
-        Locks::held(site).await
-    } else {
-        Locks::default()
-    };
     let is_small = site.rpcs.last_status().folder.unwrap_or_default().files_total <= MAX_FILES_FOR_SIZES;
     let mut sizes = BTreeMap::new();
     if is_now && is_small && listing.rows.iter().any(|(_, it)| it.kind == Kind::Directory) {
         let parts = parts::list(site, bytes(wanted.dir.as_ref())).await.parts;
         sizes.extend(parts.into_iter().map(|part| (part.path, part.bytes)));
     }
-    let (locks, sizes) = (&locks, &sizes);
+    let sizes = &sizes;
     let rows = listing.rows.iter().map(|(path, details)| async move {
         let is_dir = details.kind == Kind::Directory;
         Row {
@@ -164,14 +181,19 @@ impl ViewParams<'_> {
                 form.acts.grow role="search" method="get" action=(self.visitor.at("/files")) {
                     (self.hidden(&["at", "view", "sort"])) (search_field(self.query, label))
                 }
-                form.acts method="get" action=(self.visitor.at("/files")) {
-                    (self.hidden(&["view", "sort"]))
-                    input #at type="datetime-local" name="at" step="1" required aria-label="Date and time to browse"
-                        value=[self.at.map(time::field)];
-                    button.quiet { (icon("clock")) "Browse as of" }
-                }
-                @if self.query.text("view") == "grid" { a.button.quiet href=(other) { (icon("log")) "List" } }
-                @else { a.button.quiet href=(link(&other, "view", b"grid")) { (icon("image")) "Gallery" } }
+                @if self.query.text("view") == "grid" { a.button.quiet href=(other) { (icon("log")) span.caption { "List" } } }
+                @else { a.button.quiet href=(link(&other, "view", b"grid")) { (icon("image")) span.caption { "Gallery" } } }
+            }
+        }
+    }
+
+    fn date_form(&self) -> Markup {
+        html! {
+            form method="get" action=(self.visitor.at("/files")) {
+                (self.hidden(&["view", "sort"]))
+                label for="at" { "Browse as of" }
+                input #at type="datetime-local" name="at" step="1" required value=[self.at.map(time::field)];
+                button.quiet { (icon("clock")) "Show" }
             }
         }
     }
@@ -259,6 +281,7 @@ impl ViewParams<'_> {
     fn target(&self, row: &Row) -> String {
         match row.details.kind {
             Kind::Directory => link(&self.with(&["at", "view", "sort"]), "path", row.path.as_bytes()),
+            _ if self.has_thumbnail(row) => from_listing(&self.visitor.at("/photo"), &row.path, self.query),
             _ => self.of("/file", row.path.as_bytes()),
         }
     }
@@ -278,10 +301,30 @@ impl ViewParams<'_> {
         row.details.kind == Kind::File && (row.details.is_on_disk || self.at.is_some())
     }
 
+    fn has_thumbnail(&self, row: &Row) -> bool {
+        self.has_bytes(row) && thumbnails::is_offered(row.path.as_bytes(), row.details.size)
+    }
+
+    fn menu(&self, row: &Row) -> Markup {
+        let path = row.path.as_bytes();
+        let history = match row.details.kind {
+            Kind::Directory => link(&self.visitor.at("/log"), "path", path),
+            _ => self.of("/file", path) + "#versions",
+        };
+        let items = html! {
+            @if self.has_bytes(row) { (menu::item(&self.of("/download", path), "download", "Download")) }
+            (menu::item(&history, "clock", "History"))
+            @if self.may_change && row.details.is_on_disk {
+                (menu::changes(self.visitor, self.query, &self.locks, &row.path, row.details))
+            }
+        };
+        menu::popup(&format!("Actions for {}", self.name(row)), &items)
+    }
+
     fn picture(&self, row: &Row) -> Markup {
-        let has_thumbnail =
-            self.has_bytes(row) && thumbnails::is_offered(row.path.as_bytes(), row.details.size);
-        let url = has_thumbnail.then(|| self.of("/thumbnail", row.path.as_bytes()));
+        let url = self
+            .has_thumbnail(row)
+            .then(|| self.of("/thumbnail", row.path.as_bytes()));
         thumbnails::small(
             row.details.kind == Kind::Directory,
             row.path.as_bytes(),
@@ -307,26 +350,23 @@ impl ViewParams<'_> {
                     }
                 }
                 td.right.faint { @if row.details.mtime_ns != 0 { (time::of_nanos(row.details.mtime_ns)) } }
-                td.right {
-                    @if self.has_bytes(row) {
-                        a.tool href=(self.of("/download", row.path.as_bytes())) aria-label={ "Download " (name) } title="Download" {
-                            (icon("download"))
-                        }
-                    }
-                }
+                td.right { (self.menu(row)) }
             }
         }
     }
 
     fn card(&self, row: &Row) -> Markup {
-        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (badge(row)) (row.lock) } }
+        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (self.menu(row)) (badge(row)) (row.lock) } }
     }
 }
 
+/// The normal state is there only for screen readers.
 fn badge(row: &Row) -> Markup {
     html! {
         @if let Some(state) = row.state.as_ref().filter(|_| row.details.kind != Kind::Special) {
-            span.sync-state title=[(!state.detail.is_empty()).then_some(&state.detail)] { (ui::badge(state.mood, state.label)) }
+            span.sync-state.unseen[state.mood == Mood::Well] title=[(!state.detail.is_empty()).then_some(&state.detail)] {
+                (ui::badge(state.mood, state.label))
+            }
         }
     }
 }

@@ -16,7 +16,7 @@ use p2p_sync_folder::root_dir::{RootDir, fingerprint_of, lstat_at};
 use p2p_sync_platform::ext::OwnedFd;
 use p2p_sync_platform::fs::{FileType, RawStat as Stat, entries, status_of};
 
-use super::{PAGE, blocking, natural};
+use super::{PAGE, blocking, natural, thumbnails};
 use crate::Site;
 use crate::guard::Refusal;
 
@@ -92,6 +92,8 @@ pub(super) struct ListingQuery {
     pub(super) column: Column,
     pub(super) descending: bool,
     pub(super) skip: usize,
+    /// List only photos, starting with the one before this path instead of at `skip`.
+    pub(super) photo: Option<RelPath>,
 }
 
 #[derive(Debug)]
@@ -161,6 +163,10 @@ fn assemble(folder: &Path, wanted: &ListingQuery, known: Vec<Listed>) -> io::Res
         };
         Some(Details::of_stat(&stat.ok()??))
     };
+    if wanted.photo.is_some() {
+        let has_bytes = |it: &Candidate| wanted.at.is_some() || it.details.is_none_or(|it| it.is_on_disk);
+        candidates.retain(|it| !it.is_dir && thumbnails::is_image(&it.name) && has_bytes(it));
+    }
     if wanted.column != Column::Name {
         candidates.retain_mut(|it| {
             it.details = it.details.or_else(|| examine(&it.name));
@@ -168,9 +174,14 @@ fn assemble(folder: &Path, wanted: &ListingQuery, known: Vec<Listed>) -> io::Res
         });
     }
     let total = candidates.len();
-    let skip = wanted.skip.min(total.saturating_sub(1) / PAGE * PAGE);
-    let rows = page(&candidates, wanted, skip).into_iter();
-    let rows = rows.filter_map(|it| Some((path_of(&it.name)?, it.details.or_else(|| examine(&it.name))?)));
+    let photo = wanted
+        .photo
+        .as_ref()
+        .and_then(|path| path.as_bytes().get(start..));
+    let (skip, rows) = page(&candidates, wanted, photo);
+    let rows = rows
+        .into_iter()
+        .filter_map(|it| Some((path_of(&it.name)?, it.details.or_else(|| examine(&it.name))?)));
     Ok(Listing {
         rows: rows.collect(),
         total,
@@ -207,8 +218,12 @@ fn with_disk(dir: &OwnedFd, is_top: bool, known: Vec<Candidate>) -> io::Result<V
     Ok(found)
 }
 
-/// Directories come first in either direction.
-fn page<'c>(candidates: &'c [Candidate], wanted: &ListingQuery, skip: usize) -> Vec<&'c Candidate> {
+/// Returns the number of entries before the page, and the page. Directories come first in either direction.
+fn page<'c>(
+    candidates: &'c [Candidate],
+    wanted: &ListingQuery,
+    photo: Option<&[u8]>,
+) -> (usize, Vec<&'c Candidate>) {
     let mut keyed = Vec::with_capacity(candidates.len());
     for candidate in candidates {
         let value = match (wanted.column, &candidate.details) {
@@ -225,6 +240,14 @@ fn page<'c>(candidates: &'c [Candidate], wanted: &ListingQuery, skip: usize) -> 
         let (a, b) = if wanted.descending { (b, a) } else { (a, b) };
         if a.0 == b.0 { a.1.cmp(&b.1) } else { a.0.cmp(&b.0) }
     };
+    let skip = match photo.and_then(|name| keyed.iter().find(|it| it.2.name == name)) {
+        Some(photo) => keyed
+            .iter()
+            .filter(|it| order(it, photo).is_lt())
+            .count()
+            .saturating_sub(1),
+        None => wanted.skip.min(keyed.len().saturating_sub(1) / PAGE * PAGE),
+    };
     if skip > 0 {
         keyed.select_nth_unstable_by(skip, order);
     }
@@ -234,7 +257,10 @@ fn page<'c>(candidates: &'c [Candidate], wanted: &ListingQuery, skip: usize) -> 
         rest.select_nth_unstable_by(length, order);
     }
     rest[..length].sort_unstable_by(order);
-    rest[..length].iter().map(|(.., candidate)| *candidate).collect()
+    (
+        skip,
+        rest[..length].iter().map(|(.., candidate)| *candidate).collect(),
+    )
 }
 
 #[cfg(test)]
@@ -258,6 +284,7 @@ mod tests {
                     column,
                     descending,
                     skip: *skip,
+                    photo: None,
                 };
                 let known = ["y", "z"].map(|name| Listed {
                     path: RelPath::parse(name).unwrap(),

@@ -37,7 +37,7 @@ fn describe(why: v1::WhyResponse) -> State {
         (true, true) => None,
     };
     let lacking = listed(why.behind.iter().chain(&why.offline).map(device_text).collect());
-    let lacking = lacking.map(|names| format!("Up to date here; not confirmed by {names}."));
+    let lacking = lacking.map(|names| format!("This version is not confirmed by {names}."));
     let (mood, label, detail) = match why.cause() {
         _ if !why.failure.is_empty() => (Mood::Bad, "Not syncing", &*why.failure),
         PathCause::InSync if !why.copy_of.is_empty() => (Mood::Look, "Conflict copy", ""),

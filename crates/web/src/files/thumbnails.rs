@@ -20,9 +20,10 @@ use crate::{Site, frame, locked};
 
 /// The largest image file that is read.
 pub(super) const MAX_FILE: u64 = 32 << 20;
-/// The longest side of a thumbnail and of a preview.
+/// The longest side of a thumbnail, of a preview and of a photo in the viewer.
 const SMALL: u32 = 320;
 const LARGE: u32 = 1_280;
+const FULL: u32 = 1_920;
 /// Bytes of a folder's cache: several pages of thumbnails.
 const MAX_CACHED: usize = 8 << 20;
 /// What an entry of the cache takes besides its image.
@@ -94,11 +95,10 @@ pub(crate) fn is_offered(path: &[u8], size: u64) -> bool {
 
 /// Returns an entry's icon, covered by the thumbnail at `url` if there is one.
 pub(super) fn small(is_dir: bool, path: &[u8], url: Option<&str>) -> Markup {
-    let symbol = match is_dir {
-        true => "folder",
-        false if is_image(path) || has_extension(path, &[".heic", ".svg", ".tif", ".tiff"]) => "image",
-        false if has_extension(path, &[".txt", ".md", ".csv", ".pdf", ".odt", ".docx"]) => "text",
-        false => "file",
+    let symbol = if is_dir {
+        "folder"
+    } else {
+        super::symbols::of(path)
     };
     html! {
         span.thumb.busy[is_dir].idle[!is_dir] {
@@ -110,9 +110,13 @@ pub(super) fn small(is_dir: bool, path: &[u8], url: Option<&str>) -> Markup {
 
 /// Returns the preview of the image whose thumbnail is at `url`. The script shows the text if it cannot be loaded.
 pub(crate) fn large(url: &str, description: &str) -> Markup {
+    picture(url, "large", description)
+}
+
+pub(super) fn picture(url: &str, size: &str, description: &str) -> Markup {
     html! {
         div.picture {
-            img src={ (url) "&size=large" } alt=(description) loading="lazy";
+            img src={ (url) "&size=" (size) } alt=(description) loading="lazy";
             p.faint { "No preview: the image is too large, damaged, or not stored on a connected device." }
         }
     }
@@ -123,10 +127,10 @@ pub(super) async fn serve(site: &Site, query: &Query) -> Result<Response<Body>, 
     if content.size > MAX_FILE {
         return Err(too_large());
     }
-    let side = if query.text("size") == "large" {
-        LARGE
-    } else {
-        SMALL
+    let side = match &*query.text("size") {
+        "full" => FULL,
+        "large" => LARGE,
+        _ => SMALL,
     };
     let key = (content.tag.clone(), side);
     let cached = locked(&site.thumbnails.cache).get(&key);

@@ -11,19 +11,21 @@ use axum::http::{HeaderMap, Response, StatusCode};
 use futures::StreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 use p2p_sync_daemon_api::argument;
 use p2p_sync_daemon_api::files::{UploadRequest, Uploaded, WriteError};
 use p2p_sync_folder::installer::Incoming;
 use p2p_sync_proto::words::escape;
 use tonic::Status;
 
-use super::{blocking, bytes, path_of};
+use super::{back, blocking, bytes, path_of, required_path};
 use crate::guard::Refusal;
+use crate::locks::{self, Locks};
 use crate::query::{Query, link};
 use crate::routes::Call;
 use crate::sessions::Visitor;
-use crate::ui::icon;
-use crate::{Site, frame, locked};
+use crate::ui::{self, icon};
+use crate::{Site, frame, lock_list, locked};
 
 pub(crate) const PATH: &str = "/upload";
 const FORM_HEADER: &str = "p2p-sync-form";
@@ -41,34 +43,94 @@ pub(crate) fn split(path: &str, headers: &HeaderMap, body: Body) -> (Body, Optio
     (form.unwrap_or_default().into(), Some(body))
 }
 
-pub(super) fn panel(visitor: &Visitor, dir: &[u8]) -> Markup {
-    let upload = html! {
-        div.acts {
-            label.button.chooser { (icon("upload")) "Upload files" input.unseen #upload type="file" multiple; }
-            select #exists aria-label="If a file with the same name exists" {
-                option value="keep" { "Same name: keep both" }
-                option value="replace" { "Same name: replace" }
-            }
-        }
+pub(super) fn button(visitor: &Visitor, dir: &[u8]) -> Markup {
+    let chooser = html! {
+        label.button.chooser { (icon("upload")) "Upload files" input.unseen #upload type="file" multiple; }
     };
+    visitor.form(&link(PATH, "path", dir), &chooser)
+}
+
+/// Returns the controls for a directory's menu.
+pub(super) fn options(visitor: &Visitor, dir: &[u8]) -> Markup {
     let directory = html! {
-        div.acts {
-            input #new-directory name="name" required aria-label="Name of a new directory" placeholder="New directory"
-                autocomplete="off";
-            button.quiet { (icon("plus")) "Create" }
-        }
+        label for="new-directory" { "New directory" }
+        div.acts { input #new-directory name="name" required autocomplete="off"; button.quiet { "Create" } }
     };
     html! {
-        section #dropzone aria-label="Add files" {
-            div.file-tools {
-                div.grow { (visitor.form(&link(PATH, "path", dir), &upload)) }
-                (visitor.form(&link("/mkdir", "path", dir), &directory))
-            }
-            noscript { p.faint { "Uploading needs JavaScript." } }
-            p.faint #upload-status role="status" {}
-            ul #uploads {}
-        }
+        (visitor.form(&link("/mkdir", "path", dir), &directory))
+        label for="exists" { "If an upload's name exists" }
+        select #exists { option value="keep" { "Keep both" } option value="replace" { "Replace" } }
     }
+}
+
+/// Returns the elements in which the script reports uploads.
+pub(super) fn progress() -> Markup {
+    html! {
+        noscript { p.faint { "Uploading needs JavaScript." } }
+        p.faint #upload-status role="status" {}
+        ul #uploads {}
+    }
+}
+
+/// The form's parameters precede the script's, so the upload gets the locked file's name whatever it is called.
+pub(super) async fn unlock_form(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let path = required_path(query)?;
+    let grant = own_grant(site, &path).await.ok_or_else(lock_ended)?;
+    let action = link(
+        &link(PATH, "path", bytes(path.parent().as_ref())),
+        "name",
+        path.file_name(),
+    );
+    let fields = html! {
+        ul.effects {
+            li { "The file that you choose replaces " strong { (path) } ", which is kept as an old version." }
+            li { "The lock ends once the new version is published. If the upload fails, you keep the lock." }
+        }
+        div.acts {
+            label.button.chooser { (icon("upload")) "Choose the edited file" input.unseen #upload type="file"; }
+            a.button.quiet href=(visitor.at(&back(query))) { "Back to files" }
+        }
+    };
+    let form = visitor.form(&format!("{action}&exists=replace&unlock={grant}"), &fields);
+    Ok(ui::dialog(
+        "Upload and unlock",
+        None,
+        &html! { div #dropzone { (form) (progress()) } },
+    ))
+}
+
+async fn own_grant(site: &Site, path: &RelPath) -> Option<String> {
+    Locks::held(site).await.own(path.as_bytes()).map(lock_list::grant)
+}
+
+fn lock_ended() -> Status {
+    Status::failed_precondition(
+        "Your lock has ended, so others may have changed the file. Upload yours as a separate file.",
+    )
+}
+
+/// Fails if the upload is to release a lock that this device no longer holds.
+async fn check_lock(site: &Site, query: &Query, path: &RelPath) -> Result<(), Status> {
+    if query.get("unlock").is_some() && own_grant(site, path).await != Some(query.text("unlock")) {
+        return Err(lock_ended());
+    }
+    Ok(())
+}
+
+async fn unlock(site: &Site, path: RelPath, node: Node, uploaded: Uploaded) -> Result<String, Status> {
+    if let Uploaded::Created(other) = uploaded
+        && other != path
+    {
+        return Err(Status::aborted(format!(
+            "{path} changed meanwhile and stays locked. The upload is stored as {other}."
+        )));
+    }
+    if !site.rpcs.wait_until_published(path.clone(), node).await? {
+        return Err(Status::aborted(format!(
+            "The upload is stored but not published yet, so {path} stays locked."
+        )));
+    }
+    locks::release(site, locks::file(path.as_bytes())).await
 }
 
 /// Answers with one sentence of plain text, which the script shows.
@@ -90,19 +152,27 @@ async fn store(site: &Site, query: &Query, body: Body) -> Result<String, Refusal
         .unwrap_or_default();
     let modified = query.text("modified").parse().map_or(now, Duration::from_millis);
     let request = UploadRequest {
-        path: child(query, query.get("name").unwrap_or_default())?,
+        path: child(path_of(query)?.as_ref(), query.get("name").unwrap_or_default())?,
         size: size.map_err(|_| Status::invalid_argument("The upload's size is missing."))?,
         mtime_ns: i64::try_from(modified.min(now).as_nanos()).unwrap_or(i64::MAX),
         replaces: query.text("exists") == "replace",
     };
     let wanted = request.path.clone();
+    check_lock(site, query, &wanted).await?;
     let mut upload = site.rpcs.begin_upload(request).await.map_err(explain)?;
     if query.get("check").is_some() {
         blocking(move || drop(upload)).await?;
         return Ok("Ready".to_owned());
     }
     upload.incoming = copy(body, upload.incoming).await?;
-    Ok(match site.rpcs.finish_upload(upload).await.map_err(explain)? {
+    check_lock(site, query, &wanted).await?;
+    let node = Node::File {
+        content: upload.incoming.content(),
+        size: upload.request.size,
+    };
+    let uploaded = site.rpcs.finish_upload(upload).await.map_err(explain)?;
+    Ok(match uploaded {
+        _ if query.get("unlock").is_some() => unlock(site, wanted, node, uploaded).await?,
         Uploaded::Created(path) if path == wanted => "Uploaded".to_owned(),
         Uploaded::Created(path) => format!(
             "Uploaded as {}, because the name was taken",
@@ -144,9 +214,9 @@ pub(crate) async fn make_directory(
     form: &Query,
 ) -> (String, Result<String, Status>) {
     let made = async {
-        let path = child(query, form.text("name").as_bytes())?;
+        let path = child(path_of(query)?.as_ref(), form.text("name").as_bytes())?;
         let made = site.rpcs.make_directory(path.clone()).await;
-        made.map_err(|error| Status::aborted(explain(error).why))?;
+        made.map_err(failure)?;
         Ok::<_, Status>(path)
     };
     match made.await {
@@ -161,16 +231,19 @@ pub(crate) async fn make_directory(
     }
 }
 
-/// Returns the path of a name in the request's directory.
-fn child(query: &Query, name: &[u8]) -> Result<RelPath, Status> {
+/// Returns the path of a name in a directory.
+pub(super) fn child(dir: Option<&RelPath>, name: &[u8]) -> Result<RelPath, Status> {
     if name.is_empty() || name.contains(&b'/') {
         return Err(Status::invalid_argument(
             "A name must not be empty or contain a slash.",
         ));
     }
-    let dir = path_of(query)?;
     let slash: &[u8] = if dir.is_some() { b"/" } else { b"" };
-    argument::path([bytes(dir.as_ref()), slash, name].concat())
+    argument::path([bytes(dir), slash, name].concat())
+}
+
+pub(super) fn failure(error: WriteError) -> Status {
+    Status::aborted(explain(error).why)
 }
 
 fn explain(error: WriteError) -> Refusal {

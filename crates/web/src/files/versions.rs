@@ -11,7 +11,7 @@ use p2p_sync_texts::is_text;
 use tonic::{Code, Request, Status};
 
 use super::content::Content;
-use super::{may_write, state, steps, thumbnails};
+use super::{may_write, state, steps, symbols, thumbnails};
 use crate::frame::QUESTIONS;
 use crate::guard::Refusal;
 use crate::locks::Locks;
@@ -63,15 +63,14 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     };
     let shown = match content {
         Ok((_, content)) => preview(&path, content, &url("/thumbnail")).await,
-        Err(status) if selector.is_some() => ui::empty("file", "No preview", status.message()),
-        Err(_) => ui::empty(
-            "file",
-            "No preview",
-            "This device has no readable file at this path.",
-        ),
+        Err(status) if selector.is_some() => Err(status.message().to_owned()),
+        Err(_) => Err("This device has no readable file at this path.".to_owned()),
     };
+    // Only texts and images have a preview, and only they can be compared.
+    let comparable = current.as_ref().filter(|_| shown.is_ok());
     let here = link(&visitor.at("/file"), "path", bytes);
     Ok(html! {
+        (locks.download(visitor, query))
         div.heading {
             (steps(visitor, bytes))
             div.acts {
@@ -89,8 +88,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 div.acts { a.button.quiet href=(here) { "Back to now" } }
             }
         }
-        div.columns {
-            section { h2 { "Preview" } (shown) }
+        div.columns[shown.is_ok()] {
+            @if let Ok(shown) = &shown { section { h2 { "Preview" } (shown) } }
             div {
                 section {
                     h2 { "Status" }
@@ -101,13 +100,20 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     p { (locks.on(bytes)) }
                     @if may_write(site) { (locks.button(visitor, bytes, current.as_ref())) }
                 }
-                section {
+                section #versions {
                     h2 { "Versions" }
                     @if found.versions.is_empty() { p.faint { "This file has no synced versions." } }
                     @else { p.hint { "Restoring a version syncs it to all devices. The current file is kept as an old version." } }
-                    ul.rows { @for version in &found.versions { (row(visitor, bytes, version, current.as_ref(), may_write(site))) } }
-                    @if found.more { p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older versions" } } }
+                    ul.rows {
+                        @for index in 0..found.versions.len().min(VERSIONS as usize) {
+                            (row(visitor, bytes, &found, index, comparable, may_write(site)))
+                        }
+                    }
+                    @if found.more || found.versions.len() > VERSIONS as usize {
+                        p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older versions" } }
+                    }
                 }
+                @if let Err(why) = &shown { p.faint { "No preview. " (why) } }
             }
         }
     })
@@ -117,49 +123,73 @@ async fn versions(site: &Site, path: &RelPath, skip: u32) -> Result<v1::GetHisto
     let request = v1::GetHistoryRequest {
         path: path.as_bytes().to_vec(),
         skip,
-        limit: VERSIONS,
+        // Versions are numbered from the oldest.
+        limit: u32::MAX,
     };
     Ok(site.rpcs.get_history(Request::new(request)).await?.into_inner())
 }
 
-async fn preview(path: &RelPath, content: Content, thumbnail: &str) -> Markup {
+/// The error is the reason why there is no preview.
+async fn preview(path: &RelPath, content: Content, thumbnail: &str) -> Result<Markup, String> {
     let length = content.size;
     if thumbnails::is_offered(path.as_bytes(), length) {
-        return thumbnails::large(thumbnail, &escape(path.file_name()));
+        return Ok(thumbnails::large(thumbnail, &escape(path.file_name())));
     }
     let bytes = match content.start(MAX_PREVIEW).await {
         Ok(bytes) if bytes.is_empty() => {
-            return ui::empty("file", "Empty file", "This file has no contents.");
+            return Ok(ui::empty("file", "Empty file", "This file has no contents."));
         }
         Ok(bytes) if is_text(&bytes) && !bytes.starts_with(b"%PDF-") => bytes,
-        Ok(_) => {
-            return ui::empty(
-                "file",
-                "No preview",
-                &format!("Download this file ({}) to open it.", size(length)),
-            );
-        }
-        Err(status) => return ui::empty("file", "No preview", status.message()),
+        Ok(_) => return Err(format!("Download this file ({}) to open it.", size(length))),
+        Err(status) => return Err(status.message().to_owned()),
     };
     let lines = bytes.split(|byte| *byte == b'\n');
-    html! {
+    Ok(html! {
         pre.text-preview tabindex="0" role="group" aria-label="Contents" {
             @for line in lines { (escape_line(line.strip_suffix(b"\r").unwrap_or(line))) "\n" }
         }
         @if length > MAX_PREVIEW { p.faint { "Showing the first " (size(MAX_PREVIEW)) " of " (size(length)) "." } }
+    })
+}
+
+/// Numbers the published versions from the oldest; `None` also if the history is too long to read at once.
+fn number(history: &v1::GetHistoryResponse, index: usize) -> Option<usize> {
+    let counts = |it: &v1::PathVersion| it.author.is_some() && it.kind() != v1::VersionKind::Deleted;
+    let versions = &history.versions[index..];
+    (!history.more && counts(&versions[0])).then(|| versions.iter().filter(|it| counts(it)).count())
+}
+
+/// The ledger records a restore as an edit. It is recognized by bringing back both the content and the modification time.
+fn restored_from(history: &v1::GetHistoryResponse, index: usize) -> Option<String> {
+    let (version, older) = history.versions[index..].split_first()?;
+    let is_edit =
+        version.kind() == v1::VersionKind::File && version.moved.is_empty() && version.author.is_some();
+    if !is_edit || older.first()?.content == version.content {
+        return None;
     }
+    let source = older
+        .iter()
+        .rposition(|it| it.content == version.content && it.mtime_ns == version.mtime_ns)?;
+    let author = device_text(older[source].author.as_ref()?);
+    let number = number(history, index + 1 + source).map(|number| format!(" {number}"));
+    Some(format!(
+        "Restored from {author}'s version{}",
+        number.unwrap_or_default()
+    ))
 }
 
 fn row(
     visitor: &Visitor,
     path: &[u8],
-    version: &v1::PathVersion,
+    history: &v1::GetHistoryResponse,
+    index: usize,
     current: Option<&v1::PathVersion>,
     may_write: bool,
 ) -> Markup {
+    let version = &history.versions[index];
     let kind = version.kind();
     let (symbol, what) = match kind {
-        v1::VersionKind::File => ("file", size(version.size)),
+        v1::VersionKind::File => (symbols::of(path), size(version.size)),
         v1::VersionKind::Link => ("link", format!("Link to {}", escape(&version.target))),
         v1::VersionKind::Directory => ("folder", "Directory".to_owned()),
         v1::VersionKind::Deleted => ("trash", "Deleted".to_owned()),
@@ -178,10 +208,12 @@ fn row(
     };
     let content = html! {
         div.title {
-            strong { (version.time.map(time::local).unwrap_or_default()) }
+            @if let Some(number) = number(history, index) { strong { "Version " (number) } }
+            span { (version.time.map(time::local).unwrap_or_default()) }
             @if let Some((mood, text)) = badge { (ui::badge(mood, text)) }
         }
         p { (what) ", " (who) }
+        @if let Some(text) = restored_from(history, index) { p { (text) } }
         @if version.at_hand() == v1::AtHand::No { p { "Not stored on this device; other devices may have it." } }
         @if let Some(merge) = &version.merge { p { (ui::message(&merge.summary())) } }
     };
