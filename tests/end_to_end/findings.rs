@@ -50,7 +50,7 @@ fn a_device_that_is_switched_off_is_not_shown_as_an_error() -> Result<()> {
     group.settle()?;
     let browser = Browser::open(&group[1])?;
     wait_for(
-        &["1 item, 2.0 KiB", concat!("version ", env!("CARGO_PKG_VERSION"))],
+        &["<dd>2.0 KiB</dd>", concat!("version ", env!("CARGO_PKG_VERSION"))],
         || browser.get("/"),
     )?;
     group[0].stop()?;

@@ -71,7 +71,12 @@ impl Now {
             Some((peer.device_id.clone(), samples.rates()?))
         });
         let mut samples = locked(&site.samples);
-        samples.take(Instant::now(), status.bytes_in, status.bytes_out);
+        let total = |bytes: fn(&v1::PeerDetails) -> u64| overview.peers.iter().map(bytes).sum();
+        samples.take(
+            Instant::now(),
+            total(|peer| peer.bytes_in),
+            total(|peer| peer.bytes_out),
+        );
         Ok(Self {
             status,
             peers: peers.into_inner().peers,

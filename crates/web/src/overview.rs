@@ -46,7 +46,11 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
         @if now.is_loaded() {
             @if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
             dl.stats {
-                (ui::stat("Contents", &contents(now)))
+                div {
+                    dt { "Size of all files" }
+                    dd { (now.size.map_or_else(|| "\u{2026}".to_owned(), size)) }
+                    dd.hint { (counted(folder.files_total, "item", "items")) " on this device" }
+                }
                 (ui::stat("To download", &size(folder.bytes_needed)))
                 (rates(now.rates(), now.status.limits))
             }

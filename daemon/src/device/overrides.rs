@@ -184,6 +184,8 @@ impl Device {
         self.stop_folder(&folder).await?;
         let folder = self.start_declared(plan)?;
         let _slow = tokio::time::timeout(START_PATIENCE, folder.started()).await;
+        // The next page must not show the placeholder status of a start.
+        folder.status().await;
         Ok(())
     }
 }
