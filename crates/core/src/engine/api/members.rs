@@ -6,6 +6,7 @@ use crate::engine::io::{CommandId, LeaveError, LeaveReport, Output, StateView};
 use crate::engine::replica::recovery_keys::{RecoveryKeys, RecoveryStatus};
 use crate::engine::replica::upgrade::capabilities::UpgradeStatus;
 use crate::ids::DeviceId;
+use crate::ledger::Annotation as _;
 use crate::ledger::annotation::Capabilities;
 use crate::time::Now;
 
@@ -92,6 +93,18 @@ impl SyncEngine {
                 || replica.logs.contains_key(&device.short())
                 || peers.get(device).is_some_and(|peer| peers.holds_all(peer))
         });
+        let predates_departures = replica
+            .members_lacking(Capabilities::TAG)
+            .any(|device| status.older.contains(&device));
+        if let Some(group) = replica.group.as_ref().filter(|_| predates_departures) {
+            let former = replica
+                .member_reports()
+                .into_iter()
+                .filter(|it| it.role.is_none() && group.has_authority(&it.device));
+            status
+                .still_served
+                .extend(former.map(|it| replica.display_name(&it.device)));
+        }
         let is_newer = |device: &DeviceId| {
             replica
                 .upgrades

@@ -30,7 +30,11 @@ pub(super) fn warnings(upgrades: &UpgradeStatus, status: &Status) -> impl Iterat
             names(&upgrades.newer, status)
         ),
     });
-    older.into_iter().chain(newer)
+    let served = (!upgrades.still_served.is_empty()).then(|| Warning {
+code: "FORMER_MEMBER_SERVED",
+message: format!("{} can still read new files through an older release that does not know of departures. Upgrade or remove {}", upgrades.still_served.join(", "), names(&upgrades.older, status)),
+});
+    served.into_iter().chain(older).chain(newer)
 }
 
 fn names(devices: &[DeviceId], status: &Status) -> String {

@@ -20,6 +20,8 @@ pub struct UpgradeStatus {
     pub newer: Vec<DeviceId>,
     /// An owner who made an event that this release cannot apply. No file is published or installed until the upgrade.
     pub required_by: Option<DeviceId>,
+    /// The names of devices that have left, but that a member from before 0.1.0 still serves, since no senior owner revoked them.
+    pub still_served: Vec<String>,
 }
 
 impl Upgrades {
