@@ -21,6 +21,7 @@ const BLOCKING: &[&str] = &[
 ];
 /// Codes that can wait. With nothing else, all is well.
 const RECOMMENDATIONS: &[&str] = &[
+    "CHANGES_REJECTED",
     "EDIT_REVERTED",
     "FOLDER_PUT_BACK",
     "FOLDER_RESET",

@@ -85,6 +85,9 @@ fn a_reverted_edit_is_named_with_the_way_to_get_it_back() -> Result<()> {
     wait_for(&["Your edit of plan was undone", "syncctl history"], || {
         viewer.ctl_ok(["status"])
     })?;
+    wait_for(&["1 edit of yours was undone"], || {
+        Browser::open(viewer)?.get("/folders")
+    })?;
     wait_for(&["Your edit was undone"], || viewer.ctl_ok(["why", "plan"]))?;
     ensure!(
         Browser::open(viewer)?
@@ -105,7 +108,7 @@ fn a_limited_download_shows_progress_within_its_first_chunk() -> Result<()> {
         group[1].ctl_ok(["progress"])
     })?;
     let browser = Browser::open(&group[1])?;
-    wait_for(&["limited to 50kB/s", "KiB/s \u{b7} upload"], || browser.get("/")).map(drop)
+    wait_for(&["limited to 50kB/s", "KiB/s) \u{b7} sent"], || browser.get("/")).map(drop)
 }
 
 #[test]

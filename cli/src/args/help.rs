@@ -183,8 +183,8 @@ Examples:
 
 pub(super) const LOCK: &str = "\
 While you hold the lock, changes from other devices become conflict copies. The
-lock lasts until you unlock it, even while this device is offline. A trailing
-slash locks a directory and everything in it.
+lock lasts until you unlock it, even while this device is offline. A directory's
+lock covers everything in it; if it does not exist yet, add a trailing slash.
 
 A majority of the lock voters must be online; see `syncctl voters list`.
 

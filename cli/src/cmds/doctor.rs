@@ -105,6 +105,7 @@ fn render(findings: &[Finding]) -> String {
     for finding in &findings {
         let severity = match Kind::of(finding) {
             Kind::Recommendation => "advice",
+            Kind::Information if finding.severity() == Severity::Warning => "note",
             _ => finding.severity().label(),
         };
         let check = prose(&finding.check);

@@ -83,6 +83,8 @@ pub trait Queries {
 
     fn role(&self) -> Option<Role>;
 
+    fn is_receive_only(&self) -> bool;
+
     /// Returns the devices that have asked to join.
     fn joining_devices(&self) -> Vec<DeviceId>;
 

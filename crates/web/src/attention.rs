@@ -7,6 +7,7 @@ use p2p_sync_proto::words::{counted, escape};
 
 use super::admin::{LOCKS, MEMBERS, SETTINGS};
 use super::frame::QUESTIONS;
+use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
 use super::{help, time};
@@ -73,7 +74,22 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
     row(title, mood, &time::localize(&escape(text.as_bytes())), &button)
 }
 
-pub(super) fn row(folder: Option<&str>, mood: Mood, text: &str, button: &Markup) -> Markup {
+/// Returns a banner about undone edits. Sync works, but the user may still think that they were saved.
+pub(super) fn reverted(visitor: &Visitor, folder: Option<&str>, now: &Now) -> Markup {
+    let count = now.overview.reverted_edits.len() as u64;
+    html! {
+        @if count > 0 {
+            p.notice.look {
+                a href=(visitor.at(REVERTED)) {
+                    (counted(count, "edit of yours was undone", "edits of yours were undone"))
+                    @if let Some(folder) = folder { " in " (folder) }
+                }
+            }
+        }
+    }
+}
+
+fn row(folder: Option<&str>, mood: Mood, text: &str, button: &Markup) -> Markup {
     let content = html! {
         @if let Some(folder) = folder { strong { (folder) } }
         p.text { (ui::message(text)) }

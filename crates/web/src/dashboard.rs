@@ -129,13 +129,16 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     let devices = shared(rows);
     let online = devices.iter().filter(|it| it.standing.mood != Mood::Idle).count();
     let answered = || rows.iter().filter_map(Row::now);
-    let needed: u64 = answered().map(|now| now.folder().bytes_needed).sum();
+    let needed: u64 = answered().map(Now::bytes_to_download).sum();
     let rates = answered()
         .map(Now::rates)
         .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     html! {
         (ui::heading("Dashboard", &summary, &actions))
         (attention::section(&items))
+        @for row in rows {
+            @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.folder.name), now)) }
+        }
         @if !rows.is_empty() {
             dl.stats {
                 (ui::stat("Devices online", &format!("{online} of {}", devices.len())))
@@ -195,11 +198,15 @@ fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
     }
     let devices = by_id.into_values().filter_map(|all| {
         let (standings, folders): (Vec<_>, _) = all.into_iter().unzip();
-        let rates = standings
-            .iter()
-            .fold((0, 0), |sum, it| (sum.0 + it.rates.0, sum.1 + it.rates.1));
+        let sum = |pair: fn(&Standing) -> Option<(u64, u64)>| {
+            standings
+                .iter()
+                .filter_map(pair)
+                .reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))
+        };
+        let sums = (sum(|it| it.rates), sum(|it| it.totals));
         let mut standing = standings.into_iter().max_by_key(Standing::weight)?;
-        standing.rates = rates;
+        (standing.rates, standing.totals) = sums;
         Some(Shared { standing, folders })
     });
     let mut devices: Vec<Shared<'a>> = devices.collect();

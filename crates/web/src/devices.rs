@@ -1,6 +1,7 @@
 //! The rows that show another device's connection and progress, on the overviews and among the members.
 
 use maud::{Markup, html};
+use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1::{self, Holds};
 use p2p_sync_proto::words::{self, device_text, escape, left, size, speed};
 
@@ -20,7 +21,10 @@ pub(super) struct Standing {
     lacks: Option<v1::Amount>,
     version: String,
     /// Bytes received from it and sent to it per second.
-    pub(super) rates: (u64, u64),
+    pub(super) rates: Option<(u64, u64)>,
+    /// The same since the start.
+    pub(super) totals: Option<(u64, u64)>,
+    address: Option<String>,
 }
 
 impl Standing {
@@ -47,15 +51,21 @@ impl Standing {
             Holds::All => (Mood::Well, "Up to date"),
             Holds::Chosen => (Mood::Well, "Up to date (selective sync)"),
             Holds::Lacks => (Mood::Busy, "Syncing"),
-            Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Out of sync"),
+            Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
             Holds::Away => (Mood::Idle, "Offline"),
         };
         let details = now.overview.peers.iter().find(|it| it.device_id == device.id);
+        let listening = details.map(|it| &it.listen_address).filter(|it| !it.is_empty());
+        let address = connected
+            .filter(|peer| !words::is_relayed(peer))
+            .map(|peer| listening.unwrap_or(&peer.address));
         Self {
             mood,
             state,
             version: details.map(|it| it.version.clone()).unwrap_or_default(),
-            rates: now.peer_rates.get(&device.id).copied().unwrap_or_default(),
+            rates: now.peer_rates.get(&device.id).copied(),
+            totals: details.map(|it| (it.bytes_in, it.bytes_out)),
+            address: address.and_then(|text| Some(host_port(&text.parse().ok()?))),
             way: connected.map(|peer| words::way(peer, &now.peers)),
             health: peer.and_then(|peer| peer.health.clone()).unwrap_or_default(),
             lacks: progress.lacks,
@@ -79,8 +89,17 @@ impl Standing {
         let content = html! {
             div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, self.state)) }
             @if let Some(way) = &self.way {
-                p { "Connected " (way) @if !self.version.is_empty() { " \u{b7} version " (self.version) } }
-                p { "Download " (size(self.rates.0)) "/s \u{b7} upload " (size(self.rates.1)) "/s" }
+                p {
+                    "Connected " (way)
+                    @if let Some(address) = &self.address { " at " (escape(address.as_bytes())) }
+                    @if !self.version.is_empty() { " \u{b7} " span.nowrap { "version " (self.version) } }
+                }
+                @if let Some((received, sent)) = self.totals {
+                    p {
+                        "Received " (size(received)) @if let Some((rate, _)) = self.rates { " (" (size(rate)) "/s)" }
+                        " \u{b7} sent " (size(sent)) @if let Some((_, rate)) = self.rates { " (" (size(rate)) "/s)" }
+                    }
+                }
             } @else if let Some(seen) = self.health.last_seen {
                 p { "Offline since " span.nowrap { (time::recent(seen)) } }
             } @else {

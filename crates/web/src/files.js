@@ -176,7 +176,7 @@
     // The results above stay correct if the listing cannot be loaded.
     await refresh().catch(() => {});
     if (!running) {
-      summary.textContent = chooser.multiple ? `Uploaded ${stored} of ${done}.` : "Finished.";
+      summary.textContent = chooser.multiple ? `Uploaded ${stored} of ${done}.` : stored ? "Uploaded." : "Not uploaded.";
     }
   };
 

@@ -169,7 +169,7 @@ fn bytes(path: Option<&RelPath>) -> &[u8] {
 
 /// Returns whether this device's role allows any change, which decides whether buttons are shown.
 pub(super) fn may_write(site: &Site) -> bool {
-    site.rpcs.role().is_some_and(|role| role.may_write())
+    site.rpcs.role().is_some_and(|role| role.may_write()) && !site.rpcs.is_receive_only()
 }
 
 /// Returns the breadcrumbs of a path.

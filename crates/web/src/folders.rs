@@ -22,11 +22,12 @@ pub trait FolderSource: FolderService + Debug {
     /// Returns a folder's editable settings by their configuration keys.
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, Status>;
 
-    /// Changes some of them.
+    /// Changes some of them. Lowering the retention needs `may_prune`.
     async fn edit_settings(
         &self,
         name: &str,
         changes: Request<BTreeMap<String, String>>,
+        may_prune: bool,
     ) -> Result<(), Status>;
 
     /// Returns `None` while the folder is starting or between two runs. Never waits.

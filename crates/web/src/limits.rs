@@ -47,9 +47,23 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         button { "Save limits" }
     };
     let others = limits.each.iter().chain(&limits.devices);
+    let peers = site.rpcs.last_peers().peers;
+    let members: Vec<_> = peers
+        .iter()
+        .filter(|peer| peer.health.is_some())
+        .flat_map(|peer| &peer.device)
+        .collect();
+    let of_device = html! {
+        label for="limited" { "Device" }
+        select #limited name="device" { @for device in &members { option value=(device.id) { (device_text(device)) } } }
+        (field("from", "Download from it", &None))
+        (field("to", "Upload to it", &None))
+        button.quiet { "Set both limits" }
+    };
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
         (visitor.form("/limits", &fields))
+        @if !members.is_empty() { details { summary { "Limit one device" } (visitor.form("/limits/device", &of_device)) } }
         @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
             p.hint {
                 "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), device_text))
@@ -71,6 +85,19 @@ pub(super) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
         upload: changed("upload", &all.upload),
         download: changed("download", &all.download),
         exempt_lan: Some(form.get("exempt").is_some()).filter(|exempt| *exempt != limits.exempt_lan),
+        ..Default::default()
+    };
+    site.rpcs.set_limits(Request::new(request)).await?;
+    Ok("Bandwidth limits saved.".to_owned())
+}
+
+pub(super) async fn save_for_device(site: &Site, form: &Query) -> Result<String, Status> {
+    let entered = |name| Some(form.text(name)).filter(|text| !text.is_empty());
+    let rule = |name| entered(name).or_else(|| Some(NONE.to_owned()));
+    let request = v1::SetLimitsRequest {
+        device: entered("device").ok_or_else(|| Status::invalid_argument("Choose a device."))?,
+        upload: rule("to"),
+        download: rule("from"),
         ..Default::default()
     };
     site.rpcs.set_limits(Request::new(request)).await?;

@@ -141,7 +141,14 @@ impl Now {
         // A send-only folder counts the paths that differ, but never downloads them.
         let mut warnings = self.status.warnings.iter();
         let differs = warnings.any(|warning| warning.code == "SEND_ONLY_DIFFERS");
-        self.progress.folder.filter(|own| own.files_to_go > 0 && !differs)
+        self.progress
+            .folder
+            .filter(|own| own.files_to_go > 0 && !differs && self.progress.state() != FolderState::Paused)
+    }
+
+    pub(super) fn bytes_to_download(&self) -> u64 {
+        self.downloads()
+            .map_or(self.folder().bytes_needed, |own| own.bytes_to_go)
     }
 
     /// Returns the bytes received and sent per second. The first view has no samples yet, and uses the transfers' own rates.

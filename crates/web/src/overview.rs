@@ -42,6 +42,7 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
     html! {
         (verdict(report, &explanation(now), &controls::buttons(visitor, folder.state(), None)))
         (attention::section(&rows))
+        (attention::reverted(visitor, None, now))
         (stuck(&folder))
         @if now.is_loaded() {
             @if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
@@ -51,7 +52,7 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
                     dd { (now.size.map_or_else(|| "\u{2026}".to_owned(), size)) }
                     dd.hint { (counted(folder.files_total, "item", "items")) " on this device" }
                 }
-                (ui::stat("To download", &size(folder.bytes_needed)))
+                (ui::stat("To download", &size(now.bytes_to_download())))
                 (rates(now.rates(), now.status.limits))
             }
         }

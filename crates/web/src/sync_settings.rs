@@ -14,7 +14,19 @@ use super::{adding, help, ui};
 pub(super) const EDIT: &str = "/settings/sync";
 
 const MODE: &str = "folder.mode";
-const PEERS: &str = "network.peers";
+/// Each list's key, label and hint.
+const LISTS: [(&str, &str, &str); 2] = [
+    (
+        "network.peers",
+        "Addresses of other devices",
+        "One per line, such as nas.example.org:22010, for members that are not found automatically.",
+    ),
+    (
+        "network.relays",
+        "Relays",
+        "One per line, as the relay prints it, for members that cannot connect directly.",
+    ),
+];
 /// Each mode's value and label, and the effect of changing to it.
 const MODES: [(&str, &str, &str); 3] = [
     (
@@ -79,9 +91,14 @@ pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<M
             input id=(key) name=(key) type="text" value=(shown(key, key)) required autocomplete="off" autocapitalize="none";
             p.hint { (hint) }
         }
-        label for=(PEERS) { "Addresses of other devices" }
-        textarea id=(PEERS) name=(PEERS) rows="3" placeholder="nas.example.org:22010" spellcheck="false" { (shown(PEERS, PEERS)) }
-        p.hint { "One per line. They are needed only for members that are not found automatically." }
+        @if refused.is_some_and(|form| RETENTION.iter().any(|(key, ..)| form.text(key) != form.text(&original(key)))) {
+            label.check { input type="checkbox" name="prune" value="1"; "Delete the old versions beyond these limits" }
+        }
+        @for (key, label, hint) in LISTS {
+            label for=(key) { (label) }
+            textarea id=(key) name=(key) rows="2" spellcheck="false" { (shown(key, key)) }
+            p.hint { (hint) }
+        }
         (ui::submit("Save", &subject.visitor.at(SETTINGS)))
     })
 }
@@ -93,7 +110,11 @@ pub(super) async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, S
     let edited = keys.filter(|key| form.text(key) != form.text(&original(key)));
     let changes: BTreeMap<_, _> = edited.map(|key| (key.clone(), form.text(&key))).collect();
     device
-        .edit_settings(name, adding::as_user(subject.visitor, changes))
+        .edit_settings(
+            name,
+            adding::as_user(subject.visitor, changes),
+            form.get("prune").is_some(),
+        )
         .await?;
     Ok(Reply::Done {
         back: subject.visitor.at(EDIT),

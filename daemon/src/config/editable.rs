@@ -9,6 +9,7 @@ pub(crate) const MODE: &str = "folder.mode";
 const KEEP: &str = "versions.keep";
 const MAX_SIZE: &str = "versions.max_size";
 const PEERS: &str = "network.peers";
+const RELAYS: &str = "network.relays";
 const DAY: u64 = 24 * 3_600;
 
 impl Settings {
@@ -39,10 +40,20 @@ impl Settings {
             (KEEP, keep),
             (MAX_SIZE, max_size),
             (PEERS, peers.join("\n")),
+            (RELAYS, self.relays.join("\n")),
         ];
         all.into_iter()
             .map(|(key, value)| (key.to_owned(), value))
             .collect()
+    }
+
+    pub(crate) fn may_keep_fewer_versions_than(&self, other: &Self) -> bool {
+        self.keep_versions < other.keep_versions
+            || match (self.max_versions, other.max_versions) {
+                (MaxSize::Bytes(own), MaxSize::Bytes(other)) => own < other,
+                (MaxSize::Percent(own), MaxSize::Percent(other)) => own < other,
+                _ => true,
+            }
     }
 
     pub(crate) fn edit(&mut self, key: &str, text: &str) -> Result<(), String> {
@@ -57,19 +68,24 @@ impl Settings {
                     .map_err(|_| format!("{text:?} is not a folder mode"))?;
             }
             KEEP => self.keep_versions = retention::keep(Some(text)).map_err(explain)?,
-            MAX_SIZE => self.max_versions = retention::max_size(Some(text)).map_err(explain)?,
-            PEERS => {
-                let list: Vec<String> = text
-                    .split(['\n', ','])
-                    .map(|it| it.trim().to_owned())
-                    .filter(|it| !it.is_empty())
-                    .collect();
-                self.peers = values::peers(&list).map_err(explain)?;
+            // Next to "25%", a bare 50 does not mean bytes.
+            MAX_SIZE if text.parse::<u64>().is_ok() => {
+                return Err(format!("{text} needs a unit, such as {text}% or {text}GiB"));
             }
+            MAX_SIZE => self.max_versions = retention::max_size(Some(text)).map_err(explain)?,
+            PEERS => self.peers = values::peers(&list(text)).map_err(explain)?,
+            RELAYS => self.relays = values::relays(&list(text)).map_err(explain)?,
             _ => return Err(format!("{key:?} is not a setting of this release")),
         }
         Ok(())
     }
+}
+
+fn list(text: &str) -> Vec<String> {
+    text.split(['\n', ','])
+        .map(|it| it.trim().to_owned())
+        .filter(|it| !it.is_empty())
+        .collect()
 }
 
 /// Returns a multiaddress as `HOST:PORT`, if that means the same.

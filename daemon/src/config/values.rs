@@ -168,7 +168,7 @@ pub(super) fn peers(list: &[String]) -> Result<Vec<String>, ConfigError> {
     list.iter().map(address).collect()
 }
 
-fn relays(list: &[String]) -> Result<Vec<String>, ConfigError> {
+pub(super) fn relays(list: &[String]) -> Result<Vec<String>, ConfigError> {
     let relay = |text: &String| {
         let address = address::parse_address(text).map_err(|error| error.to_string())?;
         let is_named = address.iter().any(|part| matches!(part, Protocol::P2p(_)));

@@ -48,6 +48,10 @@ impl Queries for Rpcs {
         self.own_role()
     }
 
+    fn is_receive_only(&self) -> bool {
+        self.health_report().is_receive_only
+    }
+
     fn joining_devices(&self) -> Vec<DeviceId> {
         let requests = &self.backend.status.borrow().engine.join_requests;
         requests.iter().map(|request| request.device).collect()

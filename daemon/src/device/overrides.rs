@@ -15,6 +15,7 @@ use tokio::task::block_in_place;
 
 use super::plan::{Origin, Plan};
 use super::{Device, FolderError, START_PATIENCE, locked};
+use crate::config::Settings;
 use crate::config::editable::MODE;
 use crate::config::paths::states;
 use crate::daemon::DaemonError;
@@ -139,13 +140,24 @@ impl Device {
         self: &Arc<Self>,
         name: &str,
         changes: BTreeMap<String, String>,
+        may_prune: bool,
     ) -> Result<(), FolderError> {
         let _changing = self.begin_change().await?;
         let (folder, current) = (self.folder(name)?, self.editable_settings(name)?);
         let mut plan = self.configured_plan(name)?;
-        let mut edited = plan.settings.clone();
-        for (key, value) in current.iter().chain(&changes) {
-            edited.edit(key, value).map_err(FolderError::Refused)?;
+        let edit = |mut settings: Settings, values: &BTreeMap<String, String>| {
+            let done = values
+                .iter()
+                .try_for_each(|(key, value)| settings.edit(key, value));
+            done.map(|()| settings).map_err(FolderError::Refused)
+        };
+        let before = edit(plan.settings.clone(), &current)?;
+        let edited = edit(before.clone(), &changes)?;
+        if !may_prune && edited.may_keep_fewer_versions_than(&before) {
+            return Err(FolderError::Refused(
+                "The new limits may permanently delete old versions. Confirm that below, and save again"
+                    .to_owned(),
+            ));
         }
         if edited.editable() == current {
             return Ok(());

@@ -167,10 +167,14 @@ impl FolderSource for FolderRpcs {
         &self,
         name: &str,
         changes: tonic::Request<BTreeMap<String, String>>,
+        may_prune: bool,
     ) -> Result<(), tonic::Status> {
         crate::control::require_own_user(&changes, "change a folder's mode, retention or addresses")?;
         let (device, name) = (self.device()?, name.to_owned());
-        super::rpc::detached(async move { device.edit_settings(&name, changes.into_inner()).await }).await
+        super::rpc::detached(
+            async move { device.edit_settings(&name, changes.into_inner(), may_prune).await },
+        )
+        .await
     }
 
     fn site(&self, name: &str) -> Option<Arc<Site>> {

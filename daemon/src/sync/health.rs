@@ -46,6 +46,7 @@ pub(crate) struct Report {
     pub(crate) listen_error: Option<String>,
     /// As in [`State`].
     pub(crate) ports: Vec<u16>,
+    pub(crate) is_receive_only: bool,
     pub(crate) voters: Vec<VoterStatus>,
     pub(crate) recovery: Option<RecoveryStatus>,
     pub(crate) reverted_edits: Vec<RelPath>,

@@ -42,9 +42,15 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
     let (browser, address) = (Browser::open(&anna)?, format!("127.0.0.1:{}", free_port()?));
     browser.answer(
         EDIT,
-        &format!("versions.keep=90d&versions.max_size=2GiB&network.peers={address}"),
+        &format!("prune=1&versions.keep=90d&versions.max_size=2GiB&network.peers={address}"),
     )?;
-    browser.answer(EDIT, "versions.keep=1d&versions.max_size=lots")?;
+    for refused in [
+        "prune=1&versions.keep=1d&versions.max_size=50",
+        "versions.keep=1d",
+        "versions.max_size=1GiB",
+    ] {
+        browser.answer(EDIT, refused)?;
+    }
     wait_for(&["90 days, in up to 2.0 GiB"], || browser.get("/settings"))?;
     ensure!(browser.get(EDIT)?.contains(&format!(">{address}</textarea>")));
     for days in [60, 30] {

@@ -17,6 +17,8 @@ use crate::{Site, time};
 
 /// Failed paths that a notice names.
 const MAX_PROBLEMS: usize = 5;
+const SCAN_POLL: std::time::Duration = std::time::Duration::from_millis(100);
+const SCAN_POLLS: u32 = 40;
 
 pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
     let dir = path_of(query)?;
@@ -93,6 +95,11 @@ fn name(path: &[u8]) -> String {
 pub(crate) async fn restore(site: &Site, query: &Query) -> (String, Result<String, Status>) {
     let path = query.get("path").unwrap_or_default();
     let outcome = run(site, path, query).await;
+    if outcome.is_ok()
+        && let Ok(Some(path)) = path_of(query)
+    {
+        await_scan(site, path).await;
+    }
     let back = match (query.get("deleted"), query.get("at")) {
         (Some(dir), _) => link("/deleted", "path", dir),
         // The directory may still be missing.
@@ -101,6 +108,18 @@ pub(crate) async fn restore(site: &Site, query: &Query) -> (String, Result<Strin
         (None, None) => link("/file", "path", path),
     };
     (back, outcome)
+}
+
+/// Waits briefly until the ledger no longer has a restored path as deleted, since the next page is read from it.
+async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
+    for _ in 0..SCAN_POLLS {
+        match site.rpcs.path_state(path.clone()).await {
+            Ok(why) if why.cause() != v1::PathCause::InSync && !why.paused => {
+                tokio::time::sleep(SCAN_POLL).await;
+            }
+            _ => return,
+        }
+    }
 }
 
 async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::{BatchNo, Cause, PeerStatus, StateView as _, Status, WhyReport};
+use p2p_sync_core::engine::{BatchNo, Cause, FolderMode, PeerStatus, StateView as _, Status, WhyReport};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
@@ -164,6 +164,7 @@ impl EventLoop {
         let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
         let report = Report {
             is_live: true,
+            is_receive_only: self.engine.mode() == FolderMode::ReceiveOnly,
             devices: monitor.observe(status, knows_members, &self.services.limits),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),

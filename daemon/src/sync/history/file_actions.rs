@@ -132,7 +132,7 @@ impl History {
         if let Some(path) = tree.ignored.keys().next() {
             return Err(refusal(
                 top,
-                format!("{path} is ignored, so it could not be restored"),
+                format!("{path} is ignored, so it could not be restored; use a file manager"),
             ));
         }
         let (reply, answer) = oneshot::channel();
