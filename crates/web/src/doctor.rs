@@ -47,7 +47,7 @@ pub(super) async fn reverted_edits(site: &Site, visitor: &Visitor) -> Result<Mar
         .get_overview(Request::new(v1::GetOverviewRequest {}))
         .await?;
     let content = html! {
-        p { "Each edit was kept as an old version. Open a file, and download your version from its list." }
+        p { "Each edit was kept as an old version. Open a file, and download the version that was replaced before it was synced." }
         ul.effects {
             @for path in &overview.get_ref().reverted_edits {
                 li { a href=(link(&visitor.at("/file"), "path", path)) { (escape(path)) } }

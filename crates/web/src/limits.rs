@@ -56,9 +56,12 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     let of_device = html! {
         label for="limited" { "Device" }
         select #limited name="device" { @for device in &members { option value=(device.id) { (device_text(device)) } } }
-        (field("from", "Download from it", &None))
-        (field("to", "Upload to it", &None))
-        button.quiet { "Set both limits" }
+        @for (name, label) in [("from", "Download from it"), ("to", "Upload to it")] {
+            label for=(name) { (label) }
+            input id=(name) name=(name) type="text" placeholder="Unchanged" autocomplete="off" autocapitalize="none";
+        }
+        p.hint { "Enter " code { (NONE) } " to remove a limit." }
+        button.quiet { "Limit device" }
     };
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
@@ -93,11 +96,11 @@ pub(super) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
 
 pub(super) async fn save_for_device(site: &Site, form: &Query) -> Result<String, Status> {
     let entered = |name| Some(form.text(name)).filter(|text| !text.is_empty());
-    let rule = |name| entered(name).or_else(|| Some(NONE.to_owned()));
+
     let request = v1::SetLimitsRequest {
         device: entered("device").ok_or_else(|| Status::invalid_argument("Choose a device."))?,
-        upload: rule("to"),
-        download: rule("from"),
+        upload: entered("to"),
+        download: entered("from"),
         ..Default::default()
     };
     site.rpcs.set_limits(Request::new(request)).await?;

@@ -72,6 +72,7 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
                         dt { "Name" } dd { (now.status.device.as_ref().map(device_text).unwrap_or_default()) }
                         dt { "Folder" } dd { (escape(&folder.path)) }
                         @if now.is_loaded() { dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) } }
+                        @if let Some(start) = now.status.started_at { dt { "Started" } dd { (super::time::recent(start)) } }
                         dt { "Version" } dd { "p2p-sync " (now.status.version) }
                     }
                 }

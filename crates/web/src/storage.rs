@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, number, size};
+use p2p_sync_proto::words::{counted, number, size, span};
 use tonic::{Request, Status};
 
 use super::admin::SETTINGS;
@@ -18,6 +18,10 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         .get_version_usage(Request::new(v1::GetVersionUsageRequest {}))
         .await?
         .into_inner();
+    let kept = match usage.keep_seconds {
+        seconds if seconds.is_multiple_of(DAY) => counted(seconds / DAY, "day", "days"),
+        seconds => span(seconds),
+    };
     let kinds = [
         ("Intermediate saves", usage.intermediate),
         ("Previous versions", usage.previous),
@@ -25,7 +29,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     ];
     Ok(html! {
         p.faint {
-            "Replaced and deleted files are kept for " (counted(usage.keep_seconds.div_ceil(DAY), "day", "days"))
+            "Replaced and deleted files are kept for " (kept)
             ", in up to " (size(usage.max_bytes)) ". "
             a href=(visitor.at(super::sync_settings::EDIT)) { "Change" }
         }

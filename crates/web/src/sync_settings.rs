@@ -109,6 +109,14 @@ pub(super) async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, S
     let keys = device.settings(name)?.into_keys();
     let edited = keys.filter(|key| form.text(key) != form.text(&original(key)));
     let changes: BTreeMap<_, _> = edited.map(|key| (key.clone(), form.text(&key))).collect();
+    if changes
+        .get("versions.keep")
+        .is_some_and(|text| text.ends_with('m'))
+    {
+        return Err(Status::invalid_argument(
+            "The unit m means minutes. Use hours or days, such as 180d for six months.",
+        ));
+    }
     device
         .edit_settings(
             name,

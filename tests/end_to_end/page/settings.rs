@@ -47,6 +47,7 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
     for refused in [
         "prune=1&versions.keep=1d&versions.max_size=50",
         "versions.keep=1d",
+        "prune=1&versions.keep=6m",
         "versions.max_size=1GiB",
     ] {
         browser.answer(EDIT, refused)?;
