@@ -30,7 +30,8 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
         return;
     }
     let scope = match command {
-        Some(Command::Pause { scope, .. } | Command::Resume { scope }) => Some(scope),
+        Some(Command::Pause { device: Some(_), .. } | Command::Resume { device: Some(_), .. }) => return,
+        Some(Command::Pause { scope, .. } | Command::Resume { scope, .. }) => Some(scope),
         Some(Command::Scrub(args)) if args.paths.is_empty() => Some(&args.scope),
         _ => None,
     };

@@ -465,6 +465,9 @@ Examples:
         /// Resume automatically after this time, e.g. 30m or 2h
         #[arg(long = "for", value_name = "DURATION", value_parser = value::duration)]
         duration: Option<Duration>,
+        /// Only disconnect from this member, in all folders
+        #[arg(long, conflicts_with = "all")]
+        device: Option<String>,
         #[command(flatten)]
         scope: AllFolders,
     },
@@ -481,6 +484,9 @@ Examples:
     #[command(after_help = "Example:
   syncctl resume && syncctl wait --for in-sync")]
     Resume {
+        /// Reconnect to this paused member
+        #[arg(long, conflicts_with = "all")]
+        device: Option<String>,
         #[command(flatten)]
         scope: AllFolders,
     },

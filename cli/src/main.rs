@@ -464,14 +464,22 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         }
         Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
-        Some(Command::Pause { duration, scope }) => {
+        Some(Command::Pause {
+            device: Some(device),
+            duration,
+            ..
+        }) => cmds::pause::device(session, device, true, duration).await,
+        Some(Command::Resume {
+            device: Some(device), ..
+        }) => cmds::pause::device(session, device, false, None).await,
+        Some(Command::Pause { duration, scope, .. }) => {
             all_folders::run(session, scope, async |session| {
                 cmds::pause::pause(session, duration).await
             })
             .await
         }
         Some(Command::Fetch { path, no_wait }) => cmds::transfers::fetch(session, &path, no_wait).await,
-        Some(Command::Resume { scope }) => all_folders::run(session, scope, cmds::pause::resume).await,
+        Some(Command::Resume { scope, .. }) => all_folders::run(session, scope, cmds::pause::resume).await,
         Some(Command::Leave { yes, to, force }) => cmds::leave::run(session, yes, to, force).await,
         Some(Command::Version) => cmds::version::run(session).await,
         Some(Command::Completions { shell }) => cmds::manual::completions(session, shell),

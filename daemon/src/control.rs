@@ -54,10 +54,12 @@ pub(crate) use caller::require_own_user;
 pub use caller::{Access, Reach};
 pub(crate) use convert::summary;
 pub(crate) use merges::describe as describe_merge;
+pub(crate) use naming::other_device;
 pub use server::{ControlService, ServeError, refuse_waiting};
 pub(crate) use server::{Router, Served, Target, serve_folders};
 pub use socket::{ControlSocket, SocketError};
 pub(crate) use status::{from_error, with_reason};
+pub(crate) use transfers::pause_end;
 
 // The paths that earlier releases gave to the types of `sync::api`; see also `compat.rs`.
 #[doc(hidden)]

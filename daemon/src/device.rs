@@ -11,6 +11,7 @@ mod hosts;
 pub(crate) mod last_failure;
 mod overrides;
 pub(crate) mod owner;
+mod pauses;
 mod plan;
 mod registry;
 mod reload;
@@ -58,6 +59,7 @@ pub(crate) struct Device {
     /// Serialises changes to the set of folders.
     changing: tokio::sync::Mutex<()>,
     hosts: Hosts,
+    pauses: pauses::Pauses,
     limiter: Arc<Limiter>,
     lenders: Lenders,
     offers: mpsc::Sender<ReceivedOffer>,
@@ -98,6 +100,7 @@ impl Device {
         let web_ui = WebUi::default();
         let device = Arc::new(Self {
             hosts: Hosts::new(&settings, home, &plans)?,
+            pauses: pauses::Pauses::open(&settings.folders.registry)?,
             limiter: Limiter::new(home, settings.speed_limits.clone()),
             metrics: metrics.map_err(DaemonError::Thread)?,
             web_access: WebAccess::new(&settings.folders.registry, web_ui.clone()),
@@ -114,6 +117,11 @@ impl Device {
             servers: Mutex::default(),
         });
         device.publish_retired();
+        device.apply_pauses();
+        tokio::spawn(pauses::expire(
+            Arc::downgrade(&device),
+            device.pauses.devices.subscribe(),
+        ));
         // All get their place at the port before the first one runs.
         let folders: Vec<_> = plans.into_iter().map(|plan| device.register(plan)).collect();
         let is_alone = folders.len() == 1;

@@ -22,6 +22,7 @@ const BLOCKING: &[&str] = &[
 /// Codes that can wait. With nothing else, all is well.
 const RECOMMENDATIONS: &[&str] = &[
     "CHANGES_REJECTED",
+    "DEVICE_PAUSED",
     "EDIT_REVERTED",
     "FOLDER_PUT_BACK",
     "FOLDER_RESET",

@@ -84,6 +84,7 @@ mod tests {
         "ReviewPurges",
         "RevokeInvite",
         "Scrub",
+        "SetDevicePause",
         "SetLimits",
         "SetOptIn",
         "SetPerson",

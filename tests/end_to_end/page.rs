@@ -3,6 +3,7 @@
 mod admin;
 mod files;
 mod folders;
+mod pausing;
 mod settings;
 
 use std::fs;
@@ -20,6 +21,13 @@ use crate::conflicts::change_apart;
 pub(crate) struct Browser {
     host: String,
     cookie: String,
+}
+
+/// Returns the value of a hidden field.
+fn field(page: &str, name: &str) -> Result<String> {
+    let found = page.split_once(&format!(r#"name="{name}" value=""#));
+    let (_, rest) = found.with_context(|| format!("No field {name} in {page}"))?;
+    Ok(rest.split('"').next().unwrap_or_default().to_owned())
 }
 
 impl Browser {
@@ -46,11 +54,14 @@ impl Browser {
 
     /// Submits a form of the questions page, and returns that page afterwards.
     pub(crate) fn answer(&self, action: &str, fields: &str) -> Result<String> {
-        let page = self.get("/questions")?;
-        let (_, rest) = page.split_once(r#"name="form" value=""#).context("A form")?;
-        let token = rest.split('"').next().unwrap_or_default();
-        self.request("POST", action, &format!("form={token}&{fields}"))?;
+        self.send(action, fields)?;
         self.get("/questions")
+    }
+
+    /// Submits a form, and returns the response.
+    fn send(&self, action: &str, fields: &str) -> Result<String> {
+        let token = field(&self.get("/questions")?, "form")?;
+        self.request("POST", action, &format!("form={token}&{fields}"))
     }
 
     fn request(&self, method: &str, path: &str, body: &str) -> Result<String> {

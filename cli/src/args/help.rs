@@ -242,6 +242,7 @@ survives a restart. Partial downloads continue when you resume.
 Examples:
   syncctl pause            # until: syncctl resume
   syncctl pause --for 2h
+  syncctl pause --device nas
 
 To unmount a folder's disk, use `syncctl folder eject`.";
 

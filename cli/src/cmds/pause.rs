@@ -7,11 +7,12 @@ use std::time::Duration;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_platform::fs::stat_path;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::device_pause_service_client::DevicePauseServiceClient;
 use p2p_sync_proto::v1::transfer_service_client::TransferServiceClient;
 use serde::Serialize;
 
 use crate::client::{Ambiguity, Channel};
-use crate::output::Stop;
+use crate::output::{Stop, escape, short};
 use crate::view::is_ejected;
 use crate::{CALL_TIMEOUT, Client, Session, folders, when};
 
@@ -82,6 +83,46 @@ pub(crate) async fn pause(session: &mut Session<'_>, duration: Option<Duration>)
         add_hints(session).await;
     }
     Ok(())
+}
+
+/// Pauses or resumes the connection to a member.
+pub(crate) async fn device(
+    session: &mut Session<'_>,
+    device: String,
+    paused: bool,
+    duration: Option<Duration>,
+) -> Result<(), Stop> {
+    let duration = duration.map(|it| it.try_into().unwrap_or_default());
+    let call = async {
+        let mut client = DevicePauseServiceClient::new(session.device_channel().await?);
+        Ok(client
+            .set_device_pause(v1::SetDevicePauseRequest {
+                device,
+                paused,
+                duration,
+            })
+            .await?
+            .into_inner())
+    };
+    let set = session.in_time(CALL_TIMEOUT, call).await?;
+    let json = PausedJson {
+        schema: if paused {
+            "p2psync.pause/1"
+        } else {
+            "p2psync.resume/1"
+        },
+        paused,
+        until: set.until.map(|until| until.to_string()),
+    };
+    let (name, id) = (escape(set.name.as_bytes()), short(&set.device_id));
+    let until = set
+        .until
+        .map(|until| format!(" until {}", when::local(until)))
+        .unwrap_or_default();
+    session.out.answer(&json, || match paused {
+        true => format!("Paused {name} in all folders{until}; to continue: syncctl resume --device {id}"),
+        false => format!("Resumed {name}"),
+    })
 }
 
 /// Says what a pause of one folder does not do.

@@ -45,24 +45,37 @@ struct PeerJson<'a> {
 /// Lists the members, or `all` devices. JSON always lists all.
 pub(crate) async fn list(session: &mut Session<'_>, all: bool) -> Result<(), Stop> {
     let v1::ListPeersResponse { mut peers, relays } = queries::peers_and_relays(session).await?;
+    let mut pauses = String::new();
     if !all && !session.out.json {
         // An incoming connection's port cannot be dialled.
         let details = queries::overview(session, None).await.unwrap_or_default().peers;
-        for peer in peers
-            .iter_mut()
-            .filter(|peer| !p2p_sync_proto::words::is_relayed(peer))
-        {
+        for peer in &mut peers {
             let known = details
                 .iter()
                 .find(|it| peer.device.iter().any(|device| device.id == it.device_id));
-            if let Some(known) = known.filter(|it| !it.listen_address.is_empty()) {
+            let name = peer
+                .device
+                .as_ref()
+                .map(crate::view::device_text)
+                .unwrap_or_default();
+            match known {
+                Some(it) if it.paused => {
+                    pauses += &format!(
+                        "{name}: paused; to continue: syncctl resume --device {}\n",
+                        short(&it.device_id)
+                    );
+                }
+                Some(it) if it.folder_paused => pauses += &format!("{name}: has paused this folder\n"),
+                _ => {}
+            }
+            if let Some(known) = known.filter(|it| !it.listen_address.is_empty() && !is_relayed(peer)) {
                 peer.address.clone_from(&known.listen_address);
             }
         }
     }
     session
         .out
-        .answer(&json(&peers, &relays), || render(&peers, &relays, all))
+        .answer(&json(&peers, &relays), || render(&peers, &relays, all) + &pauses)
 }
 
 pub(crate) async fn connect(session: &mut Session<'_>, address: String) -> Result<(), Stop> {

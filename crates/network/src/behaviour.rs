@@ -3,6 +3,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
+use libp2p::allow_block_list::{self, BlockedPeers};
 use libp2p::connection_limits::ConnectionLimits;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::transport::Boxed;
@@ -44,6 +45,8 @@ pub const DELTA_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/delta/
 
 /// Which members are in sync; members only.
 const SUMMARY_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/summary/1");
+/// Carries nothing. It is offered while the folder is paused, which members learn through identify.
+pub(super) const PAUSED_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/paused/1");
 /// Offers of other folders; members only.
 pub(super) const OFFER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/1");
 
@@ -56,6 +59,7 @@ const LEDGER_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
     limits: connection_limits::Behaviour,
+    pub(super) paused: allow_block_list::Behaviour<BlockedPeers>,
     /// Not for members only, since a device may be reached through one that is none. It forwards nothing itself.
     pub(super) relay_client: Toggle<relay::client::Behaviour>,
     pub(super) members: Gated<MemberBehaviour>,
@@ -165,6 +169,7 @@ fn build_behaviour(trust_lan: bool, keypair: &Keypair) -> Result<Behaviour, Netw
     });
     Ok(Behaviour {
         limits: connection_limits::Behaviour::new(limits),
+        paused: allow_block_list::Behaviour::default(),
         relay_client: Toggle::from(None),
         members: Gated::new(build_member_behaviour(keypair)?),
         join,

@@ -41,6 +41,8 @@ pub struct RelayHealth {
 #[doc(hidden)] // Internal.
 pub struct Identity {
     pub version: String,
+    /// Whether its user has paused this folder.
+    pub is_paused: bool,
     /// Where it listens at the connection's IP address.
     pub address: Option<Multiaddr>,
 }
@@ -83,6 +85,7 @@ impl DialLog {
         let is_direct = |address: &Multiaddr| address.iter().all(|part| part != Protocol::P2pCircuit);
         let mut direct = info.listen_addrs.iter().filter(|address| is_direct(address));
         let identity = Identity {
+            is_paused: info.protocols.contains(&crate::behaviour::PAUSED_PROTOCOL),
             version: version
                 .chars()
                 .take_while(char::is_ascii_graphic)

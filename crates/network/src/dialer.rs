@@ -67,6 +67,8 @@ pub(super) struct Dialer {
     members: BTreeSet<PeerId>,
     /// Devices that are dialled anew like members, though they are none.
     kept: BTreeSet<PeerId>,
+    /// Members that are not dialled.
+    paused: BTreeSet<PeerId>,
     given: BTreeMap<Multiaddr, Given>,
     peers: BTreeMap<PeerId, Peer>,
     dialing: BTreeMap<ConnectionId, Target>,
@@ -107,6 +109,7 @@ impl Dialer {
             local,
             members: BTreeSet::new(),
             kept: BTreeSet::new(),
+            paused: BTreeSet::new(),
             given: BTreeMap::new(),
             peers: BTreeMap::new(),
             dialing: BTreeMap::new(),
@@ -205,6 +208,13 @@ impl Dialer {
 
     pub(super) const fn set_lobby(&mut self, is_lobby: bool) {
         self.is_lobby = is_lobby;
+    }
+
+    pub(super) fn set_paused(&mut self, paused: BTreeSet<PeerId>, now: Instant) {
+        if !self.paused.is_subset(&paused) {
+            self.wake(now);
+        }
+        self.paused = paused;
     }
 
     /// Replaces the members.
@@ -388,14 +398,16 @@ impl Dialer {
                 let is_relayed = is_relayed(address) && self.relayed.contains(&peer);
                 is_relayed || self.connected.contains_key(&peer)
             });
-            !is_connected && given.backoff.is_waiting()
+            !is_connected
+                && given.peer.is_none_or(|peer| !self.paused.contains(&peer))
+                && given.backoff.is_waiting()
         })
     }
 
     fn waiting_peers(&self) -> impl Iterator<Item = (&PeerId, &Peer)> {
         self.peers.iter().filter(|(id, peer)| {
             let is_known = || self.members.contains(id) || peer.addresses.count(Source::Given) > 0;
-            let is_wanted = self.is_lobby || self.is_seeking || is_known();
+            let is_wanted = (self.is_lobby || self.is_seeking || is_known()) && !self.paused.contains(id);
             is_wanted && !self.connected.contains_key(id) && peer.backoff.is_waiting()
         })
     }

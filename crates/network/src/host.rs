@@ -143,6 +143,11 @@ impl Host {
         self.routing.set_retired(groups);
     }
 
+    /// Disconnects these members in all folders, and refuses their connections.
+    pub fn set_paused(&self, peers: BTreeSet<PeerId>) {
+        self.routing.set_paused(peers);
+    }
+
     pub(super) fn state(&self) -> watch::Receiver<HostState> {
         let mut state = self.state.clone();
         state.mark_changed();

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use libp2p::PeerId;
 use libp2p::core::ConnectedPoint;
 use p2p_sync_core::ids::GroupId;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::sockets::Cut;
@@ -78,6 +78,8 @@ struct Table {
     slots: BTreeMap<SlotId, Folder>,
     /// Groups of removed folders, whose logs only the removed folder's state may continue (I18).
     retired: BTreeSet<GroupId>,
+    /// The devices that the user has paused.
+    paused: watch::Sender<BTreeSet<PeerId>>,
     /// Connections whose assignment may turn out wrong when a folder starts, joins or invites.
     provisional: Vec<Provisional>,
 }
@@ -132,6 +134,15 @@ impl Folder {
 }
 
 impl Table {
+    /// A pause applies only to members: a removed device must be able to learn that, and to join again.
+    fn is_paused(&self, slot: SlotId, peer: &PeerId) -> bool {
+        self.paused.borrow().contains(peer)
+            && self
+                .slots
+                .get(&slot)
+                .is_some_and(|folder| folder.members.contains(peer))
+    }
+
     fn lobby(&self) -> Option<SlotId> {
         let is_alone = self.slots.len() == 1;
         let mut slots = self.slots.iter();
@@ -260,6 +271,14 @@ impl Routing {
         self.table().retired = groups;
     }
 
+    pub(super) fn set_paused(&self, peers: BTreeSet<PeerId>) {
+        crate::publish(&self.table().paused, peers);
+    }
+
+    pub(super) fn paused(&self) -> watch::Receiver<BTreeSet<PeerId>> {
+        self.table().paused.subscribe()
+    }
+
     /// Chooses the folder for an inbound connection; `None` refuses it.
     pub(super) fn assign(
         &self,
@@ -269,7 +288,7 @@ impl Routing {
     ) -> Option<(SlotId, Outcome)> {
         let mut table = self.table();
         let (slot, outcome) = table.assign(&peer, selector)?;
-        if !table.slots[&slot].is_running() {
+        if !table.slots[&slot].is_running() || table.is_paused(slot, &peer) {
             return None;
         }
         if outcome != Outcome::Matched {
@@ -344,6 +363,10 @@ impl Slot {
         let (sender, inbox) = mpsc::channel(INBOX);
         self.with(|folder| (folder.inbox, folder.joining) = (Some(sender), None));
         inbox
+    }
+
+    pub(super) fn is_paused(&self, peer: &PeerId) -> bool {
+        self.routing().table().is_paused(self.id(), peer)
     }
 
     pub(super) fn is_lobby(&self) -> bool {

@@ -7,6 +7,7 @@ mod hosting;
 mod inbound;
 mod moving;
 mod outbound;
+mod pausing;
 mod relaying;
 mod sharing;
 mod summaries;
@@ -83,6 +84,9 @@ pub struct NetworkService {
     ends: watch::Sender<Ends>,
     doors: watch::Sender<Vec<Multiaddr>>,
     slot: Slot,
+    is_paused: watch::Sender<bool>,
+    /// Offers the protocol that marks the folder as paused.
+    pause_marker: Option<libp2p_stream::IncomingStreams>,
     host: watch::Receiver<HostState>,
     /// The last state of the host that was applied.
     host_state: HostState,
@@ -186,6 +190,8 @@ impl NetworkService {
             ends,
             doors: watch::Sender::default(),
             slot: attachment.slot.clone(),
+            is_paused: watch::Sender::new(false),
+            pause_marker: None,
             host: attachment.host.state(),
             host_state: HostState::default(),
             own_host: None,
@@ -315,6 +321,8 @@ impl NetworkService {
     async fn run_loop(&mut self) {
         let events = self.events.clone();
         let mut tick = Alarm::default();
+        let (mut paused_peers, mut is_paused) = (self.slot.routing().paused(), self.is_paused.subscribe());
+        self.announce_pause();
         loop {
             let regate = self.links.next_regate();
             let due = self.dialer.next_due().into_iter().chain(regate).min();
@@ -338,6 +346,8 @@ impl NetworkService {
                     self.handle_tick();
                     continue;
                 }
+                Ok(()) = paused_peers.changed() => self.block_paused(),
+                Ok(()) = is_paused.changed() => self.announce_pause(),
                 () = sleep_until(due) => self.handle_due(),
                 Some((to, summary)) = self.summaries.receiver.recv() => self.send_summary(&to, summary),
                 Ok(()) = self.host.changed(), if is_drained => {
@@ -388,6 +398,7 @@ impl NetworkService {
         self.slot.set_members(peers.clone());
         self.dialer.set_members(peers.clone(), now);
         let changed = self.swarm.behaviour_mut().members.set_members(peers);
+        self.block_paused();
         self.publish_open();
         for peer in changed {
             if let Some(entry) = self.links.get_mut(&peer) {

@@ -173,6 +173,9 @@ async fn select(
     has_selector: bool,
     cut: &Arc<Cut>,
 ) -> io::Result<()> {
+    if slot.is_paused(&peer) {
+        return Err(refused("The device is paused"));
+    }
     let mut outcome = None;
     if has_selector {
         let random = p2p_sync_daemon_support::identity::random32().map_err(io::Error::other)?;

@@ -7,8 +7,8 @@ use super::guard::Refusal;
 use super::query::Query;
 use super::routes::Call;
 use super::{
-    Site, attention, controls, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding,
-    parts, recovery, settings, storage, ui,
+    Site, attention, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding, parts,
+    recovery, settings, storage, ui,
 };
 
 pub(super) const MEMBERS: &str = "/members";
@@ -92,7 +92,7 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             Ok(notice) => ("/recovery", Ok(notice)),
             Err(status) => (SETTINGS, Err(status)),
         },
-        "/pause-hour" => ("/", controls::pause_for_an_hour(site).await),
+
         "/recovery/confirm" => match recovery::confirm(site, form).await {
             Ok(notice) => (SETTINGS, Ok(notice)),
             Err(status) => ("/recovery", Err(status)),

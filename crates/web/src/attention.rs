@@ -25,7 +25,9 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         | "CONFLICTS" => (QUESTIONS, "Review"),
         "SEND_ONLY_DIFFERS" => ("/override", "Review"),
         "RECOVERY_UNREAD" => ("/recovery", "Back up"),
-        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "RELAY_DOWN" => (MEMBERS, "Members"),
+        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "DEVICE_PAUSED" | "RELAY_DOWN" => {
+            (MEMBERS, "Members")
+        }
         "FILES_WITHHELD" => (SETTINGS, "Review"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),

@@ -5,20 +5,21 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::FolderState;
 use tonic::{Request, Status};
 
-use super::Site;
 use super::adding::JOIN_HERE;
 use super::lifecycle::{MOVE, REMOVE};
 use super::sessions::Visitor;
 use super::ui::icon;
+use super::{Site, pausing};
 
 /// The form field that leads back to the overview of all folders.
 pub(super) const FROM_DASHBOARD: &str = "dashboard";
 
 /// Returns the buttons that apply in a state. `listed` is the folder's name if they are among those of other folders.
 pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str>) -> Markup {
+    let origin = html! { @if listed.is_some() { input type="hidden" name=(FROM_DASHBOARD) value="1"; } };
     let button = |action: &str, label: &str, symbol: &str| {
         let fields = html! {
-            @if listed.is_some() { input type="hidden" name=(FROM_DASHBOARD) value="1"; }
+            (origin)
             // The script finds the focused button again by its id.
             button.quiet[state != FolderState::Paused] id=(visitor.at(action))
                 aria-label=[listed.map(|name| format!("{label} {name}"))] { (icon(symbol)) (label) }
@@ -29,8 +30,7 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
         @match state {
             FolderState::Paused => (button("/resume", "Resume", "play")),
             FolderState::Scanning | FolderState::Syncing | FolderState::InSync => {
-                (button("/pause", "Pause", "pause"))
-                @if listed.is_none() { (button("/pause-hour", "Pause for an hour", "clock")) }
+                (visitor.form("/pause", &html! { (origin) (pausing::button(&visitor.at("/pause"), "Pause", listed)) }))
                 (button("/rescan", "Rescan", "sync"))
             },
             FolderState::Failed if listed.is_none() => {
@@ -43,27 +43,6 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
             _ => {},
         }
     }
-}
-
-pub(super) async fn pause(site: &Site) -> Result<String, Status> {
-    site.rpcs.pause(Request::new(v1::PauseRequest {})).await?;
-    Ok("Sync paused.".to_owned())
-}
-
-pub(super) async fn pause_for_an_hour(site: &Site) -> Result<String, Status> {
-    let duration = Some(prost_types::Duration {
-        seconds: 3_600,
-        nanos: 0,
-    });
-    site.rpcs
-        .pause_for(Request::new(v1::PauseForRequest { duration }))
-        .await?;
-    Ok("Sync paused for an hour.".to_owned())
-}
-
-pub(super) async fn resume(site: &Site) -> Result<String, Status> {
-    site.rpcs.resume(Request::new(v1::ResumeRequest {})).await?;
-    Ok("Sync resumed.".to_owned())
 }
 
 pub(super) async fn rescan(site: &Site) -> Result<String, Status> {

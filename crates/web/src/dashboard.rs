@@ -6,30 +6,24 @@ use std::time::Duration;
 use maud::{Markup, html};
 use p2p_sync_proto::findings::{self, Kind};
 use p2p_sync_proto::v1::{self, FolderState};
-use p2p_sync_proto::words::{counted, device_text, escape, size};
+use p2p_sync_proto::words::{counted, escape, size};
 
-use super::adding::{ADD, JOIN, MODES};
+use super::adding::{ADD, JOIN};
 use super::devices::{self, Standing};
 use super::folders::{Folders, List};
 use super::frame::{self, Reply};
 use super::now::{self, Now};
+use super::pausing::{self, PAUSE_ALL, RESUME_ALL};
 use super::sessions::Visitor;
 use super::site::Report;
 use super::ui::{self, Mood, icon};
-use super::{attention, controls, offers, overview};
+use super::{attention, controls, facts, offers, overview};
 
 pub(super) const DASHBOARD: &str = "/folders";
 /// The part that the script refreshes.
 pub(super) const LIVE: &str = "/folders/now";
-pub(super) const PAUSE_ALL: &str = "/folders/pause";
-pub(super) const RESUME_ALL: &str = "/folders/resume";
-
-/// How long a folder may take to pause or resume.
-const PAUSE_PATIENCE: Duration = Duration::from_secs(5);
 /// How long the page waits for a folder's status. A later answer appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(200);
-/// Connected devices that are named in a folder's row; the rest is counted.
-const MAX_NAMED: usize = 5;
 /// Devices that are listed; the rest is counted.
 const MAX_DEVICES: usize = 100;
 
@@ -41,9 +35,9 @@ struct Row<'a> {
 }
 
 /// Another device, with its most notable standing and the names of the folders that it shares.
-struct Shared<'a> {
+struct Shared {
     standing: Standing,
-    folders: Vec<&'a str>,
+    folders: Vec<String>,
 }
 
 pub(super) async fn page(folders: &Folders, list: &List, visitor: &Visitor) -> Reply {
@@ -54,37 +48,6 @@ pub(super) async fn page(folders: &Folders, list: &List, visitor: &Visitor) -> R
 pub(super) async fn update(folders: &Folders, list: &List, visitor: &Visitor) -> Reply {
     let view = view(list, visitor, &rows(folders, list, visitor).await);
     Reply::Raw(frame::page_of(&view))
-}
-
-/// Pauses or resumes every folder, and names those that did not follow.
-pub(super) async fn set_paused(folders: &Folders, list: &List, paused: bool) -> Reply {
-    let calls = list.folders.iter().map(|folder| async move {
-        let call = async {
-            let site = folders.site(&folder.name)?;
-            match paused {
-                true => controls::pause(&site).await.ok(),
-                false => controls::resume(&site).await.ok(),
-            }
-        };
-        let is_done = matches!(tokio::time::timeout(PAUSE_PATIENCE, call).await, Ok(Some(_)));
-        (!is_done).then_some(folder.name.as_str())
-    });
-    let failed: Vec<&str> = futures::future::join_all(calls)
-        .await
-        .into_iter()
-        .flatten()
-        .collect();
-    let verb = if paused { "pause" } else { "resume" };
-    let notice = match failed.join(", ") {
-        names if names.is_empty() => format!("All folders {verb}d."),
-        names => ui::failure(&tonic::Status::failed_precondition(format!(
-            "Cannot {verb} {names}."
-        ))),
-    };
-    Reply::Done {
-        back: DASHBOARD.to_owned(),
-        notice,
-    }
 }
 
 async fn rows<'a>(folders: &Folders, list: &'a List, visitor: &Visitor) -> Vec<Row<'a>> {
@@ -111,23 +74,25 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .map(|(row, it)| attention::finding(&row.visitor, Some(&row.folder.name), it))
         .collect();
     items.extend(list.offers.iter().map(|offer| offers::row(visitor, offer)));
-    let for_all = |action: &str, label: &str, symbol: &str, states: &[FolderState]| {
-        let applies = rows
-            .iter()
-            .filter_map(Row::now)
-            .any(|now| states.contains(&now.folder().state()));
-        let button = html! { button.quiet id=(action) { (icon(symbol)) (label) } };
-        html! { @if applies && rows.len() > 1 { (visitor.form(action, &button)) } }
+    let any = |states: &[FolderState]| {
+        rows.len() > 1
+            && rows
+                .iter()
+                .filter_map(Row::now)
+                .any(|now| states.contains(&now.folder().state()))
     };
-    let running = [FolderState::Scanning, FolderState::Syncing, FolderState::InSync];
     let actions = html! {
-        (for_all(PAUSE_ALL, "Pause all", "pause", &running))
-        (for_all(RESUME_ALL, "Resume all", "play", &[FolderState::Paused]))
+        @if any(&[FolderState::Scanning, FolderState::Syncing, FolderState::InSync]) {
+            (visitor.form(PAUSE_ALL, &pausing::button(PAUSE_ALL, "Pause all", None)))
+        }
+        @if any(&[FolderState::Paused]) {
+            (visitor.form(RESUME_ALL, &html! { button.quiet id=(RESUME_ALL) { (icon("play")) "Resume all" } }))
+        }
         a.button.quiet href=(JOIN) { (icon("join")) "Join a folder" }
         a.button href=(ADD) { (icon("plus")) "Add a folder" }
     };
     let devices = shared(rows);
-    let online = devices.iter().filter(|it| it.standing.mood != Mood::Idle).count();
+    let online = devices.iter().filter(|it| it.standing.is_connected()).count();
     let answered = || rows.iter().filter_map(Row::now);
     let needed: u64 = answered().map(Now::bytes_to_download).sum();
     let rates = answered()
@@ -146,7 +111,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }
         }
-        div.columns {
+        div.columns.even {
             section {
                 h2 { (counted(rows.len() as u64, "folder", "folders")) }
                 @if rows.is_empty() {
@@ -163,7 +128,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                 } @else {
                     ul.rows {
                         @for it in devices.iter().take(MAX_DEVICES) {
-                            (it.standing.row(&html! { p { "Shares " (it.folders.join(", ")) } }, &html! {}))
+                            (it.standing.row(&html! { dt { "Folders" } dd { (it.folders.join(", ")) } }, &it.standing.pause_form(visitor, DASHBOARD)))
                         }
                     }
                     @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
@@ -181,6 +146,9 @@ fn summary(rows: &[Row<'_>], problems: u64) -> String {
         .count();
     match problems {
         _ if rows.is_empty() => String::new(),
+        0 if rows.iter().filter_map(Row::now).any(Now::has_pause) => {
+            "No problems found, but something is paused.".to_owned()
+        }
         0 if well == rows.len() => "Everything is up to date.".to_owned(),
         0 => "No problems found.".to_owned(),
         _ => format!("{}.", attention::headline(problems)),
@@ -188,7 +156,7 @@ fn summary(rows: &[Row<'_>], problems: u64) -> String {
 }
 
 /// Lists each member of any folder once, by name.
-fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
+fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
     let mut by_id: BTreeMap<String, Vec<(Standing, &str)>> = BTreeMap::new();
     for row in rows {
         for standing in row.now().map(Standing::all).unwrap_or_default() {
@@ -197,7 +165,13 @@ fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
         }
     }
     let devices = by_id.into_values().filter_map(|all| {
-        let (standings, folders): (Vec<_>, _) = all.into_iter().unzip();
+        let differs = all.iter().any(|(it, _)| it.state != all[0].0.state);
+        let label = |(it, name): &(Standing, &str)| match differs && it.mood != Mood::Well {
+            true => format!("{name} ({})", it.state.to_lowercase()),
+            false => (*name).to_owned(),
+        };
+        let folders = all.iter().map(label).collect();
+        let standings: Vec<Standing> = all.into_iter().map(|(it, _)| it).collect();
         let sum = |pair: fn(&Standing) -> Option<(u64, u64)>| {
             standings
                 .iter()
@@ -209,7 +183,7 @@ fn shared<'a>(rows: &[Row<'a>]) -> Vec<Shared<'a>> {
         (standing.rates, standing.totals) = sums;
         Some(Shared { standing, folders })
     });
-    let mut devices: Vec<Shared<'a>> = devices.collect();
+    let mut devices: Vec<Shared> = devices.collect();
     devices.sort_by(|a, b| a.standing.device.name.cmp(&b.standing.device.name));
     devices
 }
@@ -235,49 +209,27 @@ impl Row<'_> {
 
     fn view(&self) -> Markup {
         let (mood, state) = self.report.verdict();
-        let one_way = MODES
-            .iter()
-            .skip(1)
-            .find(|(mode, ..)| *mode == self.folder.mode());
         let now = self.now();
         let content = html! {
             div.title { h3 { a href=(self.visitor.at("/")) { (self.folder.name) } } (ui::badge(mood, &state)) }
-            p { (escape(&self.folder.path)) @if let Some((_, mode, _)) = one_way { " \u{b7} " (mode) } }
+            p { (escape(&self.folder.path)) }
+        };
+        let details = html! {
             @if let Some(now) = now {
-                @if now.is_loaded() { p { (overview::contents(now)) " \u{b7} " (connected(now)) } }
+                @if now.is_loaded() { dl.facts { (facts::of_folder(&self.visitor, self.folder, now)) } }
                 @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
                 @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }
         };
         let buttons =
             now.map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.folder.name)));
-        ui::row(&ui::tile(mood, "folder"), &content, &buttons.unwrap_or_default())
+        ui::detailed_row(
+            &ui::tile(mood, "folder"),
+            &content,
+            &buttons.unwrap_or_default(),
+            &details,
+        )
     }
-}
-
-fn connected(now: &Now) -> String {
-    let counts = now.status.peers.unwrap_or_default();
-    if counts.total == 0 {
-        return "No other devices".to_owned();
-    }
-    let connected = now
-        .peers
-        .iter()
-        .filter(|peer| peer.state() == v1::PeerState::Connected);
-    let connected = connected.filter(|peer| peer.role() != v1::Role::Unspecified);
-    let mut names: Vec<String> = connected.flat_map(|peer| &peer.device).map(device_text).collect();
-    names.sort();
-    if names.len() > MAX_NAMED {
-        names.truncate(MAX_NAMED);
-        names.push("\u{2026}".to_owned());
-    }
-    let total = counted(counts.total.into(), "device", "devices");
-    let colon = if names.is_empty() { "" } else { ": " };
-    format!(
-        "{} of {total} connected{colon}{}",
-        counts.connected,
-        names.join(", ")
-    )
 }
 
 /// Returns why the folder stopped, else why a path is stuck.

@@ -6,20 +6,21 @@ use p2p_sync_proto::v1::{self, Holds};
 use p2p_sync_proto::words::{self, device_text, escape, left, size, speed};
 
 use super::now::Now;
-use super::time;
+use super::sessions::Visitor;
 use super::ui::{self, Mood};
+use super::{pausing, time};
 
 /// What one folder knows about another member.
 #[derive(Debug)]
 pub(super) struct Standing {
     pub(super) device: v1::Device,
     pub(super) mood: Mood,
-    state: &'static str,
+    pub(super) state: &'static str,
     /// How it is connected; `None` if it is offline.
     way: Option<String>,
     health: v1::PeerHealth,
     lacks: Option<v1::Amount>,
-    version: String,
+    details: v1::PeerDetails,
     /// Bytes received from it and sent to it per second.
     pub(super) rates: Option<(u64, u64)>,
     /// The same since the start.
@@ -45,7 +46,10 @@ impl Standing {
         let connected = peer.filter(|peer| peer.state() == v1::PeerState::Connected);
         let changes = now.status.folder.iter().flat_map(|folder| &folder.mass_changes);
         let is_questioned = changes.flat_map(|change| &change.device).any(is_it);
+        let details = now.details(progress);
         let (mood, state) = match progress.holds() {
+            _ if details.is_some_and(|it| it.paused) => (Mood::Look, "Paused"),
+            _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused there"),
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
             Holds::All => (Mood::Well, "Up to date"),
@@ -54,7 +58,7 @@ impl Standing {
             Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
             Holds::Away => (Mood::Idle, "Offline"),
         };
-        let details = now.overview.peers.iter().find(|it| it.device_id == device.id);
+
         let listening = details.map(|it| &it.listen_address).filter(|it| !it.is_empty());
         let address = connected
             .filter(|peer| !words::is_relayed(peer))
@@ -62,7 +66,7 @@ impl Standing {
         Self {
             mood,
             state,
-            version: details.map(|it| it.version.clone()).unwrap_or_default(),
+            details: details.cloned().unwrap_or_default(),
             rates: now.peer_rates.get(&device.id).copied(),
             totals: details.map(|it| (it.bytes_in, it.bytes_out)),
             address: address.and_then(|text| Some(host_port(&text.parse().ok()?))),
@@ -84,30 +88,42 @@ impl Standing {
         (rank, self.health.last_seen.map(|seen| seen.seconds))
     }
 
-    /// `more` follows the lines about the connection.
+    pub(super) const fn is_connected(&self) -> bool {
+        self.way.is_some() && !self.details.paused
+    }
+
+    pub(super) fn pause_form(&self, visitor: &Visitor, back: &str) -> Markup {
+        pausing::device_form(visitor, back, &self.device, self.details.paused)
+    }
+
+    /// `more` has further entries for the table of facts.
     pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
+        let title =
+            html! { div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, self.state)) } };
+        let traffic = |total: u64, rate: Option<u64>| html! { (size(total)) @if let Some(rate) = rate { ", now " (size(rate)) "/s" } };
         let content = html! {
-            div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, self.state)) }
-            @if let Some(way) = &self.way {
-                p {
-                    "Connected " (way)
-                    @if let Some(address) = &self.address { " at " (escape(address.as_bytes())) }
-                    @if !self.version.is_empty() { " \u{b7} " span.nowrap { "version " (self.version) } }
+            dl.facts {
+                dt { "Connection" }
+                dd {
+                    @if let Some(until) = self.details.paused_until { "Paused until " (time::recent(until)) }
+                    @else if self.details.paused { "Paused until you resume it" }
+                    @else if let Some(way) = &self.way { "Connected " (way) }
+                    @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
+                    @else { "Never connected to this device" }
                 }
-                @if let Some((received, sent)) = self.totals {
-                    p {
-                        "Received " (size(received)) @if let Some((rate, _)) = self.rates { " (" (size(rate)) "/s)" }
-                        " \u{b7} sent " (size(sent)) @if let Some((_, rate)) = self.rates { " (" (size(rate)) "/s)" }
+                @if self.is_connected() {
+                    @if let Some(address) = &self.address { dt { "Address" } dd { (escape(address.as_bytes())) } }
+                    @if let Some((received, sent)) = self.totals {
+                        dt { "Received" } dd { (traffic(received, self.rates.unzip().0)) }
+                        dt { "Sent" } dd { (traffic(sent, self.rates.unzip().1)) }
                     }
+                    @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
                 }
-            } @else if let Some(seen) = self.health.last_seen {
-                p { "Offline since " span.nowrap { (time::recent(seen)) } }
-            } @else {
-                p { "Never connected to this device" }
+                (more)
+                dt { "ID" } dd { (words::short(&self.device.id)) }
             }
-            (more)
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
-            @if self.way.is_none() && (self.health.backlog().is_some() || self.health.last_error.is_some()) {
+            @if self.way.is_none() && !self.details.paused && (self.health.backlog().is_some() || self.health.last_error.is_some()) {
                 details {
                     summary id={ "details-" (self.device.id) } { "Details" }
                     @if let Some(backlog) = self.health.backlog() { p { "Backlog: " (backlog) } }
@@ -115,7 +131,7 @@ impl Standing {
                 }
             }
         };
-        ui::row(&ui::tile(self.mood, "device"), &content, actions)
+        ui::detailed_row(&ui::tile(self.mood, "device"), &title, actions, &content)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use p2p_sync_daemon_api::status::with_reason;
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::v1::device_pause_service_server::DevicePauseService;
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};
@@ -18,7 +19,7 @@ const PREFIX: &str = "/folder/";
 
 /// A device's `FolderService`, and the way to each folder's own services.
 #[tonic::async_trait]
-pub trait FolderSource: FolderService + Debug {
+pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Returns a folder's editable settings by their configuration keys.
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, Status>;
 

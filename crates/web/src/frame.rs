@@ -183,7 +183,7 @@ impl Visitor {
         }
     }
 
-    fn outside(&self) -> Self {
+    pub(super) fn outside(&self) -> Self {
         Self {
             base: String::new(),
             folder: None,

@@ -3,6 +3,7 @@
 mod bursts;
 mod export;
 mod filter;
+mod last_change;
 
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use tonic::Status;
 
 pub(super) use self::export::export;
 use self::filter::{Change, FIELDS, Filter, Found, KINDS, kind};
+pub(super) use self::last_change::LastChange;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};

@@ -100,10 +100,10 @@ fn row(visitor: &Visitor, own: v1::Role, member: &v1::Member, standings: &[Stand
     let device = member.device.clone().unwrap_or_default();
     let name = invites::ROLES.iter().find(|(role, ..)| *role == member.role());
     let about = html! {
-        p {
+        dt { "Role" }
+        dd {
             @if let Some((_, name, _)) = name { (name) }
             @if !member.scopes.is_empty() { " in " (scopes(member).join(", ")) }
-            " \u{b7} " (short(&device.id))
         }
     };
     let actions = html! {
@@ -113,11 +113,14 @@ fn row(visitor: &Visitor, own: v1::Role, member: &v1::Member, standings: &[Stand
         }
     };
     if let Some(standing) = standings.iter().find(|it| it.device.id == device.id) {
-        return standing.row(&about, &actions);
+        return standing.row(
+            &about,
+            &html! { (standing.pause_form(visitor, crate::admin::MEMBERS)) (actions) },
+        );
     }
     let content = html! {
         div.title { strong { (device_text(&device)) } @if member.this_device { (ui::badge(Mood::Idle, "This device")) } }
-        (about)
+        dl.facts { (about) dt { "ID" } dd { (short(&device.id)) } }
     };
     ui::row(&ui::tile(Mood::Idle, "device"), &content, &actions)
 }

@@ -1,12 +1,14 @@
 //! A folder's state at one moment, and the verdict on it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
 
 use p2p_sync_proto::findings::{Kind, is_about_absence};
 use p2p_sync_proto::{v1, v1::Elsewhere, v1::FolderState};
 use tonic::{Request, Status};
 
+use super::ledger_facts::LedgerFacts;
 use super::samples::Graph;
 use super::site::Report;
 use super::ui::Mood;
@@ -21,8 +23,8 @@ pub(super) struct Now {
     pub(super) peers: Vec<v1::Peer>,
     pub(super) progress: v1::Progress,
     pub(super) overview: v1::GetOverviewResponse,
-    /// The bytes in the group's files, once they are measured.
-    pub(super) size: Option<u64>,
+    /// `None` until they are measured.
+    pub(super) facts: Option<Arc<LedgerFacts>>,
     /// Bytes received and sent per second, by device id.
     pub(super) peer_rates: BTreeMap<String, (u64, u64)>,
     pub(super) graph: Option<Graph>,
@@ -63,7 +65,7 @@ impl Now {
             .get_overview(Request::new(v1::GetOverviewRequest {}))
             .await?
             .into_inner();
-        let size = site.size.get(rpcs, status.events).await;
+        let facts = site.facts.get(rpcs, status.events).await;
         let peer_rates = overview.peers.iter().filter_map(|peer| {
             let mut all = locked(&site.peer_samples);
             let samples = all.entry(peer.device_id.clone()).or_default();
@@ -83,7 +85,7 @@ impl Now {
             progress: progress.into_inner().progress.unwrap_or_default(),
             peer_rates: peer_rates.collect(),
             overview,
-            size,
+            facts,
             graph: samples.graph(),
             sampled: samples.rates(),
         })
@@ -110,6 +112,26 @@ impl Now {
             .any(|it| !(is_alone && is_about_absence(it)))
     }
 
+    pub(super) fn details(&self, progress: &v1::DeviceProgress) -> Option<&v1::PeerDetails> {
+        let device = progress.device.as_ref()?;
+        self.overview.peers.iter().find(|it| it.device_id == device.id)
+    }
+
+    /// Returns whether the folder is paused here or on a member, or a member is paused.
+    pub(super) fn has_pause(&self) -> bool {
+        self.folder().state() == FolderState::Paused
+            || self.overview.peers.iter().any(|it| it.paused || it.folder_paused)
+    }
+
+    fn waits_only_for_paused(&self) -> bool {
+        let mut behind = self
+            .progress
+            .devices
+            .iter()
+            .filter(|it| matches!(it.holds(), v1::Holds::Lacks | v1::Holds::NotKnown));
+        self.has_pause() && behind.all(|it| self.details(it).is_some_and(|it| it.folder_paused))
+    }
+
     /// Says in a few words how things are.
     fn verdict(&self) -> (Mood, String) {
         let folder = self.folder();
@@ -129,7 +151,13 @@ impl Now {
             FolderState::InSync => match is_elsewhere {
                 Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
                 Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
+                Elsewhere::NobodyConnected if self.has_pause() => {
+                    (Mood::Idle, "Other devices are paused or offline".to_owned())
+                }
                 Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
+                Elsewhere::NotYet if self.waits_only_for_paused() => {
+                    (Mood::Idle, "Waiting for a paused device".to_owned())
+                }
                 Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
             },
@@ -177,7 +205,12 @@ mod tests {
             overview: now.overview.clone(),
             ..Now::default()
         };
-        overview::view(&Report::Answered(now.into()), &Visitor::default()).0
+        overview::view(
+            &Report::Answered(now.into()),
+            &v1::Folder::default(),
+            &Visitor::default(),
+        )
+        .0
     }
 
     fn now(state: FolderState, elsewhere: Elsewhere) -> Now {

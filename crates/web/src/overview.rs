@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::findings::Kind;
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
-use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, role, size, speed};
+use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, size, speed};
 
 use super::admin::MEMBERS;
 use super::devices::{self, Standing};
@@ -12,14 +12,14 @@ use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
 use super::site::Report;
 use super::ui::{self, Mood, icon};
-use super::{adding, attention, controls, merges};
+use super::{adding, attention, controls, facts, merges};
 
 /// Rows of one kind that are shown; the rest is counted.
 const MAX_ROWS: usize = 20;
 const MAX_DEVICES: usize = 100;
 
 /// Returns the whole view; the script fetches it again and again.
-pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
+pub(super) fn view(report: &Report, listed: &v1::Folder, visitor: &Visitor) -> Markup {
     let Report::Answered(now) = report else {
         let about = if matches!(report, Report::Hung) {
             now::HUNG
@@ -49,7 +49,7 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
             dl.stats {
                 div {
                     dt { "Size of all files" }
-                    dd { (now.size.map_or_else(|| "\u{2026}".to_owned(), size)) }
+                    dd { (now.facts.as_ref().map_or_else(|| "\u{2026}".to_owned(), |facts| size(facts.bytes))) }
                     dd.hint { (counted(folder.files_total, "item", "items")) " on this device" }
                 }
                 (ui::stat("To download", &size(now.bytes_to_download())))
@@ -67,11 +67,16 @@ pub(super) fn view(report: &Report, visitor: &Visitor) -> Markup {
             }
             div {
                 section {
+                    h2 { "This folder" }
+                    dl.facts {
+                        dt { "Path" } dd { (escape(&folder.path)) }
+                        @if now.is_loaded() { (facts::of_folder(visitor, listed, now)) }
+                    }
+                }
+                section {
                     h2 { "This device" }
-                    dl {
+                    dl.facts {
                         dt { "Name" } dd { (now.status.device.as_ref().map(device_text).unwrap_or_default()) }
-                        dt { "Folder" } dd { (escape(&folder.path)) }
-                        @if now.is_loaded() { dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) } }
                         @if let Some(start) = now.status.started_at { dt { "Started" } dd { (super::time::recent(start)) } }
                         dt { "Version" } dd { "p2p-sync " (now.status.version) }
                     }
@@ -159,16 +164,6 @@ pub(super) fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Ma
     }
 }
 
-pub(super) fn contents(now: &Now) -> String {
-    let folder = now.folder();
-    let items = counted(folder.files_total, "item", "items");
-    match now.size {
-        Some(bytes) if folder.left_out.is_empty() => format!("{items}, {}", size(bytes)),
-        Some(bytes) => format!("{items} here, {} in all", size(bytes)),
-        None => items,
-    }
-}
-
 fn members(now: &Now, visitor: &Visitor) -> Markup {
     let others = Standing::all(now);
     html! {
@@ -178,7 +173,7 @@ fn members(now: &Now, visitor: &Visitor) -> Markup {
                     h2 { "Devices" }
                     a.button.quiet href=(visitor.at(MEMBERS)) { (icon("members")) "Manage" }
                 }
-                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.row(&html! {}, &html! {})) } }
+                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.row(&html! {}, &other.pause_form(visitor, "/"))) } }
                 @if others.len() > MAX_DEVICES { p { "and " (others.len() - MAX_DEVICES) " more" } }
             }
         }

@@ -3,6 +3,7 @@
 //! | Path | Serves |
 //! |---|---|
 //! | `/folders`, `/folders/...` | the overview of all folders, and offers |
+//! | `/device`, `/device/...` | this device's settings, and pauses of others |
 //! | `/add`, `/join` | the forms for a new folder |
 //! | `/folder/NAME/...` | the views of that folder |
 //! | `/` | the first view of the only folder, else the overview |
@@ -26,7 +27,7 @@ use super::login::{self, LOGIN};
 use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, adding, help, offers, origin, views};
+use super::{Server, adding, help, offers, origin, pausing, views};
 use crate::config::Origin;
 
 const STYLE: &str = concat!(include_str!("style.css"), include_str!("files.css"));
@@ -180,8 +181,10 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         ("/", None) if !list.is_single() => dashboard::page(&server.folders, list, visitor).await,
         (DASHBOARD, None) => dashboard::page(&server.folders, list, visitor).await,
         (dashboard::LIVE, None) => dashboard::update(&server.folders, list, visitor).await,
-        (dashboard::PAUSE_ALL, Some(_)) => dashboard::set_paused(&server.folders, list, true).await,
-        (dashboard::RESUME_ALL, Some(_)) => dashboard::set_paused(&server.folders, list, false).await,
+        (pausing::PAUSE_ALL, Some(form)) => pausing::set_all(&server.folders, list, true, form).await,
+        (pausing::RESUME_ALL, Some(form)) => pausing::set_all(&server.folders, list, false, form).await,
+        (pausing::PAUSE_DEVICE, Some(form)) => pausing::set_device(&server.folders, true, form).await?,
+        (pausing::RESUME_DEVICE, Some(form)) => pausing::set_device(&server.folders, false, form).await?,
         (offers::ACCEPT, None) => offers::page(list, visitor, &call.query)?,
         (offers::ACCEPT, Some(form)) => {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?
@@ -230,7 +233,7 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     let reply = subject.answer(&call.path, call.form.as_ref()).await;
     let reply = match reply.or_else(|| help::page(&call.path)) {
         Some(reply) => reply,
-        None => views::answer(site, &folder.name, list.is_single(), call).await?,
+        None => views::answer(site, folder, list.is_single(), call).await?,
     };
     let frame = Frame {
         server,

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::files::thumbnails::Thumbnails;
-use super::folder_size::FolderSize;
+use super::ledger_facts::FactsCache;
 use super::now::Now;
 use super::samples::Samples;
 
@@ -28,7 +28,7 @@ pub struct Site {
     pub(super) samples: Mutex<Samples>,
     /// By device id.
     pub(super) peer_samples: Mutex<BTreeMap<String, Samples>>,
-    pub(super) size: FolderSize,
+    pub(super) facts: FactsCache,
     pub(super) thumbnails: Thumbnails,
     runtime: Handle,
     query: watch::Sender<StatusQuery>,
@@ -75,7 +75,7 @@ impl Site {
             rpcs,
             samples: Mutex::default(),
             peer_samples: Mutex::default(),
-            size: FolderSize::default(),
+            facts: FactsCache::default(),
             thumbnails: Thumbnails::default(),
             runtime,
             query: watch::Sender::default(),

@@ -69,6 +69,11 @@ pub(super) fn row(tile: &Markup, content: &Markup, actions: &Markup) -> Markup {
     html! { li { (tile) div.row { div { (content) } (acts(actions)) } } }
 }
 
+/// Like [`row`], with details across its whole width.
+pub(super) fn detailed_row(tile: &Markup, title: &Markup, actions: &Markup, details: &Markup) -> Markup {
+    html! { li { (tile) div.row { div { (title) } (acts(actions)) div.below { (details) } } } }
+}
+
 fn acts(actions: &Markup) -> Markup {
     html! { @if !actions.0.is_empty() { div.acts { (actions) } } }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use maud::html;
+use p2p_sync_proto::v1;
 
 use super::dashboard::DASHBOARD;
 use super::frame::{self, QUESTIONS, Reply};
@@ -13,7 +14,9 @@ use super::now::Now;
 use super::query::Query;
 use super::routes::Call;
 use super::site::{HUNG_AFTER, Report};
-use super::{Site, admin, conflicts, controls, files, locks, log, merges, overview, parts, questions, ui};
+use super::{
+    Site, admin, conflicts, controls, files, locks, log, merges, overview, parts, pausing, questions, ui,
+};
 
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
 const VIEW_PATIENCE: Duration = Duration::from_secs(30);
@@ -21,18 +24,18 @@ const VIEW_PATIENCE: Duration = Duration::from_secs(30);
 /// `site` is `None` while the folder is starting.
 pub(super) async fn answer(
     site: Option<Arc<Site>>,
-    name: &str,
+    folder: &v1::Folder,
     is_single: bool,
     mut call: Call,
 ) -> Result<Reply, Refusal> {
     let unavailable = |why| {
         Refusal::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("The folder {name} {why}"),
+            format!("The folder {} {why}", folder.name),
         )
     };
     if call.form.is_none() && matches!(&*call.path, "/" | "/now") {
-        return overview(site, is_single, &call).await;
+        return overview(site, folder, is_single, &call).await;
     }
     let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
     let is_limited = !is_single && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
@@ -50,7 +53,12 @@ pub(super) async fn answer(
     reply.map_err(|_| unavailable("is not responding; it is very busy or its disk hangs."))??
 }
 
-async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Result<Reply, Refusal> {
+async fn overview(
+    site: Option<Arc<Site>>,
+    folder: &v1::Folder,
+    is_single: bool,
+    call: &Call,
+) -> Result<Reply, Refusal> {
     let report = match site {
         None => Report::Starting,
         // As in `syncctl status`, a busy sole folder shows its last snapshot; systemd restarts the daemon if it hangs.
@@ -60,7 +68,7 @@ async fn overview(site: Option<Arc<Site>>, is_single: bool, call: &Call) -> Resu
         }
         Some(site) => site.report(HUNG_AFTER).await,
     };
-    let view = overview::view(&report, &call.visitor);
+    let view = overview::view(&report, folder, &call.visitor);
     if call.path == "/now" {
         return Ok(Reply::Raw(frame::page_of(&view)));
     }
@@ -84,8 +92,8 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
 async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let (back, outcome) = match &*call.path {
-        "/pause" => ("/".to_owned(), controls::pause(site).await),
-        "/resume" => ("/".to_owned(), controls::resume(site).await),
+        "/pause" => ("/".to_owned(), pausing::pause(site, form).await),
+        "/resume" => ("/".to_owned(), pausing::resume(site).await),
         "/rescan" => ("/".to_owned(), controls::rescan(site).await),
         "/lock" => locks::lock(site, query, form).await,
         "/unlock" => (locks::back(query), locks::unlock(site, query).await),

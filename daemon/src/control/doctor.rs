@@ -54,6 +54,9 @@ impl OverviewService for Rpcs {
         sort(&mut findings);
         let peers = report.devices.iter().map(|(id, device)| v1::PeerDetails {
             device_id: id.to_hex(),
+            paused: report.paused.contains_key(id),
+            paused_until: report.paused.get(id).copied().flatten().map(Into::into),
+            folder_paused: device.identity.is_paused,
             version: device.identity.version.clone(),
             listen_address: device
                 .identity
@@ -72,6 +75,7 @@ impl OverviewService for Rpcs {
                 .map(|path| path.as_bytes().to_vec())
                 .collect(),
             peers: peers.collect(),
+            last_scan: report.last_scan.map(Into::into),
         }))
     }
 }
@@ -108,7 +112,11 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
             &snapshot.listen,
             report.listen_error.as_deref(),
         ));
-        findings.extend(group::peers(&status, &peer_list(snapshot, report)));
+        findings.extend(group::peers(
+            &status,
+            &peer_list(snapshot, report),
+            &report.paused,
+        ));
         findings.push(group::locking(snapshot, report));
         findings.push(group::clock(snapshot, report, SystemTime::now()));
         findings.push(group::recovery(

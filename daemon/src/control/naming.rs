@@ -163,6 +163,32 @@ pub(super) fn hex(key: &[u8; 32]) -> String {
     DeviceId::new(*key).to_hex()
 }
 
+/// Like [`device`], among the other members of several folders. A device may have another name in each.
+pub(crate) fn other_device(
+    text: &str,
+    mut known: Vec<(DeviceId, String)>,
+) -> Result<(DeviceId, String), Status> {
+    let digits = text.to_ascii_lowercase();
+    let is_id = known.iter().any(|(id, _)| id.to_hex() == digits);
+    known.retain(|(id, name)| begins(&id.to_hex(), &digits) || (!is_id && !text.is_empty() && name == text));
+    known.sort();
+    known.dedup_by_key(|(id, _)| *id);
+    if known.len() > 1 {
+        return Err(ambiguous(
+            text,
+            known
+                .iter()
+                .map(|(id, name)| format!("{} {name}", shown(&id.to_hex()))),
+        ));
+    }
+    known.pop().ok_or_else(|| {
+        not_found(
+            reason::NO_SUCH_MEMBER,
+            format!("No other member named {text:.100}"),
+        )
+    })
+}
+
 fn begins(id: &str, digits: &str) -> bool {
     digits.len() >= MIN_DIGITS && id.starts_with(digits)
 }

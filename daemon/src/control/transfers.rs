@@ -16,6 +16,17 @@ use crate::sync::api::{ControlError, FetchState, LoopRequest, ReplyTo};
 
 /// The longest timed pause.
 const MAX_PAUSE: Duration = Duration::from_hours(365 * 24);
+
+/// Returns the end of a pause that starts now.
+pub(crate) fn pause_end(duration: prost_types::Duration) -> Result<SystemTime, Status> {
+    match Duration::try_from(duration) {
+        Ok(duration) if !duration.is_zero() && duration <= MAX_PAUSE => Ok(SystemTime::now() + duration),
+        _ => Err(invalid(
+            reason::INVALID_ARGUMENT,
+            "The duration must be more than 0 and at most 365d",
+        )),
+    }
+}
 /// How long the status waits for the event loop to report the end of a pause.
 const STATUS_PATIENCE: Duration = Duration::from_secs(1);
 
@@ -25,15 +36,7 @@ impl TransferService for Rpcs {
         &self,
         request: Request<v1::PauseForRequest>,
     ) -> Result<Response<v1::PauseForResponse>, Status> {
-        let duration = request
-            .into_inner()
-            .duration
-            .and_then(|it| Duration::try_from(it).ok());
-        let Some(duration) = duration.filter(|it| !it.is_zero() && *it <= MAX_PAUSE) else {
-            let message = "The duration must be more than 0 and at most 365d";
-            return Err(invalid(reason::INVALID_ARGUMENT, message));
-        };
-        let until = SystemTime::now() + duration;
+        let until = pause_end(request.into_inner().duration.unwrap_or_default())?;
         let paused = self.request(|reply| LoopRequest::PauseUntil(clock::wall_ms(until), reply));
         paused.await?.map_err(|error| from_error(&error))?;
         let until = Some(until.into());

@@ -88,8 +88,8 @@ pub enum DaemonError {
         #[source]
         source: std::io::Error,
     },
-    /// The settings that were changed in the web UI cannot be used.
-    #[error("Cannot use the folder's settings in {}", path.display())]
+    /// The settings that were changed in the web UI or by a command cannot be used.
+    #[error("Cannot use the settings in {}", path.display())]
     Overrides {
         /// The file.
         path: PathBuf,

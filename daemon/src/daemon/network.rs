@@ -45,6 +45,10 @@ impl Prepared {
         self.service.summaries()
     }
 
+    pub(super) fn pause_flag(&self) -> watch::Sender<bool> {
+        self.service.pause_flag()
+    }
+
     pub(super) fn dial_log(&self) -> DialLog {
         self.service.dial_log()
     }

@@ -260,7 +260,12 @@ impl Running {
             slot: network_service.slot(),
             peer_id,
             doors: network_service.doors(),
-            monitor: Monitor::new(options.health(), network_service.dial_log(), &options.state_dir),
+            monitor: Monitor::new(
+                options.health(),
+                network_service.dial_log(),
+                network_service.pause_flag(),
+                &options.state_dir,
+            ),
             changing: Changing {
                 now: options.changeable(),
                 reserve: opened.reserve,

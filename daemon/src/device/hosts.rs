@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Mutex;
 
+use libp2p::PeerId;
 use p2p_sync_core::ids::GroupId;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -29,6 +30,7 @@ pub(super) struct Hosts {
     main: HostConfig,
     hosts: Mutex<BTreeMap<Secret, Entry>>,
     retired: Mutex<BTreeSet<GroupId>>,
+    paused: Mutex<BTreeSet<PeerId>>,
 }
 
 impl std::fmt::Debug for Hosts {
@@ -87,6 +89,7 @@ impl Hosts {
             main,
             hosts: Mutex::default(),
             retired: Mutex::default(),
+            paused: Mutex::default(),
         })
     }
 
@@ -104,6 +107,7 @@ impl Hosts {
             std::collections::btree_map::Entry::Vacant(vacant) => {
                 let (host, task) = Host::new(self.config(secret, plan.state_dir()))?;
                 host.set_retired(locked(&self.retired).clone());
+                host.set_paused(locked(&self.paused).clone());
                 vacant.insert(Entry {
                     host,
                     task: Some(task),
@@ -161,6 +165,14 @@ impl Hosts {
             .values()
             .for_each(|entry| entry.host.set_retired(groups.clone()));
         *locked(&self.retired) = groups;
+    }
+
+    pub(super) fn set_paused(&self, peers: BTreeSet<PeerId>) {
+        let hosts = locked(&self.hosts);
+        hosts
+            .values()
+            .for_each(|entry| entry.host.set_paused(peers.clone()));
+        *locked(&self.paused) = peers;
     }
 
     pub(super) async fn stop(&self) {

@@ -162,6 +162,12 @@ impl Registry {
     }
 }
 
+/// Returns the path of another file of the device that has this list of folders.
+pub(super) fn sibling(registry: &Path, name: &str) -> PathBuf {
+    let own = registry.file_name().unwrap_or_default().to_string_lossy();
+    registry.with_file_name(own.replacen("folders", name, 1))
+}
+
 fn parse(bytes: &[u8]) -> io::Result<Contents> {
     let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
     let damaged = |error: &dyn std::fmt::Display| {

@@ -8,6 +8,7 @@ use p2p_sync_daemon_web::{FolderSource, Pages, Site};
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::{error_chain, word_file};
 use p2p_sync_proto::socket_path::{SOCKET_RECORD, folder_socket_name};
+use p2p_sync_proto::v1::device_pause_service_server::DevicePauseServiceServer;
 use p2p_sync_proto::v1::eject_service_server::EjectServiceServer;
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
@@ -136,6 +137,7 @@ impl Device {
         });
         let pages = Pages::of_device(self.web_ui.clone(), all, bound.clone(), self.stopping.subscribe());
         let routes = Routes::new(FolderServiceServer::new(rpcs.clone()))
+            .add_service(DevicePauseServiceServer::new(rpcs.clone()))
             .add_service(EjectServiceServer::new(rpcs))
             .add_service(PageServiceServer::new(pages))
             .add_service(WebServiceServer::new(self.web_access.clone()));

@@ -520,6 +520,7 @@ impl EventLoop {
             ScanEvent::Finished(no) => {
                 self.failure = None;
                 self.end_recovery();
+                self.services.monitor.last_scan = Some(std::time::SystemTime::now());
                 self.input(Input::ScanFinished(no))?;
                 self.choose_held()
             }

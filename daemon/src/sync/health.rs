@@ -32,6 +32,9 @@ pub(crate) const DEVICE_ABSENT: &str = "DEVICE_ABSENT";
 /// The code of the warning about a relay without a reservation.
 pub(crate) const RELAY_DOWN: &str = "RELAY_DOWN";
 
+/// The paused devices, each with the end of its pause if that is timed.
+pub(crate) type PausedDevices = BTreeMap<DeviceId, Option<SystemTime>>;
+
 /// The event loop's latest observations.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Report {
@@ -50,6 +53,8 @@ pub(crate) struct Report {
     pub(crate) voters: Vec<VoterStatus>,
     pub(crate) recovery: Option<RecoveryStatus>,
     pub(crate) reverted_edits: Vec<RelPath>,
+    pub(crate) paused: PausedDevices,
+    pub(crate) last_scan: Option<SystemTime>,
 }
 
 /// Another member's connection history and backlog.
@@ -83,6 +88,7 @@ pub(crate) struct State {
     pub(crate) metrics_error: Option<String>,
     /// Why the web UI's settings are not in effect.
     pub(crate) web_problem: Option<tokio::sync::watch::Receiver<Option<String>>>,
+    pub(crate) paused: Option<tokio::sync::watch::Receiver<PausedDevices>>,
     pub(crate) report: Arc<Report>,
     measuring: [disks::Turn; 2],
 }
@@ -98,6 +104,7 @@ impl Health {
             absent_after: DEFAULT_ABSENT_AFTER,
             metrics_error: None,
             web_problem: None,
+            paused: None,
             report: Arc::default(),
             measuring: Default::default(),
         })))

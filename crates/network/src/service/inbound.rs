@@ -105,7 +105,7 @@ impl NetworkService {
             BehaviourEvent::Join(event) => self.handle_rpc(Rpc::Join, event),
             BehaviourEvent::Lan(event) => self.handle_lan(event),
             BehaviourEvent::Ping(_) => {}
-            BehaviourEvent::Limits(never) => match never {},
+            BehaviourEvent::Limits(never) | BehaviourEvent::Paused(never) => match never {},
         }
     }
 

@@ -213,7 +213,7 @@ impl NetworkService {
     fn seek_missing(&mut self, helpers: &[Helper], now: Instant) {
         let members = self.swarm.behaviour().members.members();
         let missing: BTreeSet<PeerId> = members
-            .filter(|peer| self.links.get(peer).is_none())
+            .filter(|peer| self.links.get(peer).is_none() && !self.slot.is_paused(peer))
             .copied()
             .collect();
         let relays = self.relays.as_mut();

@@ -12,14 +12,18 @@ use super::Check;
 use crate::control::convert::named;
 use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::health::{ALL_PEERS_OFFLINE, DEVICE_ABSENT, RELAY_DOWN, Report};
+use crate::sync::health::{ALL_PEERS_OFFLINE, DEVICE_ABSENT, PausedDevices, RELAY_DOWN, Report};
 
 /// A smaller difference between clocks is not worth reporting.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(5 * 60);
 /// 2025-01-01, before the first release. An earlier time means that the clock was never set.
 const EARLIEST_TIME: Duration = Duration::from_secs(1_735_689_600);
 
-pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse) -> Vec<Finding> {
+pub(super) fn peers(
+    status: &v1::Status,
+    list: &v1::ListPeersResponse,
+    paused: &PausedDevices,
+) -> Vec<Finding> {
     let check = Check("peers");
     if status.role() == v1::Role::Unspecified {
         return vec![check.skipped("This device is not in a group")];
@@ -35,7 +39,7 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse) -> Vec<Fi
             ALL_PEERS_OFFLINE,
             format!(
                 "No other device is connected, so changes stay on this one: {}",
-                listed(offline.map(with_absence).collect()).unwrap_or_default()
+                listed(offline.map(|peer| with_absence(peer, paused)).collect()).unwrap_or_default()
             ),
             "if one is switched on, see why: syncctl peers",
         ),
@@ -70,8 +74,14 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse) -> Vec<Fi
     findings
 }
 
-fn with_absence(peer: &v1::Peer) -> String {
+fn with_absence(peer: &v1::Peer, paused: &PausedDevices) -> String {
     let name = name(peer.device.as_ref());
+    if paused
+        .keys()
+        .any(|id| peer.device.iter().any(|device| device.id == id.to_hex()))
+    {
+        return format!("{name} is paused");
+    }
     match peer.health.as_ref().and_then(|health| health.last_seen) {
         Some(time) => format!("{name} has been offline since {time}"),
         None => format!("{name} is offline"),

@@ -17,7 +17,8 @@ use tonic::service::Routes;
 use tower::Service;
 
 /// The prefixes of the calls that the device answers itself.
-const DEVICE_SERVICES: [&str; 4] = [
+const DEVICE_SERVICES: [&str; 5] = [
+    "/p2psync.v1.DevicePauseService/",
     "/p2psync.v1.EjectService/",
     "/p2psync.v1.FolderService/",
     "/p2psync.v1.PageService/",

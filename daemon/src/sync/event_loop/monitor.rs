@@ -9,6 +9,7 @@ use p2p_sync_core::engine::{BatchNo, Cause, FolderMode, PeerStatus, StateView as
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::warn;
 
@@ -29,6 +30,9 @@ const FILE: &str = "last-seen";
 pub(crate) struct Monitor {
     health: Health,
     dials: DialLog,
+    /// Tells the members whether this folder is paused.
+    pause_flag: watch::Sender<bool>,
+    pub(super) last_scan: Option<SystemTime>,
     presence: Presence,
     path: PathBuf,
     saving: Option<JoinHandle<()>>,
@@ -46,7 +50,12 @@ struct Stamp {
 }
 
 impl Monitor {
-    pub(crate) fn new(health: Health, dials: DialLog, state_dir: &Path) -> Self {
+    pub(crate) fn new(
+        health: Health,
+        dials: DialLog,
+        pause_flag: watch::Sender<bool>,
+        state_dir: &Path,
+    ) -> Self {
         let (path, now) = (state_dir.join(FILE), Instant::now());
         let presence = match word_file::read(&path) {
             Ok(None) => Some(Presence::new(now)),
@@ -60,6 +69,8 @@ impl Monitor {
         Self {
             health,
             dials,
+            pause_flag,
+            last_scan: None,
             presence,
             path,
             saving: None,
@@ -162,8 +173,20 @@ impl EventLoop {
         self.read_log_ends();
         let monitor = &mut self.services.monitor;
         let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
+        let is_paused = self.engine.is_paused();
+        monitor
+            .pause_flag
+            .send_if_modified(|flag| std::mem::replace(flag, is_paused) != is_paused);
+        let paused = monitor
+            .health
+            .lock()
+            .paused
+            .as_ref()
+            .map(|it| it.borrow().clone());
         let report = Report {
             is_live: true,
+            paused: paused.unwrap_or_default(),
+            last_scan: monitor.last_scan,
             is_receive_only: self.engine.mode() == FolderMode::ReceiveOnly,
             devices: monitor.observe(status, knows_members, &self.services.limits),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
@@ -278,11 +301,18 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
         );
     }
     for peer in members() {
+        let id = peer.device.short().label();
+        let name = if peer.name.is_empty() { &id } else { &peer.name };
+        if report.paused.contains_key(&peer.device) {
+            warn(
+                "DEVICE_PAUSED",
+                format!("The connection to {name} is paused; to continue: syncctl resume --device {id}"),
+            );
+            continue;
+        }
         let Some(device) = report.devices.get(&peer.device).filter(|device| device.is_absent) else {
             continue;
         };
-        let id = peer.device.short().label();
-        let name = if peer.name.is_empty() { &id } else { &peer.name };
         let state = match device.last_seen {
             Some(at) => format!("has been offline since {}", prost_types::Timestamp::from(at)),
             None => "has not connected for a long time".to_owned(),

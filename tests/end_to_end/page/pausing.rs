@@ -1,0 +1,88 @@
+//! Pausing a device or all folders, and how a pause looks to the others.
+
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::Group;
+
+use super::Browser;
+use crate::monitoring::wait_for;
+
+#[test]
+fn a_paused_device_stays_disconnected_across_restarts_until_it_is_resumed() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group.settle()?;
+    let name = group[1].name.clone();
+    ensure!(group[0].ctl_ok(["pause", "--device", "nobody"]).is_err());
+    group[0].ctl_ok(["pause", "--device", &name])?;
+    wait_for(&["DEVICE_PAUSED", "ALL_PEERS_OFFLINE"], || {
+        group[0].ctl_ok(["status", "--json"])
+    })?;
+    group[0].write("here", "text")?;
+    group[1].write("there", "text")?;
+    group[0].restart()?;
+    group[1].restart()?;
+    group[0].connect(&group[1])?;
+    group[1].connect(&group[0])?;
+    wait_for(&["not syncing this folder"], || group[1].ctl_ok(["peers"]))?;
+    ensure!(!group[0].path("there").exists() && !group[1].path("here").exists());
+
+    let browser = Browser::open(&group[0])?;
+    wait_for(&["Paused", "/device/resume"], || browser.get("/"))?;
+    browser.answer("/device/resume", &format!("device={name}"))?;
+    group.settle()?;
+    ensure!(group[0].path("there").exists() && group[1].path("here").exists());
+    Ok(())
+}
+
+#[test]
+fn a_timed_pause_of_a_device_ends_by_itself() -> Result<()> {
+    let group = Group::of(2)?;
+    group.settle()?;
+    group[0].ctl_ok(["pause", "--device", &group[1].name, "--for", "4s"])?;
+    wait_for(&["offline"], || group[1].ctl_ok(["peers"]))?;
+    group[0].write("later", "text")?;
+    wait_for(&["text"], || Ok(std::fs::read_to_string(group[1].path("later"))?)).map(drop)
+}
+
+#[test]
+fn members_see_that_a_device_has_paused_the_folder() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group.settle()?;
+    group[1].ctl_ok(["pause"])?;
+    group[0].write("new", "text")?;
+    for _connection in 0..2 {
+        let browser = Browser::open(&group[0])?;
+        wait_for(&["Paused there", "Waiting for a paused device"], || {
+            browser.get("/")
+        })?;
+        group[0].restart()?;
+    }
+    let browser = Browser::open(&group[0])?;
+    wait_for(&["Paused there"], || browser.get("/"))?;
+    group[1].ctl_ok(["resume"])?;
+    wait_for(
+        &[
+            r#"badge well">Up to date"#,
+            "Last scan",
+            "Last change",
+            ">new</a>",
+        ],
+        || browser.get("/"),
+    )
+    .map(drop)
+}
+
+#[test]
+fn a_timed_pause_of_all_folders_does_not_end_a_longer_one() -> Result<()> {
+    let group = Group::of(1)?;
+    let browser = Browser::open(&group[0])?;
+    let end = || anyhow::Ok(group[0].ctl_json(["status", "--json"])?["folder"]["paused_until"].clone());
+    browser.answer("/folders/pause", "hours=8")?;
+    let long = end()?;
+    ensure!(long.is_string());
+    browser.answer("/folders/pause", "hours=1")?;
+    ensure!(end()? == long);
+    group[0].ctl_ok(["pause"])?;
+    browser.answer("/folders/pause", "hours=1")?;
+    ensure!(end()?.is_null());
+    Ok(())
+}
