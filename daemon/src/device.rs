@@ -9,7 +9,7 @@ mod error;
 mod folder;
 mod hosts;
 pub(crate) mod last_failure;
-mod overrides;
+pub(crate) mod overrides;
 pub(crate) mod owner;
 mod pauses;
 mod plan;
@@ -17,6 +17,7 @@ mod registry;
 mod reload;
 mod rpc;
 mod sandbox;
+mod settings;
 mod sharing;
 mod sockets;
 mod supervisor;
@@ -53,6 +54,8 @@ const OFFER_QUEUE: usize = 8;
 pub(crate) struct Device {
     /// The settings of the start, with the reloaded values of the keys that can change.
     settings: Mutex<Settings>,
+    /// The same with the device's settings from the web UI.
+    overridden: Mutex<Settings>,
     /// The primary folder first, then by name.
     folders: watch::Sender<Vec<Arc<Folder>>>,
     registry: Mutex<Registry>,
@@ -98,8 +101,10 @@ impl Device {
         let metrics = settings.metrics_listen.map(Exporter::start).transpose();
         let (offers, received) = mpsc::channel(OFFER_QUEUE);
         let web_ui = WebUi::default();
+        let overridden = settings::overridden(&settings)?;
         let device = Arc::new(Self {
-            hosts: Hosts::new(&settings, home, &plans)?,
+            hosts: Hosts::new(&overridden, home, &plans)?,
+            overridden: Mutex::new(overridden),
             pauses: pauses::Pauses::open(&settings.folders.registry)?,
             limiter: Limiter::new(home, settings.speed_limits.clone()),
             metrics: metrics.map_err(DaemonError::Thread)?,

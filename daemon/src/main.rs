@@ -8,7 +8,9 @@ use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
 use p2p_sync_daemon::daemon::settings::options;
 use p2p_sync_daemon::daemon::{DaemonError, refuse_callers};
 use p2p_sync_daemon::program::salvage::{Salvage, command_line};
-use p2p_sync_daemon::program::{Service, Signals, check_owner, demo, manual, record_failure, relay, runtime};
+use p2p_sync_daemon::program::{
+    Service, Signals, check_owner, demo, manual, overridden_settings, record_failure, relay, runtime,
+};
 use p2p_sync_daemon::support::{logging, memory, user_program};
 use p2p_sync_daemon::transfer::bandwidth::Rule;
 use p2p_sync_folder::error_chain;
@@ -139,7 +141,12 @@ fn run_daemon(cli: &Cli) -> ExitCode {
             settings.to_file()
         };
         print!("{text}");
-        let notes = settings.notes.iter().chain(&settings.passed_over);
+        let overridden = overridden_settings(&settings);
+        let notes = settings
+            .notes
+            .iter()
+            .chain(&settings.passed_over)
+            .chain(&overridden);
         notes.for_each(|note| logging::print_error(&format!("warning: {note}")));
         return ExitCode::SUCCESS;
     }

@@ -13,6 +13,8 @@ pub use self::reload::Reloader;
 pub use self::signals::Signals;
 use crate::config::{Cli, Settings};
 use crate::daemon::DaemonError;
+#[doc(hidden)] // Internal.
+pub use crate::device::overrides::overridden_settings;
 pub use crate::device::owner::check_owner;
 pub use crate::device::runtime;
 use crate::device::{Device, last_failure};

@@ -1,6 +1,7 @@
 //! The web UI (`syncctl open`).
 
 mod admin;
+mod device;
 mod files;
 mod folders;
 mod pausing;

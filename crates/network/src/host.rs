@@ -3,23 +3,28 @@
 //! The host authenticates inbound connections and passes each to its folder ([`super::routing`]). It never waits for a
 //! folder, and publishes everything else as one [`HostState`].
 
+mod discovery;
 mod listen;
 mod mapping;
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
-use libp2p::connection_limits::{self, ConnectionLimits};
+use libp2p::connection_limits::{Behaviour, ConnectionLimits};
 use libp2p::identity::Keypair;
-use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::swarm::{self, NetworkBehaviour, SwarmEvent};
+
+use libp2p::swarm::{self, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, mdns};
 use p2p_sync_core::ids::GroupId;
 use tokio::sync::watch;
 
+use self::discovery::Discovery;
 use self::mapping::Mapping;
 use super::NetworkError;
 use super::address::ip_of;
@@ -27,6 +32,7 @@ use super::announcer::Announcer;
 use super::forwarded::Forwarding;
 use super::identity::keypair_of;
 use super::own::{OwnAddresses, own_ip};
+use super::port;
 use super::routing::{Routing, Slot};
 use super::sockets::Sockets;
 use super::transport;
@@ -36,8 +42,6 @@ use super::upgrade::{Owner, Upgrader};
 const MAX_HANDSHAKES: u32 = 128;
 /// Addresses found by mDNS that are kept. Its answers can be forged.
 const MAX_DISCOVERED: usize = 4096;
-/// mDNS asks this often. Devices announce themselves when they start (`announcer`), so this only finds what was lost.
-const MDNS_QUERY_INTERVAL: Duration = Duration::from_secs(60);
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time between attempts to bind an unavailable address. The system does not report that a port was freed.
 const BIND_INTERVAL: Duration = Duration::from_secs(2);
@@ -45,8 +49,7 @@ const BIND_INTERVAL: Duration = Duration::from_secs(2);
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings of a host.
-#[derive(Clone)]
-#[expect(missing_debug_implementations, reason = "it holds the secret key")]
+#[derive(Clone, PartialEq, Eq)]
 #[doc(hidden)] // Internal.
 pub struct HostConfig {
     pub secret: [u8; 32],
@@ -76,6 +79,7 @@ pub(super) struct HostState {
 #[doc(hidden)] // Internal.
 pub struct Host {
     routing: Routing,
+    config: watch::Sender<HostConfig>,
     state: watch::Receiver<HostState>,
 }
 
@@ -92,17 +96,16 @@ pub struct Attachment {
 #[doc(hidden)] // Internal.
 pub struct HostTask {
     pub(super) config: HostConfig,
+    changes: watch::Receiver<HostConfig>,
     keypair: Keypair,
     upgrader: Upgrader,
     state: watch::Sender<HostState>,
 }
 
-#[derive(NetworkBehaviour)]
-struct Behaviour {
-    limits: connection_limits::Behaviour,
-    mdns: Toggle<mdns::tokio::Behaviour>,
-    /// The same over IPv6; each finds devices that the other cannot.
-    mdns6: Toggle<mdns::tokio::Behaviour>,
+impl std::fmt::Debug for HostConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HostConfig").finish_non_exhaustive()
+    }
 }
 
 impl Host {
@@ -117,13 +120,22 @@ impl Host {
         let upgrader = Upgrader::new(&keypair, owner, Sockets::default(), Forwarding::default())
             .map_err(NetworkError::Noise)?;
         let (state, view) = watch::channel(HostState::default());
+        let (sender, changes) = watch::channel(config.clone());
         let task = HostTask {
             config,
+            changes,
             keypair,
             upgrader,
             state,
         };
-        Ok((Self { routing, state: view }, task))
+        Ok((
+            Self {
+                routing,
+                config: sender,
+                state: view,
+            },
+            task,
+        ))
     }
 
     /// Adds a folder. The primary folder answers strangers.
@@ -131,6 +143,35 @@ impl Host {
         Attachment {
             host: self.clone(),
             slot: self.routing.add(is_primary),
+        }
+    }
+
+    /// Restarts the listener if its settings differ. The key must be the same. Connections stay open.
+    pub fn configure(&self, config: HostConfig) {
+        crate::publish(&self.config, config);
+    }
+
+    /// # Errors
+    /// If another program has the address's port, or it is privileged.
+    pub fn check_port(&self, address: &Multiaddr) -> io::Result<()> {
+        let port_of = |address: &Multiaddr| port::socket_of(address).map(|socket| socket.port());
+        let is_own = self
+            .state
+            .borrow()
+            .listening
+            .iter()
+            .any(|own| port_of(own) == port_of(address));
+        match port::claim(address) {
+            Err(error)
+                if !is_own
+                    && matches!(
+                        error.kind(),
+                        io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied
+                    ) =>
+            {
+                Err(error)
+            }
+            _ => Ok(()),
         }
     }
 
@@ -157,29 +198,44 @@ impl Host {
 
 impl HostTask {
     /// Runs until `stop` completes, then removes the port mapping.
-    pub async fn run(self, stop: impl Future<Output = ()>) {
-        let mut mapping = Mapping::new(&self.config);
-        let serve = async {
-            loop {
-                let _panicked = AssertUnwindSafe(self.serve(&mut mapping)).catch_unwind().await;
-                tracing::error!("The listener crashed; restarting it");
-                self.state.send_modify(|state| {
-                    state.listening.clear();
-                    state.discovered.clear();
-                });
-                tokio::time::sleep(RESTART_DELAY).await;
+    pub async fn run(mut self, stop: impl Future<Output = ()>) {
+        let (mut stop, mut changes) = (std::pin::pin!(stop), self.changes.clone());
+        loop {
+            let mut mapping = Mapping::new(&self.config);
+            let is_changed = tokio::select! {
+                biased;
+                () = &mut stop => false,
+                Ok(()) = changes.changed() => true,
+                () = self.keep_serving(&mut mapping) => false,
+            };
+            mapping.close().await;
+            if !is_changed {
+                return;
             }
-        };
-        tokio::select! {
-            () = serve => {}
-            () = stop => {}
+            self.config = changes.borrow_and_update().clone();
+            self.state.send_replace(HostState::default());
         }
-        mapping.close().await;
+    }
+
+    async fn keep_serving(&self, mapping: &mut Mapping) {
+        loop {
+            let _panicked = AssertUnwindSafe(self.serve(mapping)).catch_unwind().await;
+            tracing::error!("The listener crashed; restarting it");
+            self.state.send_modify(|state| {
+                state.listening.clear();
+                state.discovered.clear();
+            });
+            tokio::time::sleep(RESTART_DELAY).await;
+        }
     }
 
     /// Never returns.
     async fn serve(&self, mapping: &mut Mapping) {
         let mut swarm = self.swarm();
+        let mut discovery = match self.config.mdns {
+            true => Discovery::start(*swarm.local_peer_id()).await,
+            false => Discovery::default(),
+        };
         let listen_on = |swarm: &mut Swarm<Behaviour>, address| {
             swarm
                 .listen_on(address)
@@ -204,7 +260,9 @@ impl HostTask {
                     }
                 }
                 mapped = mapping.next() => self.state.send_modify(|state| state.mapped = mapped),
+                event = poll_fn(|cx| discovery.poll(cx)) => self.handle_discovery(event),
                 event = swarm.select_next_some() => {
+                    discovery.observe(&event);
                     self.handle(event, &mut own, &mut announcer);
                     mapping.set_listening(&own);
                 }
@@ -212,7 +270,7 @@ impl HostTask {
         }
     }
 
-    fn handle(&self, event: SwarmEvent<BehaviourEvent>, own: &mut OwnAddresses, announcer: &mut Announcer) {
+    fn handle(&self, event: SwarmEvent<Infallible>, own: &mut OwnAddresses, announcer: &mut Announcer) {
         match event {
             SwarmEvent::NewListenAddr { address, .. } => {
                 if let Some(ip) = own.appeared(address.clone(), own_ip).as_ref().and_then(ip_of) {
@@ -243,43 +301,25 @@ impl HostTask {
                 tracing::debug!(%error, "Accepting a connection failed");
             }
             SwarmEvent::IncomingConnectionError { error, .. } => tracing::debug!(?error, "A handshake ended"),
-            SwarmEvent::Behaviour(BehaviourEvent::Mdns(event) | BehaviourEvent::Mdns6(event)) => {
-                self.state.send_modify(|state| match event {
-                    mdns::Event::Discovered(found) => {
-                        let room = MAX_DISCOVERED.saturating_sub(state.discovered.len());
-                        state.discovered.extend(found.into_iter().take(room));
-                    }
-                    mdns::Event::Expired(lost) => state.discovered.retain(|known| !lost.contains(known)),
-                });
-            }
             _ => {}
         }
     }
 
+    fn handle_discovery(&self, event: mdns::Event) {
+        self.state.send_modify(|state| match event {
+            mdns::Event::Discovered(found) => {
+                let room = MAX_DISCOVERED.saturating_sub(state.discovered.len());
+                state.discovered.extend(found.into_iter().take(room));
+            }
+            mdns::Event::Expired(lost) => state.discovered.retain(|known| !lost.contains(known)),
+        });
+    }
+
     fn swarm(&self) -> Swarm<Behaviour> {
         let limits = ConnectionLimits::default().with_max_pending_incoming(Some(MAX_HANDSHAKES));
-        let behaviour = Behaviour {
-            limits: connection_limits::Behaviour::new(limits),
-            mdns: self.mdns(false).into(),
-            mdns6: self.mdns(true).into(),
-        };
+        let behaviour = Behaviour::new(limits);
         let local = self.keypair.public().to_peer_id();
         let transport = transport::listening(self.upgrader.clone());
         Swarm::new(transport, behaviour, local, swarm::Config::with_tokio_executor())
-    }
-
-    /// A machine without multicast still syncs with the addresses that it is given, so a failure is only a warning.
-    fn mdns(&self, enable_ipv6: bool) -> Option<mdns::tokio::Behaviour> {
-        if !self.config.mdns {
-            return None;
-        }
-        let config = mdns::Config {
-            query_interval: MDNS_QUERY_INTERVAL,
-            enable_ipv6,
-            ..mdns::Config::default()
-        };
-        mdns::tokio::Behaviour::new(config, self.keypair.public().to_peer_id())
-            .inspect_err(|error| tracing::warn!(%error, "Local discovery is unavailable: mDNS failed"))
-            .ok()
     }
 }

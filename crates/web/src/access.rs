@@ -101,6 +101,36 @@ impl WebAccess {
         self.0.apply(&mut state).await;
     }
 
+    pub async fn describe(&self) -> v1::WebAccess {
+        self.0.describe(&*self.0.state.lock().await)
+    }
+
+    /// Checks that an address from the web UI is usable and protected, and then sets the password.
+    pub async fn prepare(&self, web: &Web, password: Option<String>) -> Result<(), String> {
+        password.as_deref().map(password::check).transpose()?;
+        let current = self.0.state.lock().await.web.listen;
+        let access = self.describe().await;
+        if let Some(address) = web.listen.filter(|_| web.listen != current) {
+            if password.is_none() && !access.has_password {
+                return Err("Remote access needs a password".to_owned());
+            }
+            if !web.is_loopback() && !web.uses_tls() {
+                return Err(
+                    "[web] tls is off, so only the configuration file can set a network address".to_owned(),
+                );
+            }
+            let is_own_port = access.listening && current.is_some_and(|it| it.port() == address.port());
+            let probe = TcpListener::bind((address.ip(), if is_own_port { 0 } else { address.port() })).await;
+            probe.map_err(|error| format!("Cannot listen on {address}: {}", error.kind()))?;
+        }
+        if password.is_some() {
+            self.change_password(password)
+                .await
+                .map_err(|status| status.message().to_owned())?;
+        }
+        Ok(())
+    }
+
     pub async fn stop(&self) {
         let mut state = self.0.state.lock().await;
         state.folders = None;
@@ -284,7 +314,7 @@ impl WebService for WebAccess {
         &self,
         _request: Request<v1::GetWebAccessRequest>,
     ) -> Result<Response<v1::GetWebAccessResponse>, Status> {
-        let access = Some(self.0.describe(&*self.0.state.lock().await));
+        let access = Some(self.describe().await);
         Ok(Response::new(v1::GetWebAccessResponse { access }))
     }
 

@@ -81,7 +81,7 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/ignore" => (SETTINGS, ignoring::add(site, form).await),
         "/ignore/release" => (SETTINGS, ignoring::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
-        "/limits/device" => (SETTINGS, limits::save_for_device(site, form).await),
+
         "/limits" => (SETTINGS, limits::save(site, form).await),
         "/prune" => (SETTINGS, storage::prune(site, query).await),
         "/recovery" => match recovery::show(site, visitor).await {

@@ -6,6 +6,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
 
 use super::admin::{LOCKS, MEMBERS, SETTINGS};
+use super::device::DEVICE;
 use super::frame::QUESTIONS;
 use super::now::Now;
 use super::sessions::Visitor;
@@ -28,6 +29,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "DEVICE_PAUSED" | "RELAY_DOWN" => {
             (MEMBERS, "Members")
         }
+        "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
         "FILES_WITHHELD" => (SETTINGS, "Review"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
@@ -63,12 +65,12 @@ pub(super) fn is_question(code: &str) -> bool {
 pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Finding) -> Markup {
     let (mood, remedy) = (mood(finding), remedy(&finding.code));
     let text = match remedy {
-        Some(_) if finding.fix.contains("syncctl ") => finding.message.clone(),
+        Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         _ => sentence(finding),
     };
     let button = html! {
         @if let Some((to, label)) = remedy {
-            a.button.quiet[mood != Mood::Look] href=(visitor.at(to)) { (label) }
+            a.button.quiet[mood != Mood::Look] href=(if to == DEVICE { to.to_owned() } else { visitor.at(to) }) { (label) }
         } @else if !finding.code.is_empty() {
             a.button.quiet href=(help::link(visitor, "troubleshooting.md#status-warnings")) { "Help" }
         }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinSet};
 
 use super::throttle::client_key;
 
@@ -15,15 +15,27 @@ const MAX_CONNECTIONS: usize = 128;
 
 /// Set once a connection has carried a request with a valid session.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SignedIn(Arc<AtomicBool>);
+pub(super) struct SignedIn {
+    is_set: Arc<AtomicBool>,
+    is_spared: Arc<AtomicBool>,
+}
 
 impl SignedIn {
     pub(super) fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
+        self.is_set.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets the connection outlive its server, to answer a request that replaces the server. It must close after that answer.
+    pub(super) fn spare(&self) {
+        self.is_spared.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_spared(&self) -> bool {
+        self.is_spared.load(Ordering::Relaxed)
     }
 
     fn get(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+        self.is_set.load(Ordering::Relaxed)
     }
 }
 
@@ -51,6 +63,14 @@ impl Connections {
         };
         self.0.remove(index).2.abort();
         true
+    }
+
+    /// Returns when all connections but the spared ones are closed.
+    pub(super) async fn close(mut self, mut tasks: JoinSet<()>) {
+        self.0.retain(|(_, signed_in, _)| !signed_in.is_spared());
+        self.0.iter().for_each(|(.., task)| task.abort());
+        while self.0.iter().any(|(.., task)| !task.is_finished()) && tasks.join_next().await.is_some() {}
+        tasks.detach_all();
     }
 
     pub(super) fn add(&mut self, client: IpAddr, signed_in: SignedIn, task: AbortHandle) {

@@ -31,6 +31,16 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         may_prune: bool,
     ) -> Result<(), Status>;
 
+    /// Returns the device's editable settings, and the state of the fixed address.
+    async fn device_settings(&self) -> Result<(BTreeMap<String, String>, v1::WebAccess), Status>;
+
+    /// Changes some of them, and the web password.
+    async fn edit_device(
+        &self,
+        changes: Request<BTreeMap<String, String>>,
+        password: Option<String>,
+    ) -> Result<(), Status>;
+
     /// Returns `None` while the folder is starting or between two runs. Never waits.
     fn site(&self, name: &str) -> Option<Arc<Site>>;
 }
@@ -71,6 +81,19 @@ impl Folders {
             Self::Device(device) => device.site(name),
             Self::Only(site) => Some(Arc::clone(site)),
         }
+    }
+
+    /// Returns the folders that run.
+    pub(super) fn running(&self, list: &List) -> Vec<Arc<Site>> {
+        let sites = list.folders.iter().filter_map(|folder| self.site(&folder.name));
+        let runs = |site: &Arc<Site>| {
+            let status = site.rpcs.last_status();
+            status.warnings.iter().all(|it| it.code != "FOLDER_EJECTED")
+                && status
+                    .folder
+                    .is_some_and(|it| it.state() != v1::FolderState::Failed)
+        };
+        sites.filter(runs).collect()
     }
 
     pub(super) fn service(&self) -> Result<&dyn FolderSource, Status> {

@@ -15,6 +15,7 @@ use p2p_sync_proto::words::escape;
 use super::adding::{ADD, JOIN};
 use super::admin::{HEALTH, LOCKS, MEMBERS, SETTINGS};
 use super::dashboard::DASHBOARD;
+use super::device::DEVICE;
 use super::folders::List;
 use super::guard::Refusal;
 use super::sessions::Visitor;
@@ -116,6 +117,9 @@ impl Frame<'_> {
                                 @for folder in &self.list.folders { (self.folder_link(folder, "/")) }
                             }
                         }
+                        a.help href=(DEVICE) aria-label="Device settings" aria-current=[(place == DEVICE).then_some("page")] {
+                            (icon("device")) span { "Device settings" }
+                        }
                         a.help href=(help::link(self.visitor, help::topic(place))) aria-label="Help" { (icon("info")) span { "Help" } }
                         (self.visitor.outside().form("/leave", &sign_out))
                     }
@@ -132,7 +136,11 @@ impl Frame<'_> {
     /// Returns the menu that names the current folder, and leads to the same view of another.
     fn switcher(&self, place: &str) -> Markup {
         let current = self.folder.map(|folder| &*folder.name);
-        let place = if current.is_some() { place } else { "/" };
+        let place = if current.is_some() && place != DEVICE {
+            place
+        } else {
+            "/"
+        };
         let offers = self.list.offers.len();
         html! {
             details.switcher {

@@ -19,6 +19,7 @@ mod conflicts;
 mod connections;
 mod controls;
 mod dashboard;
+mod device;
 mod devices;
 mod differences;
 mod doctor;

@@ -9,6 +9,8 @@ use super::Site;
 use super::query::Query;
 use super::sessions::Visitor;
 
+pub(super) const SAVE: &str = "/device/limits";
+pub(super) const SAVE_ONE: &str = "/device/limits/one";
 /// The rule for no limit, which the form shows as an empty field.
 const NONE: &str = "none";
 
@@ -24,7 +26,11 @@ fn rule(limit: Option<&v1::SpeedLimit>) -> &str {
     limit.map_or(NONE, |limit| &limit.rule)
 }
 
-pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+pub(super) async fn section(
+    site: &Site,
+    members: &[v1::Device],
+    visitor: &Visitor,
+) -> Result<Markup, Status> {
     let limits = current(site).await?;
     let all = limits.all.unwrap_or_default();
     let field = |name: &str, label: &str, limit: &Option<v1::SpeedLimit>| {
@@ -47,15 +53,11 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         button { "Save limits" }
     };
     let others = limits.each.iter().chain(&limits.devices);
-    let peers = site.rpcs.last_peers().peers;
-    let members: Vec<_> = peers
-        .iter()
-        .filter(|peer| peer.health.is_some())
-        .flat_map(|peer| &peer.device)
-        .collect();
+    let name =
+        |device: &v1::Device| device_text(members.iter().find(|it| it.id == device.id).unwrap_or(device));
     let of_device = html! {
         label for="limited" { "Device" }
-        select #limited name="device" { @for device in &members { option value=(device.id) { (device_text(device)) } } }
+        select #limited name="device" { @for device in members { option value=(device.id) { (device_text(device)) } } }
         @for (name, label) in [("from", "Download from it"), ("to", "Upload to it")] {
             label for=(name) { (label) }
             input id=(name) name=(name) type="text" placeholder="Unchanged" autocomplete="off" autocapitalize="none";
@@ -65,11 +67,11 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     };
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
-        (visitor.form("/limits", &fields))
-        @if !members.is_empty() { details { summary { "Limit one device" } (visitor.form("/limits/device", &of_device)) } }
+        (visitor.form(SAVE, &fields))
+        @if !members.is_empty() { details { summary { "Limit one device" } (visitor.form(SAVE_ONE, &of_device)) } }
         @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
             p.hint {
-                "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), device_text))
+                "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), name))
                 ": download " (rule(of.download.as_ref())) ", upload " (rule(of.upload.as_ref()))
             }
         }

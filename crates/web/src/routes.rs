@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Body;
-use axum::http::header::{ALLOW, LOCATION, SET_COOKIE};
+use axum::http::header::{ALLOW, CONNECTION, LOCATION, SET_COOKIE};
 use axum::http::{self, HeaderMap, HeaderValue, Method, Response, StatusCode};
 
 use super::dashboard::{self, DASHBOARD};
@@ -27,7 +27,7 @@ use super::login::{self, LOGIN};
 use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, adding, help, offers, origin, pausing, views};
+use super::{Server, adding, device, help, offers, origin, pausing, views};
 use crate::config::Origin;
 
 const STYLE: &str = concat!(include_str!("style.css"), include_str!("files.css"));
@@ -59,6 +59,11 @@ pub(super) async fn answer(
     let answer = route(server, peer, request).await;
     let mut response = answer.unwrap_or_else(|refusal| frame::refusal(&refusal));
     guard::seal(response.headers_mut());
+    if peer.signed_in.is_spared() {
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
     response
 }
 
@@ -115,6 +120,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
             return login::signed_out(server, &head.headers, &origin);
         }
         (None, LOGIN, None) => return to("/"),
+        (None, device::REMOTE, Some(_)) => peer.signed_in.spare(),
         _ => {}
     }
     let call = Call {
@@ -185,6 +191,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (pausing::RESUME_ALL, Some(form)) => pausing::set_all(&server.folders, list, false, form).await,
         (pausing::PAUSE_DEVICE, Some(form)) => pausing::set_device(&server.folders, true, form).await?,
         (pausing::RESUME_DEVICE, Some(form)) => pausing::set_device(&server.folders, false, form).await?,
+        (path, _) if path.starts_with(device::DEVICE) => device::answer(server, list, &call).await?,
         (offers::ACCEPT, None) => offers::page(list, visitor, &call.query)?,
         (offers::ACCEPT, Some(form)) => {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?
@@ -202,7 +209,10 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
     let frame = Frame {
         server,
         list,
-        folder: None,
+        folder: list
+            .folders
+            .first()
+            .filter(|_| list.is_single() && call.path == device::DEVICE),
         visitor,
     };
     respond(&frame, reply)

@@ -90,7 +90,7 @@ pub(super) async fn run(
         let drained = async { while tasks.join_next().await.is_some() {} };
         let _late = timeout(Duration::from_secs(1), drained).await;
     }
-    tasks.shutdown().await;
+    connections.close(tasks).await;
     tracing::info!(address = %server.address, "Web UI stopped");
 }
 

@@ -1,4 +1,4 @@
-//! The Settings view.
+//! A folder's Settings view.
 //!
 //! No form writes the configuration file, so a browser cannot set hooks or merge programs.
 
@@ -7,32 +7,29 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
 
+use super::device::DEVICE;
 use super::lifecycle::{MOVE, REMOVE};
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{Site, help, ignoring, limits, storage, sync_settings, ui};
+use super::{Site, help, ignoring, storage, sync_settings, ui};
 
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
     let status = site.rpcs.last_status();
-    let (rules, bandwidth, versions) = futures::join!(
-        ignoring::section(site, visitor),
-        limits::section(site, visitor),
-        storage::section(site, visitor),
-    );
+    let (rules, versions) =
+        futures::join!(ignoring::section(site, visitor), storage::section(site, visitor),);
     let section = |title, topic, content| section(title, &help::link(visitor, topic), content);
     html! {
-        (ui::heading("Settings", "", &html! {}))
+        (ui::heading("Settings", "These apply to this folder.", &html! {
+            a.button.quiet href=(DEVICE) { "Network, bandwidth and remote access" }
+        }))
         div.columns.even {
             div {
-                h2.scope { "This folder" }
                 (section("Folder", "folders.md", Ok(folder(visitor, &status))))
                 (section("Ignore rules", "ignoring.md", rules))
                 (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
-                (section("Old versions", "versions.md#retention", versions))
             }
             div {
-                h2.scope { "This device" }
-                (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
+                (section("Old versions", "versions.md#retention", versions))
                 (section("Name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
@@ -40,11 +37,11 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
 }
 
 /// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
-fn section(title: &str, manual: &str, content: Result<Markup, Status>) -> Markup {
+pub(super) fn section(title: &str, manual: &str, content: Result<Markup, Status>) -> Markup {
     let content = content
         .unwrap_or_else(|status| html! { p.faint { (ui::message(&escape(status.message().as_bytes()))) } });
     html! {
-        section { div.heading { h3 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
+        section { div.heading { h2 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
     }
 }
 

@@ -60,7 +60,7 @@ const RETENTION: [(&str, &str, &str); 2] = [
 ];
 
 /// Returns the field that holds the value which the form first showed.
-fn original(key: &str) -> String {
+pub(super) fn original(key: &str) -> String {
     format!("was.{key}")
 }
 

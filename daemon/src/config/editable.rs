@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::{ConfigError, MaxSize, Settings, retention, values};
-use crate::support::address::{host_port, parse_address};
+use super::{ConfigError, MaxSize, Settings, retention, values, web};
+use crate::network::with_port;
+use crate::support::address::{host_port, parse_address, port_of};
 
 pub(crate) const MODE: &str = "folder.mode";
 const KEEP: &str = "versions.keep";
 const MAX_SIZE: &str = "versions.max_size";
 const PEERS: &str = "network.peers";
 const RELAYS: &str = "network.relays";
+pub(crate) const PORT: &str = "network.port";
+const MDNS: &str = "network.mdns";
+const MAP_PORT: &str = "network.map_port";
+const WEB_LISTEN: &str = "web.listen";
 const DAY: u64 = 24 * 3_600;
 
 impl Settings {
-    /// Returns the values. Equal settings have equal texts, and [`Self::edit`] reads them back exactly.
+    /// Returns a folder's values. Equal settings have equal texts, and [`Self::edit`] reads them back exactly.
     pub(crate) fn editable(&self) -> BTreeMap<String, String> {
         let keep = match self.keep_versions.as_secs() {
             seconds if seconds.is_multiple_of(DAY) => format!("{}d", seconds / DAY),
@@ -47,6 +52,43 @@ impl Settings {
             .collect()
     }
 
+    /// Like [`Self::editable`], for the device. The port is empty if the daemon chooses it.
+    pub(crate) fn editable_of_device(&self) -> BTreeMap<String, String> {
+        let port = self
+            .listen
+            .iter()
+            .find_map(|address| port_of(&address.parse().ok()?));
+        let port = port.filter(|port| *port != 0 && !self.listen_is_default);
+        [
+            (PORT, port.map(|port| port.to_string()).unwrap_or_default()),
+            (MDNS, self.mdns.to_string()),
+            (MAP_PORT, self.map_port.to_string()),
+            (
+                WEB_LISTEN,
+                self.web
+                    .listen
+                    .map(|address| address.to_string())
+                    .unwrap_or_default(),
+            ),
+        ]
+        .map(|(key, value)| (key.to_owned(), value))
+        .into()
+    }
+
+    /// Keeps the interfaces, so that a device that listens only on a VPN is not exposed.
+    fn set_port(&mut self, text: &str) -> Result<(), String> {
+        let port: std::num::NonZeroU16 = text
+            .parse()
+            .map_err(|_| format!("{text:?} is not a port from 1 to 65535"))?;
+        let moved = self
+            .listen
+            .iter()
+            .filter_map(|address| Some(with_port(&address.parse().ok()?, port.get()).to_string()));
+        self.listen = Vec::from_iter(moved.collect::<std::collections::BTreeSet<_>>());
+        self.listen_is_default = false;
+        Ok(())
+    }
+
     pub(crate) fn may_keep_fewer_versions_than(&self, other: &Self) -> bool {
         self.keep_versions < other.keep_versions
             || match (self.max_versions, other.max_versions) {
@@ -61,6 +103,7 @@ impl Settings {
             ConfigError::Value { why, .. } => why,
             other => other.to_string(),
         };
+        let flag = || text.parse().map_err(|_| format!("{key} must be true or false"));
         match key {
             MODE => {
                 self.folders.mode = text
@@ -75,6 +118,11 @@ impl Settings {
             MAX_SIZE => self.max_versions = retention::max_size(Some(text)).map_err(explain)?,
             PEERS => self.peers = values::peers(&list(text)).map_err(explain)?,
             RELAYS => self.relays = values::relays(&list(text)).map_err(explain)?,
+            PORT if text.is_empty() => {}
+            PORT => self.set_port(text)?,
+            MDNS => self.mdns = flag()?,
+            MAP_PORT => self.map_port = flag()?,
+            WEB_LISTEN => self.web.listen = web::listen(Some(text)).map_err(explain)?,
             _ => return Err(format!("{key:?} is not a setting of this release")),
         }
         Ok(())

@@ -44,7 +44,7 @@ pub(super) fn check(web: &Web) -> Result<(), ConfigError> {
     Err(ConfigError::Value { key, why })
 }
 
-fn listen(text: Option<&str>) -> Result<Option<SocketAddr>, ConfigError> {
+pub(super) fn listen(text: Option<&str>) -> Result<Option<SocketAddr>, ConfigError> {
     let Some(text) = text.map(str::trim).filter(|text| !text.is_empty()) else {
         return Ok(None);
     };

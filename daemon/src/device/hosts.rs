@@ -4,10 +4,10 @@
 //! another key keeps it, because the key is its membership; since peers expect that key in the handshake, it gets its own port.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use libp2p::PeerId;
+use libp2p::{Multiaddr, PeerId};
 use p2p_sync_core::ids::GroupId;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 use super::locked;
 use super::plan::Plan;
 use crate::config::Settings;
-use crate::daemon::{DaemonError, make_private_dir, settings};
+use crate::daemon::{DaemonError, Options, make_private_dir, settings};
 use crate::network::{Attachment, Host, HostConfig, HostTask};
 use crate::support::identity;
 
@@ -27,7 +27,10 @@ type Secret = [u8; 32];
 
 pub(super) struct Hosts {
     /// The device's own host.
-    main: HostConfig,
+    main: Mutex<HostConfig>,
+    secret: Secret,
+    /// The configured listen addresses.
+    pub(super) addresses: watch::Sender<Vec<Multiaddr>>,
     hosts: Mutex<BTreeMap<Secret, Entry>>,
     retired: Mutex<BTreeSet<GroupId>>,
     paused: Mutex<BTreeSet<PeerId>>,
@@ -41,6 +44,7 @@ impl std::fmt::Debug for Hosts {
 
 struct Entry {
     host: Host,
+    state_dir: PathBuf,
     /// `None` once it runs. It starts with its first folder, so a daemon that cannot start never takes the port.
     task: Option<HostTask>,
     running: Option<(watch::Sender<()>, JoinHandle<()>)>,
@@ -86,7 +90,9 @@ impl Hosts {
             map_port: options.map_port,
         };
         Ok(Self {
-            main,
+            secret: main.secret,
+            addresses: watch::Sender::new(main.listen.clone()),
+            main: Mutex::new(main),
             hosts: Mutex::default(),
             retired: Mutex::default(),
             paused: Mutex::default(),
@@ -97,7 +103,7 @@ impl Hosts {
     pub(super) fn attach(&self, plan: &Plan) -> Result<FolderEndpoint, DaemonError> {
         make_private_dir(plan.state_dir())?;
         let known = identity::load(plan.state_dir())?;
-        let secret = known.unwrap_or(self.main.secret);
+        let secret = known.unwrap_or(self.secret);
         if known.is_none() {
             identity::store(plan.state_dir(), secret)?;
         }
@@ -110,6 +116,7 @@ impl Hosts {
                 host.set_paused(locked(&self.paused).clone());
                 vacant.insert(Entry {
                     host,
+                    state_dir: plan.state_dir().to_owned(),
                     task: Some(task),
                     running: None,
                 })
@@ -123,7 +130,7 @@ impl Hosts {
     }
 
     fn config(&self, secret: Secret, state_dir: &Path) -> HostConfig {
-        let main = self.main.clone();
+        let main = locked(&self.main).clone();
         if secret == main.secret {
             return main;
         }
@@ -137,6 +144,31 @@ impl Hosts {
             fallback_port: true,
             port_file: Some(state_dir.join(PORT_FILE)),
             ..main
+        }
+    }
+
+    pub(super) fn check_port(&self, options: &Options) -> std::io::Result<()> {
+        match locked(&self.hosts).get(&self.secret) {
+            Some(entry) if !options.fallback_port => options
+                .listen
+                .iter()
+                .try_for_each(|address| entry.host.check_port(address)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Changes the port, local discovery and port mapping.
+    pub(super) fn configure(&self, options: &Options) {
+        let hosts = locked(&self.hosts);
+        {
+            let mut main = locked(&self.main);
+            main.listen.clone_from(&options.listen);
+            (main.fallback_port, main.mdns, main.map_port) =
+                (options.fallback_port, options.mdns, options.map_port);
+        }
+        self.addresses.send_replace(options.listen.clone());
+        for (secret, entry) in &*hosts {
+            entry.host.configure(self.config(*secret, &entry.state_dir));
         }
     }
 
@@ -156,7 +188,7 @@ impl Hosts {
     pub(super) fn release(&self, place: &FolderEndpoint) {
         place.attachment.slot.release();
         let mut hosts = locked(&self.hosts);
-        hosts.retain(|secret, entry| *secret == self.main.secret || entry.host.has_folders());
+        hosts.retain(|secret, entry| *secret == self.secret || entry.host.has_folders());
     }
 
     pub(super) fn set_retired(&self, groups: BTreeSet<GroupId>) {

@@ -1,8 +1,8 @@
-//! A folder's settings that were changed in the web UI.
+//! The settings that were changed in the web UI.
 //!
-//! They are JSON in the state directory: `{"version": 1, "settings": {KEY: {"value": TEXT, "replaces": TEXT}}}`. An override
-//! ends when the configured value is no longer the one that it replaced, so the later change wins. **A folder never runs without
-//! its overrides**: it could publish private files or erase old versions.
+//! They are JSON: `{"version": 1, "settings": {KEY: {"value": TEXT, "replaces": TEXT}}}`. A folder's are in its state directory.
+//! An override ends when the configured value is no longer the one that it replaced, so the later change wins. **A folder never
+//! runs without its overrides**: it could publish private files or erase old versions.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -46,23 +46,87 @@ fn failure(state_dir: &Path, source: io::Error) -> DaemonError {
 }
 
 impl Overrides {
-    fn read(state_dir: &Path) -> io::Result<Self> {
-        let bytes = match std::fs::read(file(state_dir)) {
+    fn read(file: &Path) -> io::Result<Self> {
+        let bytes = match std::fs::read(file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             read => read?,
         };
         match serde_json::from_slice::<Self>(&bytes) {
             Ok(read) if read.version == VERSION => Ok(read),
             _ => Err(io::Error::other(
-                "it is damaged or from a newer release; to use the configured mode and retention, delete it",
+                "it is damaged or from a newer release; to use the configured settings, delete it",
             )),
         }
     }
 
-    fn write(&mut self, state_dir: &Path) -> io::Result<()> {
-        self.version = VERSION;
-        word_file::write(&file(state_dir), serde_json::to_vec_pretty(self)?)
+    /// Returns the overrides that turn `configured` into `edited`.
+    pub(super) fn between(configured: BTreeMap<String, String>, edited: BTreeMap<String, String>) -> Self {
+        let pairs = edited.into_iter().zip(configured.into_values());
+        let differing = pairs.filter(|((_, value), configured)| value != configured);
+        Self {
+            version: VERSION,
+            settings: differing
+                .map(|((key, value), replaces)| (key, Override { value, replaces }))
+                .collect(),
+        }
     }
+
+    /// Reads a file, and deletes the overrides that have ended from it.
+    pub(super) fn load(file: &Path, configured: &BTreeMap<String, String>) -> io::Result<Self> {
+        let stored = Self::read(file)?;
+        let mut valid = stored.clone().valid(configured);
+        if valid != stored {
+            valid.write(file)?;
+        }
+        Ok(valid)
+    }
+
+    fn valid(mut self, configured: &BTreeMap<String, String>) -> Self {
+        self.settings
+            .retain(|key, it| configured.get(key).is_none_or(|value| *value == it.replaces));
+        self
+    }
+
+    pub(super) fn apply(&self, settings: &mut Settings) -> io::Result<()> {
+        for (key, Override { value, .. }) in &self.settings {
+            settings.edit(key, value).map_err(io::Error::other)?;
+            tracing::info!(key, value, "Using a setting from the web UI");
+        }
+        Ok(())
+    }
+
+    pub(super) fn write(&mut self, file: &Path) -> io::Result<()> {
+        self.version = VERSION;
+        word_file::write(file, serde_json::to_vec_pretty(self)?)
+    }
+}
+
+/// Describes the settings from the web UI that replace configured ones, for `--check-config`. Changes nothing.
+#[must_use]
+pub fn overridden_settings(settings: &Settings) -> Vec<String> {
+    let declared = settings.folders.declared.iter().map(|(_, folder)| folder);
+    let folders = std::iter::once(settings)
+        .chain(declared)
+        .map(|it| (file(&it.state_dir), it.editable()));
+    let mut notes = Vec::new();
+    for (file, configured) in
+        folders.chain([(super::settings::file(settings), settings.editable_of_device())])
+    {
+        let place = file.display();
+        match Overrides::read(&file) {
+            Ok(stored) => notes.extend(
+                stored
+                    .valid(&configured)
+                    .settings
+                    .iter()
+                    .map(|(key, it)| format!("the web UI has set {key} to {:?} ({place})", it.value)),
+            ),
+            // The daemon may run as another user.
+            Err(error) if error.raw_os_error().is_some() => {}
+            Err(error) => notes.push(format!("{place}: {error}")),
+        }
+    }
+    notes
 }
 
 impl Plan {
@@ -75,25 +139,17 @@ impl Plan {
     }
 
     fn overridden(&self) -> io::Result<Self> {
-        let (mut plan, mut overrides) = (self.clone(), Overrides::read(self.state_dir())?);
-        let (configured, count) = (self.settings.editable(), overrides.settings.len());
-        overrides
-            .settings
-            .retain(|key, it| configured.get(key).is_none_or(|value| *value == it.replaces));
-        if overrides.settings.len() < count {
-            overrides.write(self.state_dir())?;
-        }
-        for (key, Override { value, .. }) in &overrides.settings {
-            plan.settings.edit(key, value).map_err(io::Error::other)?;
-            tracing::info!(folder = self.name, key, value, "Using a setting from the web UI");
-        }
+        let overrides = Overrides::load(&file(self.state_dir()), &self.settings.editable())?;
+        let mut plan = self.clone();
+        tracing::info_span!("folder", name = self.name).in_scope(|| overrides.apply(&mut plan.settings))?;
         plan.overrides = Some(overrides);
         Ok(plan)
     }
 
     /// Fails unless the stored overrides are the applied ones.
     pub(super) fn check_overrides(&self) -> Result<(), DaemonError> {
-        let stored = Overrides::read(self.state_dir()).map_err(|error| failure(self.state_dir(), error))?;
+        let stored =
+            Overrides::read(&file(self.state_dir())).map_err(|error| failure(self.state_dir(), error))?;
         if stored.settings == self.overrides.clone().unwrap_or_default().settings {
             return Ok(());
         }
@@ -106,10 +162,10 @@ impl Plan {
     /// Ends the override of the mode, for a folder that is added again with a mode of its own.
     pub(super) fn forget_mode_override(&self) -> Result<(), DaemonError> {
         let forget = |mut overrides: Overrides| match overrides.settings.remove(MODE) {
-            Some(_) => overrides.write(self.state_dir()),
+            Some(_) => overrides.write(&file(self.state_dir())),
             None => Ok(()),
         };
-        Overrides::read(self.state_dir())
+        Overrides::read(&file(self.state_dir()))
             .and_then(forget)
             .map_err(|error| failure(self.state_dir(), error))
     }
@@ -173,18 +229,8 @@ impl Device {
         if is_listed {
             plan.settings.folders.mode = mode;
         }
-        let pairs = edited
-            .editable()
-            .into_iter()
-            .zip(plan.settings.editable().into_values());
-        let differing = pairs.filter(|((_, value), configured)| value != configured);
-        let mut overrides = Overrides {
-            version: VERSION,
-            settings: differing
-                .map(|((key, value), replaces)| (key, Override { value, replaces }))
-                .collect(),
-        };
-        block_in_place(|| overrides.write(plan.state_dir()))
+        let mut overrides = Overrides::between(plan.settings.editable(), edited.editable());
+        block_in_place(|| overrides.write(&file(plan.state_dir())))
             .map_err(|error| failure(plan.state_dir(), error))?;
         self.change_registry(|contents| {
             let entries = contents

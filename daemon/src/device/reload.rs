@@ -10,7 +10,7 @@ use super::plan::{Origin, Plan, note_declared};
 use super::{Device, Folder, locked};
 use crate::config::Settings;
 use crate::daemon::Changeable;
-use crate::daemon::settings::changeable;
+use crate::daemon::settings::{changeable, options};
 
 /// How long a folder may take to confirm new settings. One that hangs gets them at its next start.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -36,6 +36,9 @@ impl Device {
         let plans = Plan::all(&next, &locked(&self.registry)).map_err(|error| error_chain(&error))?;
         let plans: Vec<Plan> =
             tokio::task::block_in_place(|| plans.into_iter().map(Plan::with_overrides).collect());
+        let overridden = tokio::task::block_in_place(|| super::settings::overridden(&next))
+            .map_err(|error| error_chain(&error))?;
+        let network = options(&overridden, false).map_err(|error| error_chain(&error))?;
         let (mut kept, mut ended) = (Vec::new(), Vec::new());
         for folder in self.folders() {
             match plans.iter().find(|plan| continues(&folder.plan, plan)) {
@@ -56,7 +59,9 @@ impl Device {
             *locked(&folder.reloaded) = Some(to);
         }
         self.limiter.configure(next.speed_limits.clone());
-        self.web_access.configure(next.web.clone()).await;
+        self.hosts.configure(&network);
+        self.web_access.configure(overridden.web.clone()).await;
+        *locked(&self.overridden) = overridden;
         *locked(&self.settings) = next;
         let mut problems = Vec::new();
         for folder in ended {

@@ -32,7 +32,7 @@ impl Device {
 
     /// Starts the web UI at its fixed address, if one is configured.
     pub(super) async fn serve_web_ui(self: &Arc<Self>) {
-        let web = locked(&self.settings).web.clone();
+        let web = locked(&self.overridden).web.clone();
         let folders = FolderRpcs {
             device: Arc::downgrade(self),
             bound: None,
@@ -177,6 +177,24 @@ impl FolderSource for FolderRpcs {
             async move { device.edit_settings(&name, changes.into_inner(), may_prune).await },
         )
         .await
+    }
+
+    async fn device_settings(
+        &self,
+    ) -> Result<(BTreeMap<String, String>, p2p_sync_proto::v1::WebAccess), tonic::Status> {
+        let device = self.device()?;
+        let values = locked(&device.overridden).editable_of_device();
+        Ok((values, device.web_access.describe().await))
+    }
+
+    async fn edit_device(
+        &self,
+        changes: tonic::Request<BTreeMap<String, String>>,
+        password: Option<String>,
+    ) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&changes, "change the network settings or remote access")?;
+        let device = self.device()?;
+        super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
     }
 
     fn site(&self, name: &str) -> Option<Arc<Site>> {

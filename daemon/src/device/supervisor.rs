@@ -304,6 +304,7 @@ impl Supervisor {
     fn publish(&self, run: Run, health: Health) {
         let (name, folders) = (self.folder.plan.name.clone(), self.device.folders.subscribe());
         health.lock().web_problem = Some(self.device.web_access.problem());
+        health.lock().listen = self.device.hosts.addresses.subscribe();
         health.lock().paused = Some(self.device.pauses.devices.subscribe());
         if let Some(metrics) = &self.device.metrics {
             metrics.attach(self.folder.plan.path(), run.status.clone(), health);

@@ -17,12 +17,13 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::own_dir;
+use tokio::sync::watch;
 
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{LogSizes, Presence, Sighting};
 use crate::config::DEFAULT_ABSENT_AFTER;
 use crate::network::{DialFailure, Identity, RelayHealth};
-use crate::support::address::port_of;
+
 use crate::transfer::bandwidth::Both;
 
 /// The code of the warning that no other member is connected.
@@ -47,7 +48,7 @@ pub(crate) struct Report {
     pub(crate) clock_leads: BTreeMap<DeviceId, Duration>,
     /// A configured address that is not listened on, with the reason.
     pub(crate) listen_error: Option<String>,
-    /// As in [`State`].
+    /// The configured ports, except 0.
     pub(crate) ports: Vec<u16>,
     pub(crate) is_receive_only: bool,
     pub(crate) voters: Vec<VoterStatus>,
@@ -79,27 +80,26 @@ pub(crate) struct Health(Arc<Mutex<State>>);
 pub(crate) struct State {
     folder: PathBuf,
     state_dir: PathBuf,
-    /// The configured ports, except 0.
-    pub(crate) ports: Vec<u16>,
+    /// The configured listen addresses.
+    pub(crate) listen: watch::Receiver<Vec<Multiaddr>>,
     pub(crate) min_free: Reserve,
     /// Zero disables the warning.
     pub(crate) absent_after: Duration,
     /// Why the metrics are configured but not served.
     pub(crate) metrics_error: Option<String>,
     /// Why the web UI's settings are not in effect.
-    pub(crate) web_problem: Option<tokio::sync::watch::Receiver<Option<String>>>,
-    pub(crate) paused: Option<tokio::sync::watch::Receiver<PausedDevices>>,
+    pub(crate) web_problem: Option<watch::Receiver<Option<String>>>,
+    pub(crate) paused: Option<watch::Receiver<PausedDevices>>,
     pub(crate) report: Arc<Report>,
     measuring: [disks::Turn; 2],
 }
 
 impl Health {
     pub(crate) fn new(folder: PathBuf, state_dir: PathBuf, listen: &[Multiaddr], min_free: Reserve) -> Self {
-        let ports = listen.iter().filter_map(port_of).filter(|port| *port != 0);
         Self(Arc::new(Mutex::new(State {
             folder,
             state_dir,
-            ports: ports.collect(),
+            listen: watch::channel(listen.to_vec()).1,
             min_free,
             absent_after: DEFAULT_ABSENT_AFTER,
             metrics_error: None,

@@ -44,6 +44,10 @@ impl Listening {
         }
     }
 
+    pub(super) fn keep_errors_of(&mut self, configured: &[Multiaddr]) {
+        self.errors.retain(|address, _| configured.contains(address));
+    }
+
     fn direct(&self) -> impl Iterator<Item = &Multiaddr> {
         self.addresses.iter().filter(|address| !is_relayed(address))
     }

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::EventLoop;
 use crate::network::{DialLog, RelayState, unchecked_peer_of};
-use crate::support::address::host_port;
+use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::Warning;
 use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
@@ -173,6 +173,14 @@ impl EventLoop {
         self.read_log_ends();
         let monitor = &mut self.services.monitor;
         let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
+        let listen = {
+            let configured = &mut monitor.health.lock().listen;
+            let current = configured.borrow_and_update();
+            if current.has_changed() {
+                self.listening.keep_errors_of(&current);
+            }
+            current.clone()
+        };
         let is_paused = self.engine.is_paused();
         monitor
             .pause_flag
@@ -192,7 +200,11 @@ impl EventLoop {
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
             listen_error: self.listening.error(),
-            ports: monitor.health.lock().ports.clone(),
+            ports: listen
+                .iter()
+                .filter_map(port_of)
+                .filter(|port| *port != 0)
+                .collect(),
             voters: self.engine.lock_status(clock::now().wall_ms).voters,
             recovery: self.engine.recovery_status(),
             reverted_edits: self.engine.reverted_edits().to_vec(),

@@ -1,0 +1,137 @@
+//! The settings of this device, which apply to all its folders.
+
+mod network;
+mod remote;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use tonic::Status;
+
+pub(super) use self::remote::REMOTE;
+use super::folders::List;
+use super::frame::Reply;
+use super::guard::Refusal;
+use super::query::Query;
+use super::routes::Call;
+use super::sessions::Visitor;
+use super::{Server, Site, help, limits, settings, time, ui};
+
+pub(super) const DEVICE: &str = "/device";
+const RENAME: &str = "/device/rename";
+/// How long a folder may take to answer.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
+    let (visitor, sites) = (&call.visitor, server.folders.running(list));
+    let outcome = match (&*call.path, &call.form) {
+        (DEVICE, None) => {
+            return Ok(Reply::view(
+                "Device settings",
+                DEVICE,
+                view(server, &sites, visitor).await,
+            ));
+        }
+        (network::SAVE, Some(form)) => network::save(server.folders.service()?, visitor, form).await,
+        (REMOTE, Some(form)) => match remote::save(server.folders.service()?, visitor, form).await {
+            Ok(true) if server.fixed.is_some() => {
+                return Ok(remote::signed_out(
+                    &server.folders.service()?.device_settings().await?.1,
+                ));
+            }
+            saved => saved.map(|_| "Remote access saved.".to_owned()),
+        },
+        (RENAME, Some(form)) => rename(&sites, list, form).await,
+        (limits::SAVE, Some(form)) => ask(sites.first().map(|site| limits::save(site, form))).await,
+        (limits::SAVE_ONE, Some(form)) => {
+            let site = sites
+                .iter()
+                .find(|site| members(site).iter().any(|it| it.id == form.text("device")));
+            ask(site
+                .or(sites.first())
+                .map(|site| limits::save_for_device(site, form)))
+            .await
+        }
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::Done {
+        back: DEVICE.to_owned(),
+        notice: outcome.unwrap_or_else(|status| ui::failure(&status)),
+    })
+}
+
+/// Awaits a call to a folder; `None` means that there is no folder to call.
+async fn ask<T>(call: Option<impl Future<Output = Result<T, Status>>>) -> Result<T, Status> {
+    let call = call.ok_or_else(|| Status::unavailable("This needs a running folder."))?;
+    tokio::time::timeout(PATIENCE, call)
+        .await
+        .map_err(|_| Status::unavailable("A folder is not responding."))?
+}
+
+fn members(site: &Site) -> Vec<v1::Device> {
+    let peers = site.rpcs.last_peers().peers.into_iter();
+    peers
+        .filter(|peer| peer.health.is_some())
+        .filter_map(|peer| peer.device)
+        .collect()
+}
+
+async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup {
+    let mut others: Vec<_> = sites.iter().flat_map(|site| members(site)).collect();
+    others.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+    others.dedup_by(|a, b| a.id == b.id);
+    let request = || tonic::Request::new(v1::GetStatusRequest {});
+    let (bandwidth, status) = futures::join!(
+        ask(sites.first().map(|site| limits::section(site, &others, visitor))),
+        ask(sites.first().map(|site| site.rpcs.get_status(request()))),
+    );
+    let status = status.map(|it| it.into_inner().status.unwrap_or_default());
+    let current = async { server.folders.service()?.device_settings().await }.await;
+    let network = current
+        .clone()
+        .map(|(values, _)| network::section(visitor, &values, status.as_ref().ok()));
+    let section = |title, topic, content| settings::section(title, &help::link(visitor, topic), content);
+    html! {
+        (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {}))
+        div.columns.even {
+            div {
+                (section("This device", "members.md", status.map(|status| about(visitor, &status))))
+                (section("Network", "network.md", network))
+            }
+            div {
+                (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
+                (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(visitor, &access))))
+            }
+        }
+    }
+}
+
+fn about(visitor: &Visitor, status: &v1::Status) -> Markup {
+    let device = status.device.clone().unwrap_or_default();
+    let fields = html! {
+        label for="name" { "Name in all current folders" }
+        div.acts { input #name name="name" type="text" value=(device.name) required autocomplete="off"; button.quiet { "Rename" } }
+    };
+    html! {
+        dl.facts {
+            dt { "ID" } dd { code { (device.id) } }
+            dt { "Version" } dd { (status.version) }
+            @if let Some(start) = status.started_at { dt { "Started" } dd { (time::recent(start)) } }
+        }
+        (visitor.form(RENAME, &fields))
+    }
+}
+
+async fn rename(sites: &[Arc<Site>], list: &List, form: &Query) -> Result<String, Status> {
+    let calls = sites.iter().map(|site| ask(Some(settings::rename(site, form))));
+    let mut results = futures::future::join_all(calls).await;
+    results.sort_by_key(Result::is_ok);
+    match (results.iter().flatten().count(), list.folders.len()) {
+        (done @ 1.., all) if done < all => Ok(ui::warning(&format!(
+            "The name changed in only {done} of {all} folders."
+        ))),
+        _ => ask(results.pop().map(std::future::ready)).await,
+    }
+}

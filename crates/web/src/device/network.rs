@@ -1,0 +1,80 @@
+//! The form for the port, local discovery and port mapping.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{Markup, html};
+use p2p_sync_daemon_support::address::host_port;
+use p2p_sync_proto::v1;
+use tonic::Status;
+
+use crate::adding::as_user;
+use crate::folders::FolderSource;
+use crate::query::Query;
+use crate::sessions::Visitor;
+use crate::sync_settings::original;
+
+pub(super) const SAVE: &str = "/device/network";
+const PORT: &str = "network.port";
+/// Each switch's key, label and hint.
+const SWITCHES: [(&str, &str, &str); 2] = [
+    (
+        "network.mdns",
+        "Find devices on the local network",
+        "Others on the network can see this device. Only members get its files.",
+    ),
+    (
+        "network.map_port",
+        "Ask the router to forward the port",
+        "Members on the Internet can then connect directly (UPnP, PCP or NAT-PMP).",
+    ),
+];
+
+pub(super) fn section(
+    visitor: &Visitor,
+    values: &BTreeMap<String, String>,
+    status: Option<&v1::Status>,
+) -> Markup {
+    let value = |key: &str| values.get(key).map_or("", String::as_str);
+    let direct = status
+        .iter()
+        .flat_map(|status| &status.listen_addresses)
+        .filter(|it| !it.contains("p2p-circuit") && !it.contains("/fe80:"));
+    let addresses: BTreeSet<String> = direct
+        .filter_map(|it| Some(host_port(&it.parse().ok()?)))
+        .collect();
+    let fields = html! {
+        @if !addresses.is_empty() { p.faint { "Listening on " (Vec::from_iter(addresses).join(", ")) } }
+        input type="hidden" name=(original(PORT)) value=(value(PORT));
+        label for=(PORT) { "Port" }
+        input id=(PORT) name=(PORT) type="number" min="1" max="65535" value=(value(PORT)) placeholder="Default";
+        p.hint { "Leave it empty for the configured port, normally 22010. After a change, update your firewall and router rules." }
+        @for (key, label, hint) in SWITCHES {
+            input type="hidden" name=(original(key)) value=(value(key));
+            label.check { input type="checkbox" name=(key) value="true" checked[value(key) == "true"]; (label) }
+            p.hint { (hint) }
+        }
+        button { "Save network settings" }
+    };
+    visitor.form(SAVE, &fields)
+}
+
+/// Saves only the edited fields, so that an outdated page does not undo a later change.
+pub(super) async fn save(
+    device: &dyn FolderSource,
+    visitor: &Visitor,
+    form: &Query,
+) -> Result<String, Status> {
+    let mut changes = BTreeMap::new();
+    if form.text(PORT) != form.text(&original(PORT)) {
+        changes.insert(PORT.to_owned(), form.text(PORT));
+    }
+    let is_on = |field: &str| form.text(field) == "true";
+    for (key, ..) in SWITCHES
+        .into_iter()
+        .filter(|(key, ..)| is_on(key) != is_on(&original(key)))
+    {
+        changes.insert(key.to_owned(), is_on(key).to_string());
+    }
+    device.edit_device(as_user(visitor, changes), None).await?;
+    Ok("Network settings saved.".to_owned())
+}

@@ -1,0 +1,79 @@
+//! The form for the web UI's fixed address and password.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use tonic::Status;
+
+use crate::adding::as_user;
+use crate::folders::FolderSource;
+use crate::frame::{self, Reply};
+use crate::query::Query;
+use crate::sessions::Visitor;
+use crate::sync_settings::original;
+use crate::ui;
+
+pub(crate) const REMOTE: &str = "/device/remote";
+const LISTEN: &str = "web.listen";
+const SUGGESTED: &str = "0.0.0.0:22080";
+
+pub(super) fn section(visitor: &Visitor, access: &v1::WebAccess) -> Markup {
+    let is_on = !access.listen.is_empty();
+    let fields = html! {
+        input type="hidden" name=(original(LISTEN)) value=(access.listen);
+        label.check { input type="checkbox" name="enabled" value="1" checked[is_on]; "Allow signing in with a password" }
+        label for=(LISTEN) { "Address" }
+        input id=(LISTEN) name=(LISTEN) type="text" value=(if is_on { &access.listen } else { SUGGESTED }) required autocomplete="off";
+        p.hint { code { "0.0.0.0" } " means every network of this device, and " code { "127.0.0.1" } " only the device itself." }
+        @for (name, label) in [("password", "New password"), ("again", "Repeat the password")] {
+            label for=(name) { (label) }
+            input id=(name) name=(name) type="password" minlength="8" autocomplete="new-password"
+                placeholder=[access.has_password.then_some("Unchanged")];
+        }
+        p.hint { "At least 8 characters. Whoever knows it can read and change your files. A change signs out all remote browsers." }
+        button { "Save remote access" }
+    };
+    html! {
+        p.faint { "Use this web UI from a phone or another computer." }
+        (addresses(access))
+        (visitor.form(REMOTE, &fields))
+    }
+}
+
+fn addresses(access: &v1::WebAccess) -> Markup {
+    html! {
+        @if !access.problem.is_empty() { (ui::notice(&ui::warning(&access.problem))) }
+        @if access.listening { ul.effects { @for url in &access.urls { li { a href=(url) { (url) } } } } }
+        @if access.self_signed {
+            p.hint { "Browsers warn about the self-signed certificate. Its SHA-256 fingerprint is " code { (access.fingerprint) } }
+        }
+    }
+}
+
+/// Returns whether the server at the fixed address was replaced.
+pub(super) async fn save(device: &dyn FolderSource, visitor: &Visitor, form: &Query) -> Result<bool, Status> {
+    if form.get("password") != form.get("again") {
+        return Err(Status::invalid_argument("The two passwords differ."));
+    }
+    let password = form
+        .get("password")
+        .filter(|it| !it.is_empty())
+        .map(|it| String::from_utf8_lossy(it).into_owned());
+    let listen = form.get("enabled").map(|_| form.text(LISTEN)).unwrap_or_default();
+    let changes =
+        BTreeMap::from_iter((listen != form.text(&original(LISTEN))).then(|| (LISTEN.to_owned(), listen)));
+    let is_change = password.is_some() || !changes.is_empty();
+    device.edit_device(as_user(visitor, changes), password).await?;
+    Ok(is_change)
+}
+
+/// Returns the last page of a session whose server was replaced.
+pub(super) fn signed_out(access: &v1::WebAccess) -> Reply {
+    let content = html! {
+        @if access.listening { p { "Sign in again:" } }
+        @else { p { "Remote access is off. On the device, use the application menu or " code { "syncctl open" } "." } }
+        (addresses(access))
+    };
+    Reply::Raw(frame::plain("Remote access saved", &content))
+}

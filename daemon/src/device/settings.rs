@@ -1,0 +1,69 @@
+//! The device's settings that the web UI can change: its port, local discovery, port mapping and remote access.
+//!
+//! They are [`Overrides`] in a file beside the list of folders, and apply without a restart.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use tokio::task::block_in_place;
+
+use super::overrides::Overrides;
+use super::{Device, FolderError, locked, registry};
+use crate::config::Settings;
+use crate::config::editable::PORT;
+use crate::daemon::DaemonError;
+use crate::daemon::settings::options;
+
+pub(super) fn file(settings: &Settings) -> PathBuf {
+    registry::sibling(&settings.folders.registry, "device")
+}
+
+/// Returns the settings with the device's overrides.
+pub(super) fn overridden(configured: &Settings) -> Result<Settings, DaemonError> {
+    let (mut settings, path) = (configured.clone(), file(configured));
+    Overrides::load(&path, &configured.editable_of_device())
+        .and_then(|overrides| overrides.apply(&mut settings))
+        .map_err(|source| DaemonError::Overrides { path, source })?;
+    Ok(settings)
+}
+
+impl Device {
+    /// Stores and applies the changes and a new web password. Nothing changes if one is invalid.
+    pub(super) async fn edit_device(
+        &self,
+        changes: BTreeMap<String, String>,
+        password: Option<String>,
+    ) -> Result<(), FolderError> {
+        let _changing = self.begin_change().await?;
+        let mut edited = locked(&self.settings).clone();
+        let (configured, current) = (
+            edited.editable_of_device(),
+            locked(&self.overridden).editable_of_device(),
+        );
+        for (key, value) in &current {
+            let value = changes.get(key).unwrap_or(value);
+            if *value != configured[key] {
+                edited.edit(key, value).map_err(FolderError::Refused)?;
+            }
+        }
+        let values = edited.editable_of_device();
+        let options = options(&edited, false).map_err(|error| FolderError::Refused(error.to_string()))?;
+        if values[PORT] != current[PORT] {
+            let checked = self.hosts.check_port(&options);
+            checked.map_err(|error| {
+                FolderError::Refused(format!("Cannot use port {}: {}", values[PORT], error.kind()))
+            })?;
+        }
+        self.web_access
+            .prepare(&edited.web, password)
+            .await
+            .map_err(FolderError::Refused)?;
+        let path = file(&edited);
+        block_in_place(|| Overrides::between(configured, values).write(&path))
+            .map_err(|source| DaemonError::Overrides { path, source })?;
+        self.hosts.configure(&options);
+        self.web_access.configure(edited.web.clone()).await;
+        *locked(&self.overridden) = edited;
+        Ok(())
+    }
+}

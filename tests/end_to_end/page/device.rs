@@ -1,0 +1,75 @@
+//! The device's port and remote access in the web UI.
+
+use std::net::{TcpListener, TcpStream};
+
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::{Device, Group, free_port};
+
+use super::Browser;
+use crate::monitoring::wait_for;
+
+#[test]
+fn a_new_port_applies_at_once_and_keeps_the_configured_interface() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let (browser, taken) = (Browser::open(&group[0])?, TcpListener::bind("127.0.0.1:0")?);
+    let set = |port: &str| browser.answer("/device/network", &format!("network.port={port}"));
+    ensure!(set(&taken.local_addr()?.port().to_string())?.contains("in use"));
+    ensure!(set("70000")?.contains("not a port"));
+    let port = free_port()?;
+    ensure!(set(&port.to_string())?.contains("saved"));
+    for name in ["before", "after"] {
+        wait_for(&[&format!("Listening on TCP port {port}\n")], || {
+            Ok(group[0].ctl(["doctor"])?.stdout)
+        })?;
+        ensure!(TcpStream::connect(("127.0.0.1", port)).is_ok());
+        ensure!(TcpStream::connect(("127.0.0.2", port)).is_err());
+        group[0].write(name, "text")?;
+        group.settle()?;
+        group[0].restart()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()> {
+    const SAVE: &str = "/device/remote";
+    let anna = Device::started("anna")?;
+    let (browser, port) = (Browser::open(&anna)?, free_port()?);
+    let is_open = || TcpStream::connect(("127.0.0.1", port)).is_ok();
+    let on = format!("enabled=1&web.listen=127.0.0.1:{port}");
+    for (password, why) in [
+        ("", "password"),
+        ("password=short&again=short", "at least 8"),
+        ("password=long+enough&again=other", "differ"),
+    ] {
+        ensure!(
+            browser.answer(SAVE, &format!("{on}&{password}"))?.contains(why),
+            "{why}"
+        );
+        ensure!(!is_open());
+    }
+    browser.answer(SAVE, &format!("{on}&password=long+enough&again=long+enough"))?;
+    ensure!(is_open());
+
+    // This session is at the fixed address, so its request replaces its own server.
+    let fixed = Browser::open(&anna)?;
+    ensure!(fixed.host.ends_with(&format!(":{port}")));
+    let answer = fixed.send(SAVE, &format!("{on}&password=another+one&again=another+one"))?;
+    ensure!(answer.contains("Sign in again"), "{answer}");
+    ensure!(fixed.get("/")?.starts_with("HTTP/1.1 401"));
+    ensure!(
+        fixed
+            .request("POST", "/login", "password=another+one")?
+            .starts_with("HTTP/1.1 303")
+    );
+
+    // A later change of the configuration wins.
+    let other = format!("127.0.0.1:{}", free_port()?);
+    anna.configure(&format!("[web]\nlisten = '{other}'\n"))?;
+    anna.reload()?;
+    wait_for(&[&other], || anna.ctl_ok(["web"]))?;
+    ensure!(!is_open());
+    browser.answer(SAVE, &format!("was.web.listen={other}"))?;
+    ensure!(TcpStream::connect(other).is_err());
+    Ok(())
+}
