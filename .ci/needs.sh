@@ -102,7 +102,11 @@ needs() {
       need smbd:samba smbclient
       need_venv "$SMB_CLIENT" smbprotocol==1.17.0
       ;;
-    netns | resume | disk) need_namespaces ;;
+    resume | disk) need_namespaces ;;
+    netns)
+      need_namespaces
+      need curl
+      ;;
     filesystems) need_filesystems ;;
     nat)
       need_namespaces

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::future::{Ready, ready};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -37,6 +37,9 @@ use super::upgrade::{Raw, Upgrader};
 const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
 /// How long dialling and the handshakes may take.
 const HANDSHAKE: Duration = Duration::from_secs(10);
+
+/// The head start of other addresses over link-local ones, which cannot be shared with members.
+const LINK_LOCAL_DELAY: Duration = Duration::from_millis(250);
 
 type Connection = (PeerId, StreamMuxerBox);
 
@@ -156,6 +159,26 @@ async fn connect(remote: SocketAddr, source_port: Option<u16>) -> io::Result<Raw
     new_socket(remote.ip())?.connect(remote).await.map(raw_tcp)
 }
 
+/// mDNS does not report the interface of a link-local address, so this tries all of them.
+async fn connect_on_any_link(remote: SocketAddrV6) -> io::Result<Raw> {
+    tokio::time::sleep(LINK_LOCAL_DELAY).await;
+    let interfaces = if_addrs::get_if_addrs()?
+        .into_iter()
+        .filter(|it| it.ip().is_ipv6() && it.is_link_local());
+    let scopes: BTreeSet<u32> = interfaces.filter_map(|it| it.index).collect();
+    if scopes.is_empty() {
+        return Err(io::ErrorKind::NetworkUnreachable.into());
+    }
+    let dials = scopes.into_iter().map(|scope| {
+        connect(
+            SocketAddrV6::new(*remote.ip(), remote.port(), 0, scope).into(),
+            None,
+        )
+        .boxed()
+    });
+    Ok(futures::future::select_ok(dials).await?.0)
+}
+
 impl Transport for Dialer {
     type Output = Raw;
     type Error = io::Error;
@@ -186,7 +209,12 @@ impl Transport for Dialer {
             PortUse::Reuse => self.source_port(remote.ip()),
             PortUse::New => None,
         };
-        Ok(connect(remote, source_port).boxed())
+        Ok(match remote {
+            SocketAddr::V6(remote) if remote.ip().is_unicast_link_local() => {
+                connect_on_any_link(remote).boxed()
+            }
+            _ => connect(remote, source_port).boxed(),
+        })
     }
 
     fn poll(
