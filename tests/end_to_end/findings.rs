@@ -50,7 +50,10 @@ fn a_device_that_is_switched_off_is_not_shown_as_an_error() -> Result<()> {
     group.settle()?;
     let browser = Browser::open(&group[1])?;
     wait_for(
-        &["<dd>2.0 KiB</dd>", concat!("version ", env!("CARGO_PKG_VERSION"))],
+        &[
+            "<dd>2.0 KiB</dd>",
+            concat!("<dt>Version</dt><dd>", env!("CARGO_PKG_VERSION")),
+        ],
         || browser.get("/"),
     )?;
     group[0].stop()?;
@@ -108,7 +111,7 @@ fn a_limited_download_shows_progress_within_its_first_chunk() -> Result<()> {
         group[1].ctl_ok(["progress"])
     })?;
     let browser = Browser::open(&group[1])?;
-    wait_for(&["limited to 50kB/s", "KiB/s) \u{b7} sent"], || browser.get("/")).map(drop)
+    wait_for(&["limited to 50kB/s", "KiB/s</dd><dt>Sent"], || browser.get("/")).map(drop)
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod device;
 mod files;
 mod folders;
 mod pausing;
+mod selection;
 mod settings;
 
 use std::fs;

@@ -143,6 +143,27 @@ class FileActions:
         cleo.says("moved from a.txt", "log", "d.txt")
         cleo.says("move docs/ to papers/", "log")
 
+    def select(self) -> None:
+        web, cleo = self.web, self.cleo
+        names = "100%25 ü.txt", "x+y&z.txt"
+        self.publish({f"inbox/{name}": name for name in names} | {"done/old.txt": "old"})
+        web.open(f"{cleo.url}/files?path=inbox")
+        web.toggle(f"Select {names[0]}")
+        web.toggle("Select all")
+        web.audit("selection")
+        web.click("Move selected…")
+        web.fill("To directory", "done")
+        web.audit("move")
+        web.click("Move")
+        web.see("Moved 2 items")
+        web.open(f"{cleo.url}/files?path=done")
+        for name in names:
+            cleo.has(f"done/{name}", name)
+            web.toggle(f"Select {name}")
+        web.click("Delete selected…")
+        web.click("Delete")
+        expect((cleo.count("inbox"), cleo.count("done")), (0, 1), "the files that are left")
+
     def view_photos(self) -> None:
         web = self.web
         web.open(f"{self.cleo.url}/files?path=photos&view=grid")
@@ -271,6 +292,7 @@ class FileActions:
             self.rename,
             self.view_photos,
             self.read_bursts,
+            self.select,
             self.upload_and_unlock,
             self.lock_and_download,
             self.reach_the_peer,

@@ -49,14 +49,14 @@ pub trait Files {
 
     async fn make_directory(&self, path: RelPath) -> Result<(), WriteError>;
 
-    /// Renames a synced file or directory. Never replaces an entry.
-    async fn rename(&self, from: RelPath, to: RelPath) -> Result<(), WriteError>;
+    /// Moves synced files or directories, none of which contains another. Never replaces an entry.
+    async fn rename(&self, moves: Vec<(RelPath, RelPath)>) -> Result<(), WriteError>;
 
     /// Describes what [`delete`](Self::delete) would remove, or fails as it would.
-    async fn preview_delete(&self, path: RelPath) -> Result<DeletePreview, WriteError>;
+    async fn preview_delete(&self, paths: Vec<RelPath>) -> Result<DeletePreview, WriteError>;
 
-    /// Moves a synced file or directory to the old versions, unless it has changed since the preview with this `state`.
-    async fn delete(&self, path: RelPath, state: String) -> Result<(), WriteError>;
+    /// Moves synced files or directories to the old versions, unless one has changed since the preview with this `state`.
+    async fn delete(&self, paths: Vec<RelPath>, state: String) -> Result<(), WriteError>;
 
     /// Waits for a limited time until the ledger has this node at a path. Returns whether it does.
     async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, Status>;

@@ -1,4 +1,4 @@
-// Optional conveniences of the file browser: closing menus, the viewer's keys and path suggestions.
+// Optional conveniences of the file browser: closing menus, selecting all, the viewer's keys and path suggestions.
 (() => {
   const openMenus = () => document.querySelectorAll(".file-menu[open]");
   document.addEventListener("click", ({ target }) => {
@@ -20,6 +20,14 @@
     const link = document.querySelector(`.viewer [aria-keyshortcuts="${CSS.escape(event.key)}"]`);
     if (link instanceof HTMLElement) {
       link.click();
+    }
+  });
+
+  document.addEventListener("click", ({ target }) => {
+    if (target instanceof Element && target.closest("[data-select-all]")) {
+      for (const box of document.querySelectorAll("input")) {
+        box.checked ||= box.name === "item";
+      }
     }
   });
 

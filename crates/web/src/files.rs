@@ -11,6 +11,7 @@ mod listing;
 mod menu;
 mod natural;
 mod restore;
+mod selection;
 mod state;
 pub(super) mod suggestions;
 mod symbols;
@@ -40,7 +41,7 @@ use super::ui::icon;
 use super::{Site, differences, parts, ui};
 
 /// The paths that [`look`] serves.
-pub(super) const VIEWS: [&str; 13] = [
+pub(super) const VIEWS: [&str; 15] = [
     "/files",
     "/file",
     "/deleted",
@@ -51,6 +52,8 @@ pub(super) const VIEWS: [&str; 13] = [
     "/thumbnail",
     "/photo",
     "/files/rename",
+    "/files/move",
+    suggestions::DIRECTORIES,
     "/files/delete",
     upload::PATH,
     suggestions::PATH,
@@ -89,6 +92,12 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         "/compare" => ("Differences", differences::view(site, visitor, query).await?),
         "/photo" => ("Photo", viewer::view(site, visitor, query).await?),
         "/files/rename" => ("Rename", actions::rename_form(site, visitor, query).await?),
+        "/files/move" => ("Move", actions::move_form(site, visitor, query).await?),
+        suggestions::DIRECTORIES => {
+            return Ok(Reply::Raw(page_of(
+                &suggestions::directories(site, &query.text("q")).await,
+            )));
+        }
         "/files/delete" => ("Delete", actions::delete_form(site, visitor, query).await?),
         upload::PATH => (
             "Upload and unlock",

@@ -39,6 +39,13 @@ impl Query {
         fields.find_map(|(key, value)| (key == name.as_bytes()).then_some(value.as_slice()))
     }
 
+    pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {
+        self.0
+            .iter()
+            .filter(move |(key, _)| key == name.as_bytes())
+            .map(|(_, value)| value.as_slice())
+    }
+
     /// Returns a value as text without spaces at its ends; empty if there is none.
     pub(super) fn text(&self, name: &str) -> String {
         String::from_utf8_lossy(self.get(name).unwrap_or_default())

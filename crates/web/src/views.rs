@@ -98,6 +98,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/lock" => locks::lock(site, query, form).await,
         "/unlock" => (locks::back(query), locks::unlock(site, query).await),
         "/files/rename" => files::actions::rename(site, query, form).await,
+        "/files/move" => files::actions::relocate(site, query, form).await,
         "/files/delete" => (
             files::back(query),
             files::actions::delete(site, query, form).await,

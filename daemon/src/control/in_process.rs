@@ -153,21 +153,26 @@ impl Files for Rpcs {
             .await
     }
 
-    async fn rename(&self, from: RelPath, to: RelPath) -> Result<(), WriteError> {
-        self.check_locks_below(&from).await?;
-        self.write_files(|reply| FilesCommand::Rename(from, to, reply))
+    async fn rename(&self, moves: Vec<(RelPath, RelPath)>) -> Result<(), WriteError> {
+        for (from, _) in &moves {
+            self.check_locks_below(from).await?;
+        }
+        self.write_files(|reply| FilesCommand::Rename(moves, reply)).await
+    }
+
+    async fn preview_delete(&self, paths: Vec<RelPath>) -> Result<DeletePreview, WriteError> {
+        for path in &paths {
+            self.check_locks_below(path).await?;
+        }
+        self.write_files(|reply| FilesCommand::PreviewDelete(paths, reply))
             .await
     }
 
-    async fn preview_delete(&self, path: RelPath) -> Result<DeletePreview, WriteError> {
-        self.check_locks_below(&path).await?;
-        self.write_files(|reply| FilesCommand::PreviewDelete(path, reply))
-            .await
-    }
-
-    async fn delete(&self, path: RelPath, state: String) -> Result<(), WriteError> {
-        self.check_locks_below(&path).await?;
-        self.write_files(|reply| FilesCommand::Delete(path, state, reply))
+    async fn delete(&self, paths: Vec<RelPath>, state: String) -> Result<(), WriteError> {
+        for path in &paths {
+            self.check_locks_below(path).await?;
+        }
+        self.write_files(|reply| FilesCommand::Delete(paths, state, reply))
             .await
     }
 

@@ -201,7 +201,7 @@ fn offers_are_accepted_and_declined_in_the_browser() -> Result<()> {
         browser.get("/")?.contains(r#"href="/folders""#),
         "No way to the offers"
     );
-    let overview = browser.wait_for("/folders", "1 of 1 device connected: anna")?;
+    let overview = browser.wait_for("/folders", "<dt>Shared with</dt><dd>anna</dd>")?;
     browser.submit(&overview, "/folders/decline?offer=music", "")?;
     let offers = nas.ctl_json(["folder", "list", "--json"])?["offers"].to_string();
     ensure!(offers.contains("photos") && !offers.contains("music"), "{offers}");

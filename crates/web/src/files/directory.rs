@@ -12,8 +12,8 @@ use p2p_sync_proto::words::{counted, escape, number, size};
 use super::listing::{self, Column, Details, Kind, Listing, ListingQuery};
 use super::state::{self, State};
 use super::{
-    PAGE, bytes, dir_of, from_listing, may_write, menu, pager, path_field, search_field, steps_to, tabs,
-    thumbnails, upload,
+    PAGE, bytes, dir_of, from_listing, may_write, menu, pager, path_field, search_field, selection, steps_to,
+    tabs, thumbnails, upload,
 };
 use crate::guard::Refusal;
 use crate::locks::Locks;
@@ -104,6 +104,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 @if rows.is_empty() { (place.empty()) }
                 @else if query.text("view") == "grid" { ul.gallery { @for row in &rows { (place.card(row)) } } }
                 @else { (place.table(&rows)) }
+                @if place.may_change { (selection::bar(visitor, query)) }
                 @if listing.total > 0 { (place.pager(&listing)) }
             }
         }
@@ -287,14 +288,21 @@ impl ViewParams<'_> {
     }
 
     /// In a search, the name includes the subdirectory.
+    fn relative<'r>(&self, row: &'r Row) -> &'r [u8] {
+        &row.path.as_bytes()[self.wanted.dir.as_ref().map_or(0, |dir| dir.as_bytes().len() + 1)..]
+    }
+
+    fn checkbox(&self, row: &Row) -> Markup {
+        html! { @if self.may_change && row.details.is_on_disk { (selection::checkbox(self.relative(row), &self.name(row))) } }
+    }
+
     fn name(&self, row: &Row) -> String {
-        let start = self.wanted.dir.as_ref().map_or(0, |dir| dir.as_bytes().len() + 1);
         let slash = if row.details.kind == Kind::Directory {
             "/"
         } else {
             ""
         };
-        escape(&row.path.as_bytes()[start..]) + slash
+        escape(self.relative(row)) + slash
     }
 
     fn has_bytes(&self, row: &Row) -> bool {
@@ -337,6 +345,7 @@ impl ViewParams<'_> {
         html! {
             tr {
                 td { div.entry {
+                    (self.checkbox(row))
                     (self.picture(row))
                     div { a href=(self.target(row)) { (name) } (row.lock) }
                     (badge(row))
@@ -356,7 +365,7 @@ impl ViewParams<'_> {
     }
 
     fn card(&self, row: &Row) -> Markup {
-        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (self.menu(row)) (badge(row)) (row.lock) } }
+        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (self.checkbox(row)) (self.menu(row)) (badge(row)) (row.lock) } }
     }
 }
 

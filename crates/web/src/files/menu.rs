@@ -47,6 +47,7 @@ pub(super) fn changes(
         }
         @if !locks.is_held_by_other(path.as_bytes()) {
             (item(&visitor.at(&url("/files/rename")), "pencil", "Rename\u{2026}"))
+            (item(&visitor.at(&url("/files/move")), "folder", "Move\u{2026}"))
             (item(&visitor.at(&url("/files/delete")), "trash", "Delete\u{2026}"))
         }
     }

@@ -8,9 +8,19 @@ use super::listing::{self, Column, Kind, ListingQuery};
 use crate::Site;
 
 pub(crate) const PATH: &str = "/paths";
+pub(super) const DIRECTORIES: &str = "/paths/directories";
 
 /// Returns the options of a `datalist`: the paths below the typed directory whose names contain the rest.
 pub(crate) async fn options(site: &Site, typed: &str) -> Markup {
+    matching(site, typed, |_| true).await
+}
+
+/// Like [`options`], with directories only.
+pub(super) async fn directories(site: &Site, typed: &str) -> Markup {
+    matching(site, typed, |kind| kind == Kind::Directory).await
+}
+
+async fn matching(site: &Site, typed: &str, is_wanted: fn(Kind) -> bool) -> Markup {
     let (dir, name) = typed.rsplit_once('/').unwrap_or(("", typed));
     let Ok(dir) = argument::rel_path(dir.into()) else {
         return html! {};
@@ -26,7 +36,7 @@ pub(crate) async fn options(site: &Site, typed: &str) -> Markup {
     };
     let rows = listing::list(site, wanted).await.map(|listing| listing.rows);
     html! {
-        @for (path, details) in rows.unwrap_or_default() {
+        @for (path, details) in rows.unwrap_or_default().into_iter().filter(|(_, it)| is_wanted(it.kind)) {
             @if let Ok(text) = str::from_utf8(path.as_bytes()) {
                 option value={ (text) @if details.kind == Kind::Directory { "/" } } {}
             }

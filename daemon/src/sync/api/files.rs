@@ -52,10 +52,10 @@ pub(crate) enum FilesCommand {
     BeginUpload(UploadRequest, UploadReply<Upload>),
     FinishUpload(Box<Upload>, UploadReply<Uploaded>),
     MakeDirectory(RelPath, UploadReply<()>),
-    Rename(RelPath, RelPath, UploadReply<()>),
-    PreviewDelete(RelPath, UploadReply<DeletePreview>),
-    /// Delete a path if it still has the state of a preview.
-    Delete(RelPath, String, UploadReply<()>),
+    Rename(Vec<(RelPath, RelPath)>, UploadReply<()>),
+    PreviewDelete(Vec<RelPath>, UploadReply<DeletePreview>),
+    /// Delete paths if they still have the state of a preview.
+    Delete(Vec<RelPath>, String, UploadReply<()>),
     WaitUntilPublished(RelPath, Node, ReplyTo<bool>),
 }
 

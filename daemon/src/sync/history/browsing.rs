@@ -84,9 +84,11 @@ impl History {
                     drop(reply.send(this.finish_upload(*upload).await));
                 }
                 FilesCommand::MakeDirectory(path, reply) => drop(reply.send(this.make_directory(path).await)),
-                FilesCommand::Rename(from, to, reply) => drop(reply.send(this.rename(from, to).await)),
-                FilesCommand::PreviewDelete(path, reply) => answer(reply, this.preview_delete(path)).await,
-                FilesCommand::Delete(path, state, reply) => drop(reply.send(this.delete(path, state).await)),
+                FilesCommand::Rename(moves, reply) => drop(reply.send(this.rename(moves).await)),
+                FilesCommand::PreviewDelete(paths, reply) => answer(reply, this.preview_delete(paths)).await,
+                FilesCommand::Delete(paths, state, reply) => {
+                    drop(reply.send(this.delete(paths, state).await));
+                }
                 FilesCommand::WaitUntilPublished(path, node, reply) => {
                     answer(reply, this.wait_until_published(path, node)).await;
                 }

@@ -1,4 +1,4 @@
-//! Renames and deletes files and directories, as edits of this device's user.
+//! Moves and deletes files and directories, as edits of this device's user.
 //!
 //! Every entry is checked before the first one changes: it must be synced, unchanged on disk, and writable like an upload. The
 //! installer then makes the change, which keeps deleted files as old versions, and the scanner publishes it.
@@ -55,9 +55,37 @@ impl Subtree {
 }
 
 impl History {
-    pub(super) async fn rename(self: &Arc<Self>, from: RelPath, to: RelPath) -> Result<(), UploadError> {
+    pub(super) async fn rename(self: &Arc<Self>, moves: Vec<(RelPath, RelPath)>) -> Result<(), UploadError> {
         let rules = self.ignore_rules().await?;
-        let tree = self.synced_subtree(&from, &rules).await?;
+        let (mut jobs, mut room) = (Vec::<InstallJob>::new(), MAX_ENTRIES);
+        for (from, to) in &moves {
+            if jobs.iter().any(|job| job.path == *to) {
+                return Err(refusal(from, "another selected entry has the same name"));
+            }
+            let tree = self.synced_subtree(from, &rules, &mut room).await?;
+            jobs.push(self.move_job(&tree, from.clone(), to.clone(), &rules).await?);
+        }
+        self.apply_and_publish(moves.into_iter().map(|(from, _)| from).collect(), jobs, "moved")
+            .await
+    }
+
+    async fn move_job(
+        self: &Arc<Self>,
+        tree: &Subtree,
+        from: RelPath,
+        to: RelPath,
+        rules: &Rules,
+    ) -> Result<InstallJob, UploadError> {
+        if to.is_below(&from) {
+            return Err(refusal(&from, "a directory cannot be moved into itself"));
+        }
+        if let Some(dir) = to.parent().filter(|_| to.parent() != from.parent()) {
+            let is_dir =
+                matches!(self.existing(dir.clone()).await, Ok(Some(found)) if is_dir_fingerprint(&found));
+            if !is_dir || self.cause(dir.clone()).await? != Cause::InSync {
+                return Err(refusal(&from, format!("{dir} is not a synced directory")));
+            }
+        }
         // A file that has not arrived yet also has its name.
         let is_free = matches!(self.cause(to.clone()).await?, Cause::Unknown | Cause::Deleted);
         if !is_free || self.existing(to.clone()).await?.is_some() {
@@ -81,7 +109,7 @@ impl History {
         }
         // This is the form of `InstallJob::untracked_source`: one atomic rename that replaces nothing.
         let action = InstallAction::Move {
-            from: from.clone(),
+            from,
             from_expect: Fingerprint::default(),
             entry: Entry {
                 node: Node::Dir,
@@ -89,22 +117,18 @@ impl History {
                 mtime_ns: 0,
             },
         };
-        self.apply_and_publish(
-            from,
-            vec![InstallJob {
-                path: to,
-                expect: None,
-                action,
-            }],
-        )
-        .await
+        Ok(InstallJob {
+            path: to,
+            expect: None,
+            action,
+        })
     }
 
     pub(super) async fn preview_delete(
         self: &Arc<Self>,
-        path: RelPath,
+        paths: Vec<RelPath>,
     ) -> Result<DeletePreview, UploadError> {
-        let tree = self.deletable_subtree(&path).await?;
+        let tree = self.deletable_subtrees(&paths).await?;
         let files = tree.entries.values().filter(|found| !is_dir_fingerprint(found));
         Ok(DeletePreview {
             files: files.clone().count() as u64,
@@ -113,10 +137,23 @@ impl History {
         })
     }
 
-    pub(super) async fn delete(self: &Arc<Self>, path: RelPath, state: String) -> Result<(), UploadError> {
-        let tree = self.deletable_subtree(&path).await?;
-        if tree.state() != state {
-            return Err(refusal(&path, "it has changed since the page was shown"));
+    pub(super) async fn delete(
+        self: &Arc<Self>,
+        paths: Vec<RelPath>,
+        state: String,
+    ) -> Result<(), UploadError> {
+        let tree = self.deletable_subtrees(&paths).await?;
+        match &paths[..] {
+            [path] if tree.state() != state => {
+                return Err(refusal(path, "it has changed since the page was shown"));
+            }
+            [path, ..] if tree.state() != state => {
+                return Err(refusal(
+                    path,
+                    "the selection has changed since the page was shown",
+                ));
+            }
+            _ => {}
         }
         // In reverse order, a directory follows its contents.
         let jobs = tree.entries.into_iter().rev().map(|(path, found)| InstallJob {
@@ -124,11 +161,27 @@ impl History {
             expect: Some(found),
             action: InstallAction::Remove,
         });
-        self.apply_and_publish(path, jobs.collect()).await
+        self.apply_and_publish(paths, jobs.collect(), "deleted, and can be restored")
+            .await
     }
 
-    async fn deletable_subtree(self: &Arc<Self>, top: &RelPath) -> Result<Subtree, UploadError> {
-        let tree = self.synced_subtree(top, &self.ignore_rules().await?).await?;
+    async fn deletable_subtrees(self: &Arc<Self>, tops: &[RelPath]) -> Result<Subtree, UploadError> {
+        let (mut all, mut room) = (Subtree::default(), MAX_ENTRIES);
+        for top in tops {
+            all.entries
+                .extend(self.deletable_subtree(top, &mut room).await?.entries);
+        }
+        Ok(all)
+    }
+
+    async fn deletable_subtree(
+        self: &Arc<Self>,
+        top: &RelPath,
+        room: &mut usize,
+    ) -> Result<Subtree, UploadError> {
+        let tree = self
+            .synced_subtree(top, &self.ignore_rules().await?, room)
+            .await?;
         if let Some(path) = tree.ignored.keys().next() {
             return Err(refusal(
                 top,
@@ -146,23 +199,26 @@ impl History {
         Ok(tree)
     }
 
+    /// `room` is the number of entries that the action may still take.
     async fn synced_subtree(
         self: &Arc<Self>,
         top: &RelPath,
         rules: &Arc<Rules>,
+        room: &mut usize,
     ) -> Result<Subtree, UploadError> {
         if self.existing(top.clone()).await?.is_none() {
             return Err(refusal(top, "it is not on this device"));
         }
         let is_paused = self.check_writable(top, top).await?.paused;
-        let (path, rules) = (top.clone(), Arc::clone(rules));
+        let (path, rules, limit) = (top.clone(), Arc::clone(rules), *room);
         let tree = self
-            .blocking(move |this| Ok(this.walk_subtree(path, &rules)))
+            .blocking(move |this| Ok(this.walk_subtree(path, &rules, limit)))
             .await?;
         let (tree, path) = (
             tree.map_err(|error| refusal(top, error.to_string()))?,
             top.clone(),
         );
+        *room -= tree.entries.len();
         if tree.entries.is_empty() {
             return Err(ControlError::Ignored { path }.into());
         }
@@ -191,7 +247,7 @@ impl History {
     }
 
     /// Follows no symbolic link. Blocks.
-    fn walk_subtree(&self, top: RelPath, rules: &Rules) -> io::Result<Subtree> {
+    fn walk_subtree(&self, top: RelPath, rules: &Rules, limit: usize) -> io::Result<Subtree> {
         let root = Root::open(self.installer.folder()).map_err(io::Error::other)?;
         let (mut tree, mut pending) = (Subtree::default(), vec![top]);
         while let Some(path) = pending.pop() {
@@ -206,9 +262,9 @@ impl History {
                 }
             }
             tree.entries.insert(path, found);
-            if tree.entries.len() + pending.len() > MAX_ENTRIES {
+            if tree.entries.len() + pending.len() > limit {
                 return Err(io::Error::other(format!(
-                    "it has over {MAX_ENTRIES} entries; use a file manager"
+                    "the selection has over {MAX_ENTRIES} entries; use a file manager"
                 )));
             }
         }
@@ -224,31 +280,33 @@ impl History {
             .ok_or(ControlError::NotReady)
     }
 
-    /// Runs the jobs that take `source` away, and waits briefly until the ledger shows it.
+    /// Runs the jobs that take `sources` away, and waits briefly until the ledger shows it.
     async fn apply_and_publish(
         self: &Arc<Self>,
-        source: RelPath,
+        sources: Vec<RelPath>,
         jobs: Vec<InstallJob>,
+        done: &str,
     ) -> Result<(), UploadError> {
         let outcomes = self.change(jobs).await?;
         let targets = outcomes.iter().map(|(job, _)| job.path.clone());
-        self.ask(Ask::Rescan(targets.chain([source.clone()]).collect()))?;
+        self.ask(Ask::Rescan(targets.chain(sources.clone()).collect()))?;
         let is_partial = outcomes
             .iter()
             .any(|(_, outcome)| *outcome == RestoreOutcome::Done);
         let rest = if is_partial {
-            ". Other entries were deleted, and can be restored"
+            format!(". Other entries were {done}")
         } else {
-            ""
+            String::new()
         };
         for (job, outcome) in outcomes {
             if let RestoreOutcome::Failed(why) = outcome {
-                return Err(refusal(&job.path, why + rest));
+                return Err(refusal(&job.path, why + &rest));
             }
         }
-        Ok(self
-            .recorded(&source, std::slice::from_ref(&source), None)
-            .await?)
+        if let Some(first) = sources.first() {
+            self.recorded(first, &sources, None).await?;
+        }
+        Ok(())
     }
 }
 
