@@ -24,6 +24,8 @@ pub(super) const DASHBOARD: &str = "/folders";
 pub(super) const LIVE: &str = "/folders/now";
 /// How long the page waits for a folder's status. A later answer appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(200);
+/// With more folders, their facts are collapsed so that all states fit on a screen.
+const MAX_EXPANDED: usize = 3;
 /// Devices that are listed; the rest is counted.
 const MAX_DEVICES: usize = 100;
 
@@ -118,7 +120,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                     (ui::empty("folder", "Nothing is synced yet",
                         "Add a directory of this device, or join a folder with an invite from another device."))
                 } @else {
-                    ul.rows { @for row in rows { (row.view()) } }
+                    ul.rows { @for row in rows { (row.view(rows.len() <= MAX_EXPANDED)) } }
                 }
             }
             section {
@@ -207,7 +209,7 @@ impl Row<'_> {
         found.cloned().chain(hung).map(|it| (self, it)).collect()
     }
 
-    fn view(&self) -> Markup {
+    fn view(&self, is_expanded: bool) -> Markup {
         let (mood, state) = self.report.verdict();
         let now = self.now();
         let content = html! {
@@ -216,7 +218,11 @@ impl Row<'_> {
         };
         let details = html! {
             @if let Some(now) = now {
-                @if now.is_loaded() { dl.facts { (facts::of_folder(&self.visitor, self.folder, now)) } }
+                @if now.is_loaded() {
+                    @let table = html! { dl.facts { (facts::of_folder(&self.visitor, self.folder, now)) } };
+                    @if is_expanded { (table) }
+                    @else { details { summary id={ "facts-" (self.folder.name) } { "Details" } (table) } }
+                }
                 @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
                 @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }

@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) fn button(id: &str, label: &str, name: Option<&str>) -> Markup {
     let full = name.map_or_else(|| label.to_owned(), |name| format!("{label} {name}"));
     html! {
-        div.split {
+        div.combo {
             button.quiet id=(id) aria-label=(full) { (icon("pause")) (label) }
             details.file-menu name="file-menu" {
                 summary.button.quiet id={ (id) "-for" } aria-label={ (full) " for\u{2026}" } title="Pause for a time" { (icon("chevron")) }
