@@ -218,7 +218,8 @@ impl Device {
         }
     }
 
-    fn register(&self, plan: Plan) -> Arc<Folder> {
+    fn register(&self, mut plan: Plan) -> Arc<Folder> {
+        plan.settings.name.clone_from(&locked(&self.overridden).name);
         let folder = Arc::new(Folder::new(plan.with_overrides(), self));
         self.folders.send_modify(|folders| {
             folders.push(Arc::clone(&folder));

@@ -78,7 +78,7 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
     html! {
         p { @if let Some(folder) = &status.folder { (escape(&folder.path)) } }
         div.acts {
-            a.button href=(visitor.at(sync_settings::EDIT)) { "Direction, retention and addresses\u{2026}" }
+            a.button href=(visitor.at(sync_settings::EDIT)) { "Direction and sync options\u{2026}" }
             a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
             @if status.peers.is_some_and(|peers| peers.total > 0) {
                 a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave group\u{2026}" }

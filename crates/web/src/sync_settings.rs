@@ -1,4 +1,4 @@
-//! The form for a folder's direction, retention and addresses. Its fields are named after their configuration keys.
+//! The form for a folder's sync options. Its fields are named after their configuration keys.
 
 use std::collections::BTreeMap;
 
@@ -59,6 +59,26 @@ const RETENTION: [(&str, &str, &str); 2] = [
     ),
 ];
 
+/// The same for the other text fields.
+const TEXTS: [(&str, &str, &str); 2] = [
+    (
+        "folder.min_free",
+        "Disk space to keep free",
+        "Such as 5GiB or 2%. Empty means 1% of the disk, at most 1 GiB.",
+    ),
+    (
+        "folder.scan_interval",
+        "Scan interval",
+        "From 1s to 1h. Used only where changes cannot be watched, as on network shares.",
+    ),
+];
+/// Each switch's key and label.
+const SWITCHES: [(&str, &str); 3] = [
+    ("folder.merge_texts", "Merge text edits that do not overlap"),
+    ("lock.automatic", "Lock files automatically while they are edited"),
+    ("network.relay", "Use relays, and relay for other members"),
+];
+
 /// Returns the field that holds the value which the form first showed.
 pub(super) fn original(key: &str) -> String {
     format!("was.{key}")
@@ -93,6 +113,16 @@ pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<M
         }
         @if refused.is_some_and(|form| RETENTION.iter().any(|(key, ..)| form.text(key) != form.text(&original(key)))) {
             label.check { input type="checkbox" name="prune" value="1"; "Delete the old versions beyond these limits" }
+        }
+        @for (key, label, hint) in TEXTS {
+            label for=(key) { (label) }
+            input id=(key) name=(key) type="text" value=(shown(key, key)) autocomplete="off" autocapitalize="none";
+            p.hint { (hint) }
+        }
+        @for (key, label) in SWITCHES {
+            label.check { input type="checkbox" name=(key) value="true" checked[shown(key, key) == "true"]; (label) }
+            // The first field of a name counts, and an unticked box sends none.
+            input type="hidden" name=(key) value="false";
         }
         @for (key, label, hint) in LISTS {
             label for=(key) { (label) }

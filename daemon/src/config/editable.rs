@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use p2p_sync_folder::free_space::Reserve;
+
 use super::{ConfigError, MaxSize, Settings, retention, values, web};
 use crate::network::with_port;
 use crate::support::address::{host_port, parse_address, port_of};
@@ -11,6 +13,12 @@ const KEEP: &str = "versions.keep";
 const MAX_SIZE: &str = "versions.max_size";
 const PEERS: &str = "network.peers";
 const RELAYS: &str = "network.relays";
+const MIN_FREE: &str = "folder.min_free";
+const SCAN_INTERVAL: &str = "folder.scan_interval";
+const MERGE_TEXTS: &str = "folder.merge_texts";
+const AUTOMATIC_LOCKS: &str = "lock.automatic";
+const RELAY: &str = "network.relay";
+const NAME: &str = "daemon.name";
 pub(crate) const PORT: &str = "network.port";
 const MDNS: &str = "network.mdns";
 const MAP_PORT: &str = "network.map_port";
@@ -43,6 +51,18 @@ impl Settings {
         let all = [
             (MODE, self.folders.mode.to_string()),
             (KEEP, keep),
+            (
+                MIN_FREE,
+                match self.min_free {
+                    Reserve::Default => String::new(),
+                    Reserve::Bytes(bytes) if !bytes.is_multiple_of(1024) => format!("{bytes}B"),
+                    reserve => reserve.to_string(),
+                },
+            ),
+            (SCAN_INTERVAL, format!("{}s", self.scan_interval.as_secs())),
+            (MERGE_TEXTS, self.merge_texts.to_string()),
+            (AUTOMATIC_LOCKS, self.automatic_locks.to_string()),
+            (RELAY, self.relay.to_string()),
             (MAX_SIZE, max_size),
             (PEERS, peers.join("\n")),
             (RELAYS, self.relays.join("\n")),
@@ -61,6 +81,7 @@ impl Settings {
         let port = port.filter(|port| *port != 0 && !self.listen_is_default);
         [
             (PORT, port.map(|port| port.to_string()).unwrap_or_default()),
+            (NAME, self.name.clone()),
             (MDNS, self.mdns.to_string()),
             (MAP_PORT, self.map_port.to_string()),
             (
@@ -112,12 +133,21 @@ impl Settings {
             }
             KEEP => self.keep_versions = retention::keep(Some(text)).map_err(explain)?,
             // Next to "25%", a bare 50 does not mean bytes.
-            MAX_SIZE if text.parse::<u64>().is_ok() => {
+            MAX_SIZE | MIN_FREE if text.parse::<u64>().is_ok() && (key, text) != (MIN_FREE, "0") => {
                 return Err(format!("{text} needs a unit, such as {text}% or {text}GiB"));
             }
             MAX_SIZE => self.max_versions = retention::max_size(Some(text)).map_err(explain)?,
             PEERS => self.peers = values::peers(&list(text)).map_err(explain)?,
             RELAYS => self.relays = values::relays(&list(text)).map_err(explain)?,
+            MIN_FREE => {
+                self.min_free =
+                    values::min_free(Some(text).filter(|text| !text.is_empty())).map_err(explain)?;
+            }
+            SCAN_INTERVAL => self.scan_interval = values::scan_interval(Some(text)).map_err(explain)?,
+            MERGE_TEXTS => self.merge_texts = flag()?,
+            AUTOMATIC_LOCKS => self.automatic_locks = flag()?,
+            RELAY => self.relay = flag()?,
+            NAME => self.name = values::checked_name(text).map_err(explain)?,
             PORT if text.is_empty() => {}
             PORT => self.set_port(text)?,
             MDNS => self.mdns = flag()?,

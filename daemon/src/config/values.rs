@@ -103,7 +103,10 @@ pub(super) fn mistake(layer: &Layer, name: &str, environment: &Environment) -> O
 }
 
 fn name(given: Option<&str>, environment: &Environment) -> Result<String, ConfigError> {
-    let name = given.unwrap_or(&environment.host_name);
+    checked_name(given.unwrap_or(&environment.host_name))
+}
+
+pub(super) fn checked_name(name: &str) -> Result<String, ConfigError> {
     let name = name.trim();
     let bad = |why: &str| {
         Err(ConfigError::Value {
@@ -130,7 +133,7 @@ fn patterns(list: &[String]) -> Result<(), ConfigError> {
 }
 
 /// Reads a time from a second to an hour, which is how often every folder is scanned.
-fn scan_interval(text: Option<&str>) -> Result<Duration, ConfigError> {
+pub(super) fn scan_interval(text: Option<&str>) -> Result<Duration, ConfigError> {
     let text = text.unwrap_or(DEFAULT_SCAN_INTERVAL);
     let units = [("s", 1), ("m", 60), ("h", 3600)];
     let seconds = units.iter().find_map(|(unit, seconds)| {
@@ -146,7 +149,7 @@ fn scan_interval(text: Option<&str>) -> Result<Duration, ConfigError> {
         })
 }
 
-fn min_free(text: Option<&str>) -> Result<Reserve, ConfigError> {
+pub(super) fn min_free(text: Option<&str>) -> Result<Reserve, ConfigError> {
     let reserve = text.map(Reserve::parse).transpose();
     Ok(reserve
         .map_err(|why| ConfigError::Value {

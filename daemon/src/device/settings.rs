@@ -1,4 +1,4 @@
-//! The device's settings that the web UI can change: its port, local discovery, port mapping and remote access.
+//! The device's settings that the web UI can change: its name, port, local discovery, port mapping and remote access.
 //!
 //! They are [`Overrides`] in a file beside the list of folders, and apply without a restart.
 

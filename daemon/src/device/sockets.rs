@@ -192,7 +192,10 @@ impl FolderSource for FolderRpcs {
         changes: tonic::Request<BTreeMap<String, String>>,
         password: Option<String>,
     ) -> Result<(), tonic::Status> {
-        crate::control::require_own_user(&changes, "change the network settings or remote access")?;
+        crate::control::require_own_user(
+            &changes,
+            "change the device's name, network settings or remote access",
+        )?;
         let device = self.device()?;
         super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
     }

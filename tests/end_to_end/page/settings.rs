@@ -44,6 +44,15 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
         EDIT,
         &format!("prune=1&versions.keep=90d&versions.max_size=2GiB&network.peers={address}"),
     )?;
+    browser.answer(
+        EDIT,
+        "folder.min_free=1500B&folder.scan_interval=2m&lock.automatic=false",
+    )?;
+    browser.answer(EDIT, "folder.merge_texts=false")?;
+    wait_for(
+        &["1500B", "120s", r#"was.folder.merge_texts" value="false"#],
+        || browser.get(EDIT),
+    )?;
     for refused in [
         "prune=1&versions.keep=1d&versions.max_size=50",
         "versions.keep=1d",
