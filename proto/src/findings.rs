@@ -28,6 +28,7 @@ const RECOMMENDATIONS: &[&str] = &[
     "FOLDER_RESET",
     "FOLDER_SHARED",
     "LONE_OWNER",
+    "PAUSED_ELSEWHERE",
     "RECOVERY_MISSING",
     "RECOVERY_UNREAD",
 ];

@@ -302,6 +302,22 @@ pub fn lack(device: &DeviceProgress) -> Option<String> {
     }
 }
 
+/// Warns about the members that cannot have heard of a removal from this device.
+#[must_use]
+#[doc(hidden)] // Internal.
+pub fn unaware_of_removal(peers: &[crate::v1::Peer], removed: &[crate::v1::Device]) -> Option<String> {
+    let offline = peers.iter().filter(|peer| {
+        peer.state() == crate::v1::PeerState::Disconnected && peer.role() != crate::v1::Role::Unspecified
+    });
+    let others = offline
+        .flat_map(|peer| &peer.device)
+        .filter(|it| removed.iter().all(|gone| gone.id != it.id));
+    let names = listed(others.map(device_text).collect())?;
+    Some(format!(
+        "Offline or paused: {names}. A member keeps syncing with a removed device until it hears of the removal"
+    ))
+}
+
 /// Returns who has everything, and who is not connected.
 #[must_use]
 pub fn standing(progress: &Progress) -> Vec<String> {

@@ -146,10 +146,11 @@ class FileActions:
     def select(self) -> None:
         web, cleo = self.web, self.cleo
         names = "100%25 ü.txt", "x+y&z.txt"
-        self.publish({f"inbox/{name}": name for name in names} | {"done/old.txt": "old"})
+        self.publish({f"inbox/{name}": name for name in names})
+        self.publish({"done/old.txt": "old"})
         web.open(f"{cleo.url}/files?path=inbox")
         web.toggle(f"Select {names[0]}")
-        web.toggle("Select all")
+        web.toggle("Select page")
         web.audit("selection")
         web.click("Move selected…")
         web.fill("To directory", "done")

@@ -117,6 +117,10 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
     request.only_list = false;
     let done = remove_call(session, request).await?;
     let voters = queries::voters_among(session, &done.removed).await;
+    let peers = queries::peers_and_relays(session).await.unwrap_or_default().peers;
+    if let Some(warning) = p2p_sync_proto::words::unaware_of_removal(&peers, &done.removed) {
+        session.warn(&warning);
+    }
     let warnings = queries::status(session).await.unwrap_or_default().warnings;
     if let Some(served) = warnings.iter().find(|it| it.code == "FORMER_MEMBER_SERVED") {
         session.warn(&crate::output::prose(&served.message));

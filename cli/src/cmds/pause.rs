@@ -168,7 +168,14 @@ pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
         paused: false,
         until: None,
     };
-    let text = match !session.out.json && status(session).await.is_ok_and(|status| is_ejected(&status)) {
+    let status = match session.out.json {
+        true => v1::Status::default(),
+        false => status(session).await.unwrap_or_default(),
+    };
+    for paused in status.warnings.iter().filter(|it| it.code == "DEVICE_PAUSED") {
+        session.warn(&crate::output::prose(&paused.message));
+    }
+    let text = match is_ejected(&status) {
         true => "Sync resumes when the folder's disk is mounted",
         false => "Sync resumed",
     };

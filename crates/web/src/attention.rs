@@ -26,10 +26,11 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         | "CONFLICTS" => (QUESTIONS, "Review"),
         "SEND_ONLY_DIFFERS" => ("/override", "Review"),
         "RECOVERY_UNREAD" => ("/recovery", "Back up"),
-        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "DEVICE_PAUSED" | "RELAY_DOWN" => {
+        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "PAUSED_ELSEWHERE" | "RELAY_DOWN" => {
             (MEMBERS, "Members")
         }
         "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
+        "DEVICE_PAUSED" => (MEMBERS, "Resume\u{2026}"),
         "FILES_WITHHELD" => (SETTINGS, "Review"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),

@@ -123,18 +123,21 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                     ul.rows { @for row in rows { (row.view(rows.len() <= MAX_EXPANDED)) } }
                 }
             }
-            section {
-                h2 { (counted(devices.len() as u64, "other device", "other devices")) }
-                @if devices.is_empty() {
-                    (ui::empty("device", "Not shared yet", "Open a folder and invite a device under Members."))
-                } @else {
-                    ul.rows {
-                        @for it in devices.iter().take(MAX_DEVICES) {
-                            (it.standing.row(&html! { dt { "Folders" } dd { (it.folders.join(", ")) } }, &it.standing.pause_form(visitor, DASHBOARD)))
+            div {
+                section {
+                    h2 { (counted(devices.len() as u64, "other device", "other devices")) }
+                    @if devices.is_empty() {
+                        (ui::empty("device", "Not shared yet", "Open a folder and invite a device under Members."))
+                    } @else {
+                        ul.rows {
+                            @for it in devices.iter().take(MAX_DEVICES) {
+                                (it.standing.row(&html! { dt { "Folders" } dd { (it.folders.join(", ")) } }, &it.standing.pause_form(visitor, DASHBOARD)))
+                            }
                         }
+                        @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
                     }
-                    @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
                 }
+                (facts::of_device(&answered().collect::<Vec<_>>()))
             }
         }
     }
@@ -181,8 +184,12 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
                 .reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))
         };
         let sums = (sum(|it| it.rates), sum(|it| it.totals));
+        let is_partial = standings.iter().any(|it| !it.is_connected());
         let mut standing = standings.into_iter().max_by_key(Standing::weight)?;
         (standing.rates, standing.totals) = sums;
+        if is_partial && standing.mood == Mood::Well {
+            (standing.mood, standing.state) = (Mood::Look, "Not connected in all folders");
+        }
         Some(Shared { standing, folders })
     });
     let mut devices: Vec<Shared> = devices.collect();
@@ -212,8 +219,19 @@ impl Row<'_> {
     fn view(&self, is_expanded: bool) -> Markup {
         let (mood, state) = self.report.verdict();
         let now = self.now();
+        // Beside an error, "Up to date" could mislead.
+        let only_warns = |now: &&Now| {
+            now.findings(Kind::Problem)
+                .all(|it| it.severity() < v1::Severity::Error)
+        };
+        let activity = now
+            .filter(only_warns)
+            .and_then(Now::activity)
+            .filter(|(_, text)| *text != state);
         let content = html! {
-            div.title { h3 { a href=(self.visitor.at("/")) { (self.folder.name) } } (ui::badge(mood, &state)) }
+            div.title { h3 { a href=(self.visitor.at("/")) { (self.folder.name) } } (ui::badge(mood, &state))
+                @if let Some((_, activity)) = activity { (ui::badge(Mood::Idle, &activity)) }
+            }
             p { (escape(&self.folder.path)) }
         };
         let details = html! {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_proto::v1;
 use tonic::Status;
 
@@ -17,10 +18,10 @@ use super::guard::Refusal;
 use super::query::Query;
 use super::routes::Call;
 use super::sessions::Visitor;
-use super::{Server, Site, help, limits, settings, time, ui};
+use super::{Server, Site, adding, help, limits, settings, time, ui};
 
-pub(super) const DEVICE: &str = "/device";
-const RENAME: &str = "/device/rename";
+pub(super) const DEVICE: &str = "/this-device";
+const RENAME: &str = "/this-device/rename";
 /// How long a folder may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -43,7 +44,7 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
             }
             saved => saved.map(|_| "Remote access saved.".to_owned()),
         },
-        (RENAME, Some(form)) => rename(&sites, list, form).await,
+        (RENAME, Some(form)) => rename(server, list, visitor, form).await,
         (limits::SAVE, Some(form)) => ask(sites.first().map(|site| limits::save(site, form))).await,
         (limits::SAVE_ONE, Some(form)) => {
             let site = sites
@@ -95,6 +96,9 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup
     let section = |title, topic, content| settings::section(title, &help::link(visitor, topic), content);
     html! {
         (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {}))
+        @if let Err(refusal) = require_own_user(&adding::as_user(visitor, ()), "change anything here but the limits") {
+            (ui::notice(&ui::warning(refusal.message())))
+        }
         div.columns.even {
             div {
                 (section("This device", "members.md", status.map(|status| about(visitor, &status))))
@@ -111,7 +115,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup
 fn about(visitor: &Visitor, status: &v1::Status) -> Markup {
     let device = status.device.clone().unwrap_or_default();
     let fields = html! {
-        label for="name" { "Name in all current folders" }
+        label for="name" { "Name" }
         div.acts { input #name name="name" type="text" value=(device.name) required autocomplete="off"; button.quiet { "Rename" } }
     };
     html! {
@@ -124,7 +128,15 @@ fn about(visitor: &Visitor, status: &v1::Status) -> Markup {
     }
 }
 
-async fn rename(sites: &[Arc<Site>], list: &List, form: &Query) -> Result<String, Status> {
+/// Sets the name for later folders, and renames the device in the running ones.
+async fn rename(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<String, Status> {
+    let change = [("daemon.name".to_owned(), form.text("name"))].into();
+    server
+        .folders
+        .service()?
+        .edit_device(adding::as_user(visitor, change), None)
+        .await?;
+    let sites = server.folders.running(list);
     let calls = sites.iter().map(|site| ask(Some(settings::rename(site, form))));
     let mut results = futures::future::join_all(calls).await;
     results.sort_by_key(Result::is_ok);

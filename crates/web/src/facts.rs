@@ -1,6 +1,9 @@
-//! The table of facts about a folder, on the dashboard and on its overview.
+//! The tables of facts about a folder and this device, on the dashboard and the overviews.
+
+use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, role, size};
 
@@ -22,16 +25,15 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
         .iter()
         .any(|it| it.check == "watches" && it.severity() == v1::Severity::Ok);
     html! {
-        @if let Some(until) = folder.paused_until { dt { "Paused until" } dd { (time::recent(until)) } }
         @if let Some(facts) = &now.facts {
-            dt { "Contents" } dd { (counted(facts.files, "file", "files")) ", " (size(facts.bytes)) }
+            dt { "Contents" } dd { (amount(facts.files, facts.bytes)) }
+            dt { "Included here" }
+            dd {
+                @if folder.left_out.is_empty() { "All directories" }
+                @else { a href=(visitor.at("/directories")) { "Up to " (amount(facts.included.0, facts.included.1)) } }
+            }
         }
-        dt { "On this device" }
-        dd {
-            (counted(folder.files_total, "file or directory", "files and directories"))
-            @if !folder.left_out.is_empty() { "; " a href=(visitor.at("/directories")) { "some are excluded" } }
-            @if now.bytes_to_download() > 0 { "; " (size(now.bytes_to_download())) " to download" }
-        }
+        @if now.bytes_to_download() > 0 { dt { "To download" } dd { (size(now.bytes_to_download())) } }
         @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) } }
         dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) }
         dt { "Shared with" } dd { (members(now)) }
@@ -42,6 +44,58 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
             dt { "Last scan" } dd { (time::recent(at)) @if is_watched { ", watching for changes" } }
         }
     }
+}
+
+/// Returns the section about this device, with the totals of these folders.
+pub(super) fn of_device(folders: &[&Now]) -> Markup {
+    let Some(Now { status, .. }) = folders.first() else {
+        return html! {};
+    };
+    let measured: Option<Vec<_>> = folders
+        .iter()
+        .map(|now| Some(now.facts.as_ref()?.included))
+        .collect();
+    let traffic = |bytes: fn(&v1::PeerDetails) -> u64| {
+        size(
+            folders
+                .iter()
+                .flat_map(|now| &now.overview.peers)
+                .map(bytes)
+                .sum(),
+        )
+    };
+    html! {
+        section {
+            h2 { "This device" }
+            dl.facts {
+                dt { "Name" } dd { (status.device.as_ref().map(device_text).unwrap_or_default()) }
+                @if let Some(all) = measured.filter(|all| all.len() > 1) {
+                    dt { "All folders" } dd { (amount(all.iter().map(|it| it.0).sum(), all.iter().map(|it| it.1).sum())) }
+                }
+                dt { "Received" } dd { (traffic(|peer| peer.bytes_in)) }
+                dt { "Sent" } dd { (traffic(|peer| peer.bytes_out)) }
+                @if let Some(addresses) = listen_addresses(status) { dt { "Listening on" } dd { (addresses) } }
+                @if let Some(start) = status.started_at { dt { "Started" } dd { (time::recent(start)) } }
+                dt { "Version" } dd { "p2p-sync " (status.version) }
+            }
+        }
+    }
+}
+
+/// Lists the addresses that a user can enter elsewhere.
+pub(super) fn listen_addresses(status: &v1::Status) -> Option<String> {
+    let direct = status
+        .listen_addresses
+        .iter()
+        .filter(|it| !it.contains("p2p-circuit") && !it.contains("/fe80:"));
+    let all: BTreeSet<String> = direct
+        .filter_map(|it| Some(host_port(&it.parse().ok()?)))
+        .collect();
+    (!all.is_empty()).then(|| Vec::from_iter(all).join(", "))
+}
+
+fn amount(files: u64, bytes: u64) -> String {
+    format!("{}, {}", counted(files, "file", "files"), size(bytes))
 }
 
 fn members(now: &Now) -> String {

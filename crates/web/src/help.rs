@@ -61,7 +61,7 @@ pub(super) fn topic(place: &str) -> &'static str {
         "/files" => "web-files.md",
         "/questions" => "versions.md#resolving-a-conflict",
         "/members" => "members.md",
-        "/device" => "web-ui.md#device-settings",
+        "/this-device" => "web-ui.md#device-settings",
         "/locks" => "locks.md",
         "/log" => "web-files.md#log",
         "/health" => "troubleshooting.md",

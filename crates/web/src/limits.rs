@@ -9,8 +9,8 @@ use super::Site;
 use super::query::Query;
 use super::sessions::Visitor;
 
-pub(super) const SAVE: &str = "/device/limits";
-pub(super) const SAVE_ONE: &str = "/device/limits/one";
+pub(super) const SAVE: &str = "/this-device/limits";
+pub(super) const SAVE_ONE: &str = "/this-device/limits/one";
 /// The rule for no limit, which the form shows as an empty field.
 const NONE: &str = "none";
 

@@ -253,7 +253,13 @@ pub(super) async fn remove(site: &Site, query: &Query, form: &Query) -> Result<S
         ..Default::default()
     };
     site.rpcs.remove_member(Request::new(request)).await?;
-    Ok(format!("Removed {}.", device_text(&device)))
+    let notice = format!("Removed {}.", device_text(&device));
+    Ok(
+        match p2p_sync_proto::words::unaware_of_removal(&site.rpcs.last_peers().peers, &[device]) {
+            Some(warning) => ui::warning(&format!("{notice} {warning}.")),
+            None => notice,
+        },
+    )
 }
 
 pub(super) async fn connect(site: &Site, form: &Query) -> Result<String, Status> {

@@ -65,7 +65,7 @@ impl Now {
             .get_overview(Request::new(v1::GetOverviewRequest {}))
             .await?
             .into_inner();
-        let facts = site.facts.get(rpcs, status.events).await;
+        let facts = site.facts.get(rpcs, &status).await;
         let peer_rates = overview.peers.iter().filter_map(|peer| {
             let mut all = locked(&site.peer_samples);
             let samples = all.entry(peer.device_id.clone()).or_default();
@@ -135,20 +135,37 @@ impl Now {
     /// Says in a few words how things are.
     fn verdict(&self) -> (Mood, String) {
         let folder = self.folder();
-        let is_elsewhere = self.progress.elsewhere();
+
         match folder.state() {
             FolderState::Failed => (Mood::Bad, "Sync stopped".to_owned()),
             FolderState::Removed => (Mood::Bad, "Removed from the group".to_owned()),
-            FolderState::Paused => (Mood::Look, "Paused".to_owned()),
+            FolderState::Paused => (
+                Mood::Look,
+                folder.paused_until.map_or_else(
+                    || "Paused".to_owned(),
+                    |end| format!("Paused until {}", super::time::recent(end)),
+                ),
+            ),
             _ if !folder.mass_changes.is_empty() => (Mood::Look, "Waiting for your decision".to_owned()),
             _ if self.needs_attention() => (
                 Mood::Look,
                 attention::headline(Kind::Problem.count(&self.overview.findings)),
             ),
-            FolderState::Starting | FolderState::Unspecified => (Mood::Busy, "Starting".to_owned()),
+            _ => self
+                .activity()
+                .unwrap_or_else(|| (Mood::Busy, "Starting".to_owned())),
+        }
+    }
+
+    /// Says how far a running folder is, whatever its problems.
+    pub(super) fn activity(&self) -> Option<(Mood, String)> {
+        Some(match self.folder().state() {
             FolderState::Scanning => (Mood::Busy, "Scanning".to_owned()),
             FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
-            FolderState::InSync => match is_elsewhere {
+            FolderState::InSync => match self.progress.elsewhere() {
+                Elsewhere::Everywhere if self.has_pause() => {
+                    (Mood::Idle, "Another device is paused".to_owned())
+                }
                 Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
                 Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
                 Elsewhere::NobodyConnected if self.has_pause() => {
@@ -161,7 +178,8 @@ impl Now {
                 Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
             },
-        }
+            _ => return None,
+        })
     }
 
     /// Returns this device's downloads, if any remain.
@@ -281,6 +299,6 @@ mod tests {
         });
         let page = view(&now);
         assert!(!page.contains("<script") && !page.contains("\"'"), "{page}");
-        assert_eq!(page.matches("&lt;script&gt;").count(), 7, "{page}");
+        assert_eq!(page.matches("&lt;script&gt;").count(), 10, "{page}");
     }
 }

@@ -73,14 +73,7 @@ pub(super) fn view(report: &Report, listed: &v1::Folder, visitor: &Visitor) -> M
                         @if now.is_loaded() { (facts::of_folder(visitor, listed, now)) }
                     }
                 }
-                section {
-                    h2 { "This device" }
-                    dl.facts {
-                        dt { "Name" } dd { (now.status.device.as_ref().map(device_text).unwrap_or_default()) }
-                        @if let Some(start) = now.status.started_at { dt { "Started" } dd { (super::time::recent(start)) } }
-                        dt { "Version" } dd { "p2p-sync " (now.status.version) }
-                    }
-                }
+                (facts::of_device(&[now]))
                 @if let Some(graph) = &now.graph { (traffic(graph)) }
             }
         }
@@ -102,10 +95,6 @@ fn explanation(now: &Now) -> String {
     let text = match (folder.state(), now.progress.elsewhere()) {
         (FolderState::Removed, _) => "This device is no longer a member. Its files were kept.",
         _ if !folder.failure.is_empty() => return escape(folder.failure.as_bytes()),
-        (FolderState::Paused, _) if folder.paused_until.is_some() => {
-            let until = folder.paused_until.map(super::time::recent).unwrap_or_default();
-            return format!("No changes are sent or received until {until}.");
-        }
         (FolderState::Paused, _) => "No changes are sent or received.",
         _ if !folder.mass_changes.is_empty() => {
             return format!(
@@ -116,6 +105,9 @@ fn explanation(now: &Now) -> String {
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) => "Changes are being sent or received.",
         (FolderState::InSync, _) if now.needs_attention() => "This device has all known changes.",
+        (FolderState::InSync, _) if now.has_pause() => {
+            "A paused device may have changes that are not here yet."
+        }
         (FolderState::InSync, Elsewhere::Everywhere) => "All connected devices have the latest changes.",
         (FolderState::InSync, Elsewhere::Alone) => "These files are only on this device.",
         (FolderState::InSync, Elsewhere::NobodyConnected) => {

@@ -17,8 +17,8 @@ use super::{Site, login};
 
 pub(super) const PAUSE_ALL: &str = "/folders/pause";
 pub(super) const RESUME_ALL: &str = "/folders/resume";
-pub(super) const PAUSE_DEVICE: &str = "/device/pause";
-pub(super) const RESUME_DEVICE: &str = "/device/resume";
+pub(super) const PAUSE_DEVICE: &str = "/this-device/pause";
+pub(super) const RESUME_DEVICE: &str = "/this-device/resume";
 /// The offered lengths of a timed pause.
 const HOURS: [u64; 3] = [1, 8, 24];
 /// How long one of several folders may take to pause or resume.
@@ -120,7 +120,14 @@ pub(super) async fn set_all(folders: &Folders, list: &List, paused: bool, form: 
         .flatten()
         .collect();
     let verb = if paused { "pause" } else { "resume" };
+    let mut warnings = folders
+        .running(list)
+        .into_iter()
+        .flat_map(|site| site.rpcs.last_status().warnings);
     let notice = match failed.join(", ") {
+        names if names.is_empty() && !paused && warnings.any(|it| it.code == "DEVICE_PAUSED") => {
+            ui::warning("All folders resumed, but a device is still paused.")
+        }
         names if names.is_empty() => format!("All folders {verb}d{}.", length(form)),
         names => ui::failure(&Status::failed_precondition(format!("Cannot {verb} {names}."))),
     };

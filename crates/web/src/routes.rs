@@ -3,7 +3,7 @@
 //! | Path | Serves |
 //! |---|---|
 //! | `/folders`, `/folders/...` | the overview of all folders, and offers |
-//! | `/device`, `/device/...` | this device's settings, and pauses of others |
+//! | `/this-device`, `/this-device/...` | this device's settings, and pauses of others |
 //! | `/add`, `/join` | the forms for a new folder |
 //! | `/folder/NAME/...` | the views of that folder |
 //! | `/` | the first view of the only folder, else the overview |

@@ -117,6 +117,7 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
             &peer_list(snapshot, report),
             &report.paused,
         ));
+        findings.extend(group::paused_elsewhere(snapshot, report));
         findings.push(group::locking(snapshot, report));
         findings.push(group::clock(snapshot, report, SystemTime::now()));
         findings.push(group::recovery(

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::ids::DeviceId;
@@ -22,7 +22,7 @@ use super::{Device, FolderError, locked, registry};
 use crate::control::{other_device, pause_end};
 use crate::daemon::DaemonError;
 use crate::network::unchecked_peer_of;
-use crate::sync::api::other_members;
+use crate::sync::api::{StatusSnapshot, other_members};
 use crate::sync::health::PausedDevices;
 
 const VERSION: u64 = 1;
@@ -110,6 +110,42 @@ impl Device {
         })?;
         self.pauses.devices.send_replace(devices);
         Ok(())
+    }
+}
+
+/// Ends the pause of a member that this folder loses, unless another folder has it. Nothing would show that pause any more.
+pub(super) async fn end_with_membership(
+    device: Weak<Device>,
+    mut status: watch::Receiver<Arc<StatusSnapshot>>,
+) {
+    let may_have = |status: &StatusSnapshot, id: &DeviceId| {
+        status.engine.group.is_none() || other_members(&status.engine).any(|peer| peer.device == *id)
+    };
+    let mut before = status.borrow_and_update().clone();
+    while status.changed().await.is_ok()
+        && let Some(device) = device.upgrade()
+    {
+        let paused: Vec<DeviceId> = device.pauses.devices.borrow().keys().copied().collect();
+        let was_member = |id: &DeviceId| other_members(&before.engine).any(|peer| peer.device == *id);
+        let now = status.borrow_and_update().clone();
+        for id in paused
+            .into_iter()
+            .filter(|id| was_member(id) && !may_have(&now, id))
+        {
+            if !device
+                .folders()
+                .iter()
+                .any(|folder| may_have(&folder.last_status(), &id))
+            {
+                if let Err(error) =
+                    tokio::task::block_in_place(|| device.store_pauses(|all| all.retain(|it, _| *it != id)))
+                {
+                    tracing::warn!(%error, "Cannot end the pause of a former member");
+                }
+                device.apply_pauses();
+            }
+        }
+        before = now;
     }
 }
 

@@ -86,6 +86,9 @@ impl Device {
         let (peer, common) = self.find_device(device)?;
         let (name, peer_name) = (&folder.plan.name, escape(peer.name.as_bytes()));
         let refuse = |why: &str| FolderError::Refused(format!("Cannot share {name} with {peer_name}: {why}"));
+        if self.pauses.devices.borrow().contains_key(&peer.device) {
+            return Err(refuse("it is paused; resume it first"));
+        }
         let status = folder.last_status();
         let member = other_members(&status.engine).find(|known| known.device == peer.device);
         if member.is_some_and(|member| member.connected) {

@@ -297,6 +297,10 @@ impl Supervisor {
             live: Some((daemon.changer(), daemon.opener())),
             grace: Some(daemon.grace()),
         };
+        tokio::spawn(super::pauses::end_with_membership(
+            Arc::downgrade(&self.device),
+            daemon.status(),
+        ));
         self.publish(run, daemon.health());
     }
 

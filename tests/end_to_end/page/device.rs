@@ -12,7 +12,7 @@ use crate::monitoring::wait_for;
 fn a_new_port_applies_at_once_and_keeps_the_configured_interface() -> Result<()> {
     let mut group = Group::of(2)?;
     let (browser, taken) = (Browser::open(&group[0])?, TcpListener::bind("127.0.0.1:0")?);
-    let set = |port: &str| browser.answer("/device/network", &format!("network.port={port}"));
+    let set = |port: &str| browser.answer("/this-device/network", &format!("network.port={port}"));
     ensure!(set(&taken.local_addr()?.port().to_string())?.contains("in use"));
     ensure!(set("70000")?.contains("not a port"));
     let port = free_port()?;
@@ -32,7 +32,7 @@ fn a_new_port_applies_at_once_and_keeps_the_configured_interface() -> Result<()>
 
 #[test]
 fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()> {
-    const SAVE: &str = "/device/remote";
+    const SAVE: &str = "/this-device/remote";
     let anna = Device::started("anna")?;
     let (browser, port) = (Browser::open(&anna)?, free_port()?);
     let is_open = || TcpStream::connect(("127.0.0.1", port)).is_ok();

@@ -13,9 +13,10 @@ fn a_paused_device_stays_disconnected_across_restarts_until_it_is_resumed() -> R
     let name = group[1].name.clone();
     ensure!(group[0].ctl_ok(["pause", "--device", "nobody"]).is_err());
     group[0].ctl_ok(["pause", "--device", &name])?;
-    wait_for(&["DEVICE_PAUSED", "ALL_PEERS_OFFLINE"], || {
+    wait_for(&["DEVICE_PAUSED", r#""connected":0"#], || {
         group[0].ctl_ok(["status", "--json"])
     })?;
+    group[0].ctl_ok(["doctor"])?;
     group[0].write("here", "text")?;
     group[1].write("there", "text")?;
     group[0].restart()?;
@@ -26,8 +27,8 @@ fn a_paused_device_stays_disconnected_across_restarts_until_it_is_resumed() -> R
     ensure!(!group[0].path("there").exists() && !group[1].path("here").exists());
 
     let browser = Browser::open(&group[0])?;
-    wait_for(&["Paused", "/device/resume"], || browser.get("/"))?;
-    browser.answer("/device/resume", &format!("device={name}"))?;
+    wait_for(&["Paused", "/this-device/resume"], || browser.get("/"))?;
+    browser.answer("/this-device/resume", &format!("device={name}"))?;
     group.settle()?;
     ensure!(group[0].path("there").exists() && group[1].path("here").exists());
     Ok(())
@@ -48,6 +49,7 @@ fn members_see_that_a_device_has_paused_the_folder() -> Result<()> {
     let mut group = Group::of(2)?;
     group.settle()?;
     group[1].ctl_ok(["pause"])?;
+    wait_for(&["The folder is paused on ben"], || group[0].ctl_ok(["status"]))?;
     group[0].write("new", "text")?;
     for _connection in 0..2 {
         let browser = Browser::open(&group[0])?;
@@ -84,5 +86,27 @@ fn a_timed_pause_of_all_folders_does_not_end_a_longer_one() -> Result<()> {
     group[0].ctl_ok(["pause"])?;
     browser.answer("/folders/pause", "hours=1")?;
     ensure!(end()?.is_null());
+    Ok(())
+}
+
+#[test]
+fn a_removal_names_paused_members_and_ends_the_pause_of_the_removed_one() -> Result<()> {
+    let group = Group::of(3)?;
+    group.settle()?;
+    for other in [1, 2] {
+        group[0].ctl_ok(["pause", "--device", &group[other].name])?;
+    }
+    wait_for(&[r#""connected":0"#], || group[0].ctl_ok(["status", "--json"]))?;
+    let warning = group[0]
+        .ctl(["member", "remove", &group[2].name, "--yes"])?
+        .stderr;
+    ensure!(warning.contains("Offline or paused: ben."), "{warning}");
+    group[2].connect(&group[0])?;
+    wait_for(&[r#""state":"removed""#], || {
+        group[2].ctl_ok(["status", "--json"])
+    })?;
+    group[2].join(&group[0].invite()?)?;
+    wait_for(&[r#""connected":1"#], || group[0].ctl_ok(["status", "--json"]))?;
+    ensure!(group[0].ctl_ok(["peers"])?.matches(": paused").count() == 1);
     Ok(())
 }

@@ -1,9 +1,8 @@
 //! The form for the port, local discovery and port mapping.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
 use tonic::Status;
 
@@ -13,7 +12,7 @@ use crate::query::Query;
 use crate::sessions::Visitor;
 use crate::sync_settings::original;
 
-pub(super) const SAVE: &str = "/device/network";
+pub(super) const SAVE: &str = "/this-device/network";
 const PORT: &str = "network.port";
 /// Each switch's key, label and hint.
 const SWITCHES: [(&str, &str, &str); 2] = [
@@ -35,15 +34,8 @@ pub(super) fn section(
     status: Option<&v1::Status>,
 ) -> Markup {
     let value = |key: &str| values.get(key).map_or("", String::as_str);
-    let direct = status
-        .iter()
-        .flat_map(|status| &status.listen_addresses)
-        .filter(|it| !it.contains("p2p-circuit") && !it.contains("/fe80:"));
-    let addresses: BTreeSet<String> = direct
-        .filter_map(|it| Some(host_port(&it.parse().ok()?)))
-        .collect();
     let fields = html! {
-        @if !addresses.is_empty() { p.faint { "Listening on " (Vec::from_iter(addresses).join(", ")) } }
+        @if let Some(addresses) = status.and_then(crate::facts::listen_addresses) { p.faint { "Listening on " (addresses) } }
         input type="hidden" name=(original(PORT)) value=(value(PORT));
         label for=(PORT) { "Port" }
         input id=(PORT) name=(PORT) type="number" min="1" max="65535" value=(value(PORT)) placeholder="Default";

@@ -14,7 +14,7 @@ use crate::sessions::Visitor;
 use crate::sync_settings::original;
 use crate::ui;
 
-pub(crate) const REMOTE: &str = "/device/remote";
+pub(crate) const REMOTE: &str = "/this-device/remote";
 const LISTEN: &str = "web.listen";
 const SUGGESTED: &str = "0.0.0.0:22080";
 

@@ -76,7 +76,7 @@ pub(super) fn bar(visitor: &Visitor, listing: &Query) -> Markup {
             input type="hidden" name="back" value=(listing_parameters(listing));
             button { (icon("folder")) "Move selected\u{2026}" }
             button.quiet.danger formaction=(visitor.at("/files/delete")) { (icon("trash")) "Delete selected\u{2026}" }
-            button.quiet type="button" data-select-all { "Select all" }
+            button.quiet type="button" data-select-all { "Select page" }
             button.quiet type="reset" { "Clear" }
         }
     }

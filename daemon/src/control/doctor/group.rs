@@ -35,6 +35,9 @@ pub(super) fn peers(
         .filter(|peer| peer.state() == PeerState::Disconnected);
     let mut findings = vec![match (total, connected) {
         (0, _) => check.ok("The folder is not shared yet"),
+        (_, 0) if offline.clone().all(|peer| is_paused(peer, paused)) => {
+            check.skipped("All other devices are paused")
+        }
         (_, 0) => check.error(
             ALL_PEERS_OFFLINE,
             format!(
@@ -74,12 +77,29 @@ pub(super) fn peers(
     findings
 }
 
-fn with_absence(peer: &v1::Peer, paused: &PausedDevices) -> String {
-    let name = name(peer.device.as_ref());
-    if paused
+/// Names the members that have paused this folder. They may look up to date, but have unpublished changes.
+pub(super) fn paused_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> Option<Finding> {
+    let paused = report
+        .devices
+        .iter()
+        .filter(|(_, device)| device.identity.is_paused);
+    let names = listed(paused.map(|(id, _)| device_text(&named(*id, snapshot))).collect())?;
+    Some(Check("peers").warning(
+        "PAUSED_ELSEWHERE",
+        format!("The folder is paused on {names}, so changes made there do not arrive"),
+        "to continue, run there: syncctl resume",
+    ))
+}
+
+fn is_paused(peer: &v1::Peer, paused: &PausedDevices) -> bool {
+    paused
         .keys()
         .any(|id| peer.device.iter().any(|device| device.id == id.to_hex()))
-    {
+}
+
+fn with_absence(peer: &v1::Peer, paused: &PausedDevices) -> String {
+    let name = name(peer.device.as_ref());
+    if is_paused(peer, paused) {
         return format!("{name} is paused");
     }
     match peer.health.as_ref().and_then(|health| health.last_seen) {

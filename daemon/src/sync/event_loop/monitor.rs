@@ -297,7 +297,9 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
     let mut list = Vec::new();
     let mut warn = |code, message| list.push(Warning { code, message });
     let members = || others(status).filter(|_| status.role.is_some());
-    if members().next().is_some() && members().all(|peer| !peer.connected) {
+    if members().any(|peer| !report.paused.contains_key(&peer.device))
+        && members().all(|peer| !peer.connected)
+    {
         let message = "No other device is connected, so changes stay on this one; see: syncctl peers";
         warn(health::ALL_PEERS_OFFLINE, message.to_owned());
     }
