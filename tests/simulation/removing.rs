@@ -3,7 +3,7 @@
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{
     Command, CommandError, Cut, FolderState, MembersCommand, MembersReply, Membership, Notification, Removal,
-    Reply, StateView,
+    Reply, Response, StateView,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
@@ -331,6 +331,15 @@ fn a_viewers_edit_is_put_right_and_his_new_file_left_alone_until_he_may_write() 
 
 #[test]
 fn who_is_admitted_again_keeps_what_he_did_alone_as_a_copy() {
+    check_readmission(false);
+}
+
+#[test]
+fn a_readmitted_device_keeps_its_edits_if_the_reply_to_its_join_is_lost() {
+    check_readmission(true);
+}
+
+fn check_readmission(loses_reply: bool) {
     let mut peers = TestGroup::three(Role::Editor, Role::Editor);
     peers.report(0, &[(path("a"), file(1))]);
     peers.pass(10_000);
@@ -344,7 +353,15 @@ fn who_is_admitted_again_keeps_what_he_did_alone_as_a_copy() {
     assert!(peers.state(1) == FolderState::Removed);
     peers.devices[1].next_scan = vec![(path("a"), file(2))];
     let ticket = peers.invite(0, Role::Editor);
+    peers.loses_answer =
+        Box::new(move |_, response| loses_reply && matches!(response, Response::Accepted { .. }));
     peers.command(1, Command::Join { ticket });
+    if loses_reply {
+        peers.pass(120_000);
+        peers.disconnect(0, 1);
+        peers.loses_answer = Box::new(|_, _| false);
+        peers.connect(0, 1);
+    }
     peers.pass(120_000);
     assert_eq!(peers.role(1), Some(Role::Editor));
     assert!(

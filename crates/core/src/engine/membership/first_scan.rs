@@ -3,6 +3,7 @@
 use super::Joining;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, JoinChoice, Output, RecoveredInstall, Reply};
@@ -135,7 +136,8 @@ impl Joining {
         };
         let is_own =
             have.dots.iter().any(|dot| global.replica.is_own(dot.device)) && !have.dots.iter().any(counts);
-        if self.is_about_to_compare(folder) && is_own {
+        // A removed device also compares its folder before it syncs again, and may get the Revoke before its new Grant.
+        if is_own && (self.is_about_to_compare(folder) || folder.state.phase == Phase::Removed) {
             folder.record_installed(path, None, cx);
         } else if is_own && !have.entry.node.is_dir() && folder.state.takes_changes() {
             folder.notify_rejected(path, cx);
