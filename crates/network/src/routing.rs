@@ -134,13 +134,10 @@ impl Folder {
 }
 
 impl Table {
-    /// A pause applies only to members: a removed device must be able to learn that, and to join again.
-    fn is_paused(&self, slot: SlotId, peer: &PeerId) -> bool {
-        self.paused.borrow().contains(peer)
-            && self
-                .slots
-                .get(&slot)
-                .is_some_and(|folder| folder.members.contains(peer))
+    /// A pause applies to all folders, so that a join cannot be cut off once it has made the device a member. It does not apply
+    /// to a device that no folder lists, because nothing would show it.
+    fn is_paused(&self, peer: &PeerId) -> bool {
+        self.paused.borrow().contains(peer) && self.slots.values().any(|folder| folder.members.contains(peer))
     }
 
     fn lobby(&self) -> Option<SlotId> {
@@ -288,7 +285,7 @@ impl Routing {
     ) -> Option<(SlotId, Outcome)> {
         let mut table = self.table();
         let (slot, outcome) = table.assign(&peer, selector)?;
-        if !table.slots[&slot].is_running() || table.is_paused(slot, &peer) {
+        if !table.slots[&slot].is_running() || table.is_paused(&peer) {
             return None;
         }
         if outcome != Outcome::Matched {
@@ -366,7 +363,7 @@ impl Slot {
     }
 
     pub(super) fn is_paused(&self, peer: &PeerId) -> bool {
-        self.routing().table().is_paused(self.id(), peer)
+        self.routing().table().is_paused(peer)
     }
 
     pub(super) fn is_lobby(&self) -> bool {
@@ -388,6 +385,11 @@ impl Slot {
             folder.departed.retain(|peer| members.contains(peer));
             folder.members = members;
         });
+        // The pauses of all folders depend on the members.
+        self.routing()
+            .table()
+            .paused
+            .send_if_modified(|paused| !paused.is_empty());
         self.routing().table().claim_connections(self.id());
     }
 

@@ -196,7 +196,7 @@ async fn select(
     }
 }
 
-const NO_FOLDER: &str = "The device is not syncing this folder";
+const NO_FOLDER: &str = "The device is not syncing this folder, or has paused this device";
 
 /// The listener's half of the choice of the folder.
 async fn assign(

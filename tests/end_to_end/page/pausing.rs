@@ -1,9 +1,10 @@
 //! Pausing a device or all folders, and how a pause looks to the others.
 
 use anyhow::{Result, ensure};
-use p2p_sync_tests::harness::Group;
+use p2p_sync_tests::harness::{Device, Group};
 
 use super::Browser;
+use crate::folders::{add, arrives, share};
 use crate::monitoring::wait_for;
 
 #[test]
@@ -109,4 +110,28 @@ fn a_removal_names_paused_members_and_ends_the_pause_of_the_removed_one() -> Res
     wait_for(&[r#""connected":1"#], || group[0].ctl_ok(["status", "--json"]))?;
     ensure!(group[0].ctl_ok(["peers"])?.matches(": paused").count() == 1);
     Ok(())
+}
+
+#[test]
+fn a_paused_device_rejoins_only_once_it_is_resumed_and_keeps_its_files() -> Result<()> {
+    let (anna, mut ben) = (Device::started("anna")?, Device::started("ben")?);
+    add(&anna, "other")?;
+    for name in ["folder", "other"] {
+        share(&anna, &ben, name)?;
+        arrives(&anna, &ben, name, "first")?;
+    }
+    let at = |device: &Device, command: &str| {
+        device.ctl_ok(["--folder", "folder"].into_iter().chain(command.split(' ')))
+    };
+    anna.ctl_ok(["pause", "--device", "ben"])?;
+    wait_for(&["offline"], || at(&ben, "peers"))?;
+    ben.write("unsent", "text")?;
+    wait_for(&["unsent"], || at(&ben, "log"))?;
+    at(&anna, "member remove ben --yes")?;
+    ben.restart()?;
+    wait_for(&["has paused this device"], || at(&ben, "peers"))?;
+    anna.ctl_ok(["resume", "--device", "ben"])?;
+    wait_for(&[r#""state":"removed""#], || at(&ben, "status --json"))?;
+    share(&anna, &ben, "folder")?;
+    wait_for(&["text"], || Ok(std::fs::read_to_string(anna.path("unsent"))?)).map(drop)
 }

@@ -1,7 +1,5 @@
 //! Keeps paused members disconnected, and tells members when this folder is paused.
 
-use std::collections::BTreeSet;
-
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -28,12 +26,8 @@ impl NetworkService {
     /// The handshake refuses new connections. This closes those that have already passed it.
     pub(super) fn block_paused(&mut self) {
         let behaviour = self.swarm.behaviour_mut();
-        let paused: BTreeSet<_> = behaviour
-            .members
-            .members()
-            .filter(|peer| self.slot.is_paused(peer))
-            .copied()
-            .collect();
+        let mut paused = self.slot.routing().paused().borrow().clone();
+        paused.retain(|peer| self.slot.is_paused(peer));
         for peer in behaviour.paused.blocked_peers() - &paused.iter().copied().collect() {
             behaviour.paused.unblock_peer(peer);
         }
