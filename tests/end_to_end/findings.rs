@@ -66,6 +66,10 @@ fn a_device_that_is_switched_off_is_not_shown_as_an_error() -> Result<()> {
         || browser.get("/"),
     )?;
     ensure!(!page.contains(" bad\"") && !page.contains("\"error\""), "{page}");
+    let dashboard = wait_for(&["anna (offline)", "Waiting for offline devices"], || {
+        browser.get("/folders")
+    })?;
+    ensure!(!dashboard.contains("attention"), "{dashboard}");
     let status = group[1].ctl_ok(["status"])?;
     ensure!(
         status.contains("offline since") && !status.contains("refused"),

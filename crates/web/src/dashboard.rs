@@ -1,5 +1,7 @@
 //! The dashboard: first what needs attention, then every folder and device.
 
+mod summary;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::{counted, escape, size};
 
 use super::adding::{ADD, JOIN};
+use super::admin::SETTINGS;
 use super::devices::{self, Standing};
 use super::folders::{Folders, List};
 use super::frame::{self, Reply};
@@ -25,7 +28,7 @@ pub(super) const LIVE: &str = "/folders/now";
 /// How long the page waits for a folder's status. A later answer appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(200);
 /// With more folders, their facts are collapsed so that all states fit on a screen.
-const MAX_EXPANDED: usize = 3;
+const MAX_EXPANDED: usize = 2;
 /// Devices that are listed; the rest is counted.
 const MAX_DEVICES: usize = 100;
 
@@ -70,7 +73,13 @@ async fn rows<'a>(folders: &Folders, list: &'a List, visitor: &Visitor) -> Vec<R
 fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     let mut problems: Vec<_> = rows.iter().flat_map(Row::problems).collect();
     problems.sort_by_key(|(_, finding)| findings::urgency(finding));
-    let summary = summary(rows, problems.len() as u64);
+    // Devices that are merely switched off are named in the summary.
+    if problems
+        .iter()
+        .all(|(row, _)| row.now().is_some_and(|now| !now.needs_attention()))
+    {
+        problems.clear();
+    }
     let mut items: Vec<Markup> = problems
         .iter()
         .map(|(row, it)| attention::finding(&row.visitor, Some(&row.folder.name), it))
@@ -101,7 +110,8 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .map(Now::rates)
         .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     html! {
-        (ui::heading("Dashboard", &summary, &actions))
+        (ui::heading("Dashboard", "", &actions))
+        @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64)) }
         (attention::section(&items))
         @for row in rows {
             @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.folder.name), now)) }
@@ -113,7 +123,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }
         }
-        div.columns.even {
+        div.columns {
             section {
                 h2 { (counted(rows.len() as u64, "folder", "folders")) }
                 @if rows.is_empty() {
@@ -143,23 +153,6 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     }
 }
 
-/// Says in one sentence whether all is well.
-fn summary(rows: &[Row<'_>], problems: u64) -> String {
-    let well = rows
-        .iter()
-        .filter(|row| row.report.verdict().0 == Mood::Well)
-        .count();
-    match problems {
-        _ if rows.is_empty() => String::new(),
-        0 if rows.iter().filter_map(Row::now).any(Now::has_pause) => {
-            "No problems found, but something is paused.".to_owned()
-        }
-        0 if well == rows.len() => "Everything is up to date.".to_owned(),
-        0 => "No problems found.".to_owned(),
-        _ => format!("{}.", attention::headline(problems)),
-    }
-}
-
 /// Lists each member of any folder once, by name.
 fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
     let mut by_id: BTreeMap<String, Vec<(Standing, &str)>> = BTreeMap::new();
@@ -184,9 +177,11 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
                 .reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))
         };
         let sums = (sum(|it| it.rates), sum(|it| it.totals));
+        let has_confirmed = standings.iter().all(|it| it.has_confirmed);
         let is_partial = standings.iter().any(|it| !it.is_connected());
         let mut standing = standings.into_iter().max_by_key(Standing::weight)?;
         (standing.rates, standing.totals) = sums;
+        standing.has_confirmed = has_confirmed;
         if is_partial && standing.mood == Mood::Well {
             (standing.mood, standing.state) = (Mood::Look, "Not connected in all folders");
         }
@@ -239,18 +234,21 @@ impl Row<'_> {
                 @if now.is_loaded() {
                     @let table = html! { dl.facts { (facts::of_folder(&self.visitor, self.folder, now)) } };
                     @if is_expanded { (table) }
-                    @else { details { summary id={ "facts-" (self.folder.name) } { "Details" } (table) } }
+                    @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(now)) } (table) } }
                 }
                 @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
                 @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }
+        };
+        let settings = html! {
+            a.button.quiet href=(self.visitor.at(SETTINGS)) aria-label={ "Settings of " (self.folder.name) } title="Settings" { (icon("settings")) }
         };
         let buttons =
             now.map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.folder.name)));
         ui::detailed_row(
             &ui::tile(mood, "folder"),
             &content,
-            &buttons.unwrap_or_default(),
+            &html! { (buttons.unwrap_or_default()) (settings) },
             &details,
         )
     }

@@ -130,6 +130,9 @@ fn about(visitor: &Visitor, status: &v1::Status) -> Markup {
 
 /// Sets the name for later folders, and renames the device in the running ones.
 async fn rename(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<String, Status> {
+    if form.text("name").is_empty() {
+        return Err(Status::invalid_argument("Enter a name."));
+    }
     let change = [("daemon.name".to_owned(), form.text("name"))].into();
     server
         .folders

@@ -26,6 +26,8 @@ pub(super) struct Standing {
     /// The same since the start.
     pub(super) totals: Option<(u64, u64)>,
     address: Option<String>,
+    /// Whether it had confirmed every event that this device has.
+    pub(super) has_confirmed: bool,
 }
 
 impl Standing {
@@ -73,6 +75,7 @@ impl Standing {
             way: connected.map(|peer| words::way(peer, &now.peers)),
             health: peer.and_then(|peer| peer.health.clone()).unwrap_or_default(),
             lacks: progress.lacks,
+            has_confirmed: peer.and_then(|peer| peer.health.as_ref()?.backlog_events) == Some(0),
             device,
         }
     }
@@ -118,6 +121,8 @@ impl Standing {
                         dt { "Sent" } dd { (traffic(sent, self.rates.unzip().1)) }
                     }
                     @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
+                } @else {
+                    dt { "Changes" } dd { @if self.has_confirmed { "Has all that this device has" } @else { "May lack recent ones" } }
                 }
                 (more)
                 dt { "ID" } dd { (words::short(&self.device.id)) }

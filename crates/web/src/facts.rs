@@ -26,14 +26,15 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
         .any(|it| it.check == "watches" && it.severity() == v1::Severity::Ok);
     html! {
         @if let Some(facts) = &now.facts {
-            dt { "Contents" } dd { (amount(facts.files, facts.bytes)) }
+            dt { "In the group" } dd { (amount(facts.files, facts.bytes)) }
             dt { "Included here" }
             dd {
-                @if folder.left_out.is_empty() { "All directories" }
+                @if folder.left_out.is_empty() { (amount(facts.files, facts.bytes)) " (all)" }
                 @else { a href=(visitor.at("/directories")) { "Up to " (amount(facts.included.0, facts.included.1)) } }
             }
         }
-        @if now.bytes_to_download() > 0 { dt { "To download" } dd { (size(now.bytes_to_download())) } }
+        dt { "To download" } dd { (size(now.bytes_to_download())) }
+        @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
         @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) } }
         dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) }
         dt { "Shared with" } dd { (members(now)) }
@@ -44,6 +45,11 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
             dt { "Last scan" } dd { (time::recent(at)) @if is_watched { ", watching for changes" } }
         }
     }
+}
+
+/// Returns the line that stands for a collapsed table.
+pub(super) fn brief(now: &Now) -> Markup {
+    html! { @if let Some(facts) = &now.facts { (amount(facts.files, facts.bytes)) " \u{b7} " } (members(now)) }
 }
 
 /// Returns the section about this device, with the totals of these folders.

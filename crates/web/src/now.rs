@@ -123,13 +123,18 @@ impl Now {
             || self.overview.peers.iter().any(|it| it.paused || it.folder_paused)
     }
 
-    fn waits_only_for_paused(&self) -> bool {
-        let mut behind = self
-            .progress
+    fn behind(&self) -> impl Iterator<Item = &v1::DeviceProgress> {
+        self.progress
             .devices
             .iter()
-            .filter(|it| matches!(it.holds(), v1::Holds::Lacks | v1::Holds::NotKnown));
-        self.has_pause() && behind.all(|it| self.details(it).is_some_and(|it| it.folder_paused))
+            .filter(|it| matches!(it.holds(), v1::Holds::Lacks | v1::Holds::NotKnown))
+    }
+
+    fn waits_only_for_paused(&self) -> bool {
+        self.has_pause()
+            && self
+                .behind()
+                .all(|it| self.details(it).is_some_and(|it| it.folder_paused))
     }
 
     /// Says in a few words how things are.
@@ -174,6 +179,11 @@ impl Now {
                 Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
                 Elsewhere::NotYet if self.waits_only_for_paused() => {
                     (Mood::Idle, "Waiting for a paused device".to_owned())
+                }
+                Elsewhere::NotYet
+                    if !self.progress.local_only.is_empty() && self.behind().next().is_none() =>
+                {
+                    (Mood::Idle, "Some files are only here".to_owned())
                 }
                 Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),

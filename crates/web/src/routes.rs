@@ -202,7 +202,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         }
         (adding::SUGGESTIONS, None) => adding::suggestions(visitor, &call.query).await?,
         (path, None) if path.starts_with(help::HELP) && !list.is_single() => {
-            help::page(path).ok_or_else(Refusal::not_found)?
+            help::page(path, &call.query).ok_or_else(Refusal::not_found)?
         }
         _ => return of_folder(server, list, None, call).await,
     };
@@ -241,7 +241,7 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         visitor: &visitor,
     };
     let reply = subject.answer(&call.path, call.form.as_ref()).await;
-    let reply = match reply.or_else(|| help::page(&call.path)) {
+    let reply = match reply.or_else(|| help::page(&call.path, &call.query)) {
         Some(reply) => reply,
         None => views::answer(site, folder, list.is_single(), call).await?,
     };

@@ -65,7 +65,7 @@ fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
         }
     };
     html! {
-        (visitor.form("/rename", &fields))
+        details { summary { "Use another name in this folder" } (visitor.form("/rename", &fields)) }
         @if status.warnings.iter().any(|warning| warning.code == "RECOVERY_UNREAD") {
             div.acts { a.button.quiet href=(visitor.at("/recovery")) { (ui::icon("key")) "Back up the recovery phrase" } }
         } @else if status.role() == v1::Role::Owner {

@@ -72,9 +72,19 @@ const TEXTS: [(&str, &str, &str); 2] = [
         "From 1s to 1h. Used only where changes cannot be watched, as on network shares.",
     ),
 ];
+/// The values that a text field offers.
+const USUAL: [(&str, [&str; 4]); 4] = [
+    ("versions.keep", ["7d", "30d", "90d", "365d"]),
+    ("versions.max_size", ["10%", "25%", "10GiB", "100GiB"]),
+    ("folder.min_free", ["1%", "5%", "1GiB", "10GiB"]),
+    ("folder.scan_interval", ["10s", "1m", "10m", "1h"]),
+];
 /// Each switch's key and label.
 const SWITCHES: [(&str, &str); 3] = [
-    ("folder.merge_texts", "Merge text edits that do not overlap"),
+    (
+        "folder.merge_texts",
+        "Merge text edits that do not overlap (to stop merges, untick this on every device)",
+    ),
     ("lock.automatic", "Lock files automatically while they are edited"),
     ("network.relay", "Use relays, and relay for other members"),
 ];
@@ -108,7 +118,7 @@ pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<M
         }
         @for (key, label, hint) in RETENTION {
             label for=(key) { (label) }
-            input id=(key) name=(key) type="text" value=(shown(key, key)) required autocomplete="off" autocapitalize="none";
+            input id=(key) name=(key) type="text" value=(shown(key, key)) list={ (key) ".usual" } required autocomplete="off" autocapitalize="none";
             p.hint { (hint) }
         }
         @if refused.is_some_and(|form| RETENTION.iter().any(|(key, ..)| form.text(key) != form.text(&original(key)))) {
@@ -116,7 +126,7 @@ pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<M
         }
         @for (key, label, hint) in TEXTS {
             label for=(key) { (label) }
-            input id=(key) name=(key) type="text" value=(shown(key, key)) autocomplete="off" autocapitalize="none";
+            input id=(key) name=(key) type="text" value=(shown(key, key)) list={ (key) ".usual" } autocomplete="off" autocapitalize="none";
             p.hint { (hint) }
         }
         @for (key, label) in SWITCHES {
@@ -129,6 +139,7 @@ pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<M
             textarea id=(key) name=(key) rows="2" spellcheck="false" { (shown(key, key)) }
             p.hint { (hint) }
         }
+        @for (key, values) in USUAL { datalist id={ (key) ".usual" } { @for value in values { option value=(value) {} } } }
         (ui::submit("Save", &subject.visitor.at(SETTINGS)))
     })
 }

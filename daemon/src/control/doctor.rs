@@ -32,7 +32,7 @@ impl DoctorService for Rpcs {
         let is_hung = tokio::time::timeout(ENGINE_TIMEOUT, self.wait_for_status())
             .await
             .is_err();
-        let mut findings = self.findings().await;
+        let (mut findings, _) = self.findings().await;
         findings.extend(is_hung.then(|| {
             Check("daemon").error(
                 "NOT_RESPONDING",
@@ -50,7 +50,7 @@ impl OverviewService for Rpcs {
         &self,
         _request: Request<v1::GetOverviewRequest>,
     ) -> Result<Response<v1::GetOverviewResponse>, Status> {
-        let (mut findings, report) = (self.findings().await, self.health_report());
+        let ((mut findings, disks), report) = (self.findings().await, self.health_report());
         sort(&mut findings);
         let peers = report.devices.iter().map(|(id, device)| v1::PeerDetails {
             device_id: id.to_hex(),
@@ -75,19 +75,24 @@ impl OverviewService for Rpcs {
                 .map(|path| path.as_bytes().to_vec())
                 .collect(),
             peers: peers.collect(),
+            free_bytes: disks
+                .first()
+                .and_then(|disk| disk.space.as_ref().ok())
+                .filter(|space| space.total > 0)
+                .map(|space| space.free),
             last_scan: report.last_scan.map(Into::into),
         }))
     }
 }
 
 impl Rpcs {
-    async fn findings(&self) -> Vec<Finding> {
+    async fn findings(&self) -> (Vec<Finding>, Vec<Disk>) {
         let snapshot = self.backend.status.borrow().clone();
         let disks = match &self.health {
             Some(health) if snapshot.ejection().is_none() => health.disks().await.into(),
             _ => Vec::new(),
         };
-        findings(&snapshot, &self.health_report(), &disks)
+        (findings(&snapshot, &self.health_report(), &disks), disks)
     }
 }
 
