@@ -32,6 +32,11 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
     let scope = match command {
         Some(Command::Pause { device: Some(_), .. } | Command::Resume { device: Some(_), .. }) => return,
         Some(Command::Pause { scope, .. } | Command::Resume { scope, .. }) => Some(scope),
+        Some(Command::Limit(args))
+            if args.device.is_none() && crate::all_folders::is_unselected(session).await =>
+        {
+            return;
+        }
         Some(Command::Scrub(args)) if args.paths.is_empty() => Some(&args.scope),
         _ => None,
     };

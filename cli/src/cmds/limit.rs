@@ -8,7 +8,7 @@ use crate::args::LimitArgs;
 use crate::client::Channel;
 use crate::output::{Stop, escape, table};
 use crate::view::{DeviceJson, NO_LIMIT, device_text, speed_limit};
-use crate::{CALL_TIMEOUT, Session};
+use crate::{CALL_TIMEOUT, Session, all_folders, folders};
 
 #[derive(Debug, Serialize)]
 struct LimitsJson {
@@ -40,6 +40,11 @@ struct LimitJson {
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, args: LimitArgs) -> Result<(), Stop> {
+    // The limits belong to the device, so any folder can answer. Only a member's name needs a certain one.
+    if args.device.is_none() && all_folders::is_unselected(session).await {
+        let folders = folders::fetch(session, true).await?.folders;
+        session.global.folder = folders.into_iter().next().map(|folder| folder.name);
+    }
     let limits = match request(args) {
         None => {
             let request = v1::GetLimitsRequest {};

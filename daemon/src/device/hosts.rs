@@ -78,8 +78,16 @@ impl Hosts {
         let known = identity::load(key_dir).ok().flatten();
         let options =
             settings::options(settings, false).map_err(|error| DaemonError::Loop(error.to_string()))?;
+        // `home` keeps the port and the limits, even if it is no folder's state. A sole folder can run without them.
         if plans.len() != 1 {
             make_private_dir(home)?;
+        } else if plans[0].state_dir() != home
+            && let Err(error) = make_private_dir(home)
+        {
+            tracing::warn!(
+                error = p2p_sync_folder::error_chain(&error),
+                "Cannot keep the port and the bandwidth limits"
+            );
         }
         let main = HostConfig {
             secret: known.map_or_else(identity::random32, Ok)?,

@@ -1,9 +1,9 @@
-//! The device's port and remote access in the web UI.
+//! The device's port, limits and remote access in the web UI.
 
 use std::net::{TcpListener, TcpStream};
 
 use anyhow::{Result, ensure};
-use p2p_sync_tests::harness::{Device, Group, free_port};
+use p2p_sync_tests::harness::{Device, DeviceOptions, Group, free_port};
 
 use super::Browser;
 use crate::monitoring::wait_for;
@@ -71,5 +71,43 @@ fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()
     ensure!(!is_open());
     browser.answer(SAVE, &format!("was.web.listen={other}"))?;
     ensure!(TcpStream::connect(other).is_err());
+    Ok(())
+}
+
+#[test]
+fn limits_are_kept_without_a_default_folder() -> Result<()> {
+    // Drops the first four arguments, which name the default folder and its state.
+    let wrapper = ["sh", "-c", r#"shift 4; exec "$0" "$@""#]
+        .map(Into::into)
+        .to_vec();
+    let mut anna = Device::with_options(
+        "anna",
+        DeviceOptions {
+            wrapper,
+            ..DeviceOptions::default()
+        },
+    )?;
+    anna.configure(&format!("[folders.work]\npath = {:?}\n", anna.folder()))?;
+    anna.start()?;
+    let page = Browser::open(&anna)?.answer("/this-device/limits", "upload=3MB/s")?;
+    ensure!(page.contains("limits saved"), "{page}");
+    anna.restart()?;
+    anna.ctl_ok([
+        "folder",
+        "add",
+        &anna.folder().with_file_name("more").to_string_lossy(),
+    ])?;
+    let limits = anna.ctl_ok(["limit", "--down", "4MB/s"])?;
+    ensure!(limits.contains("3MB/s") && limits.contains("4MB/s"), "{limits}");
+    Ok(())
+}
+
+#[test]
+fn a_damaged_record_of_the_device_is_named_and_never_ignored() -> Result<()> {
+    for name in ["device.json", "paused.json"] {
+        let mut anna = Device::new("anna")?;
+        std::fs::write(anna.state().join(name), "{")?;
+        ensure!(anna.start().is_err() && anna.log_tail().contains(name), "{name}");
+    }
     Ok(())
 }
