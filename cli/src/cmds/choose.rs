@@ -228,7 +228,7 @@ fn obstacles(last: &v1::LeaveOutResponse) -> Vec<String> {
         .collect();
     let unnamed = last.obstacles_total.saturating_sub(last.obstacles.len() as u64);
     if unnamed > 0 {
-        lines.push(format!("and {}", counted(unnamed, "more path", "more paths")));
+        lines.push(counted(unnamed, "more path", "more paths"));
     }
     lines
 }
@@ -388,7 +388,7 @@ mod tests {
         };
         assert_eq!(
             obstacles(&last),
-            ["a and 1 other path: x", "b: y", "and 2 more paths"]
+            ["a and 1 other path: x", "b: y", "2 more paths"]
         );
     }
 
