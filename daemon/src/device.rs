@@ -5,6 +5,7 @@
 //! other. The device keeps the list of folders and what they share.
 
 mod admin;
+mod defaults;
 mod error;
 mod folder;
 mod hosts;
@@ -21,9 +22,12 @@ mod settings;
 mod sharing;
 mod sockets;
 mod supervisor;
+mod web;
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use p2p_sync_daemon_web::{WebAccess, WebUi};
 use tokio::sync::{mpsc, watch};
@@ -41,6 +45,7 @@ use crate::control::metrics::Exporter;
 use crate::daemon::DaemonError;
 use crate::network::ReceivedOffer;
 use crate::support::systemd;
+use crate::sync::adapters::Traffic;
 use crate::sync::adapters::lending::Lenders;
 use crate::transfer::bandwidth::Limiter;
 
@@ -65,6 +70,9 @@ pub(crate) struct Device {
     pauses: pauses::Pauses,
     limiter: Arc<Limiter>,
     lenders: Lenders,
+    started_at: SystemTime,
+    /// By state directory, so that the totals outlive a folder's restart or move.
+    traffic: Mutex<BTreeMap<PathBuf, Traffic>>,
     offers: mpsc::Sender<ReceivedOffer>,
     metrics: Option<Exporter>,
     /// Whether this is the daemon program, which serves sockets and reports to systemd.
@@ -111,6 +119,8 @@ impl Device {
             web_access: WebAccess::new(&settings.folders.registry, web_ui.clone()),
             web_ui,
             lenders: Lenders::default(),
+            started_at: SystemTime::now(),
+            traffic: Mutex::default(),
             settings: Mutex::new(settings),
             folders: watch::Sender::default(),
             registry: Mutex::new(registry),

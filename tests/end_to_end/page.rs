@@ -2,6 +2,7 @@
 
 mod admin;
 mod device;
+mod facts;
 mod files;
 mod folders;
 mod pausing;

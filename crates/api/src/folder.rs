@@ -30,6 +30,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tonic::Status;
 
+use crate::backlog::Backlogs;
 use crate::files::Files;
 
 /// The responses of a streaming RPC.
@@ -99,6 +100,9 @@ pub trait Queries {
 
     /// Like `Why`, but without the merge and the holders, which are too slow to find for each row of a listing.
     async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status>;
+
+    /// Reads every path, unless all members have confirmed every event.
+    async fn backlogs(&self) -> Result<Backlogs, Status>;
 
     /// Returns the sizes of the held mass changes that `ConfirmDeletes` would answer for this device name.
     async fn held_counts(&self, device: &str) -> Result<Vec<u64>, Status>;

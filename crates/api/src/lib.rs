@@ -7,6 +7,7 @@
 #[doc(hidden)] // Internal.
 pub mod argument;
 #[doc(hidden)] // Internal.
+pub mod backlog;
 pub mod caller;
 #[doc(hidden)] // Internal.
 pub mod files;

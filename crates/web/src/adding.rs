@@ -18,7 +18,7 @@ use super::frame::{self, Reply};
 use super::guard::Refusal;
 use super::query::Query;
 use super::sessions::Visitor;
-use super::ui;
+use super::{sync_settings, ui};
 
 pub(super) const ADD: &str = "/add";
 pub(super) const JOIN: &str = "/join";
@@ -44,7 +44,7 @@ pub(super) const MODES: [(v1::FolderMode, &str, &str); 3] = [
     (
         v1::FolderMode::ReceiveOnly,
         "Receive only",
-        "Changes made here are not sent.",
+        "New files stay on this device. Edits and deletions made here are undone.",
     ),
 ];
 
@@ -228,16 +228,17 @@ pub(super) async fn add(
     form: &Query,
     ticket: Option<String>,
 ) -> Result<Reply, Status> {
+    let label = form.text("name");
     let request = v1::AddFolderRequest {
         path: folder_path(form)?,
-        name: form.text("name"),
+        name: folders.service()?.name_for(&label)?,
         mode: mode_of(form),
         for_join: ticket.is_some(),
         ticket: ticket.unwrap_or_default(),
     };
     let is_meant = |folder: &&v1::Folder| {
         Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
-            && (request.name.is_empty() || request.name.eq_ignore_ascii_case(&folder.name))
+            && (label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == list.label(folder))
             && request.mode == folder.mode
     };
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
@@ -245,30 +246,37 @@ pub(super) async fn add(
         return Ok(added(folder));
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
-    let task = tokio::spawn(add_and_join(folders.clone(), as_user(visitor, request)));
+    let task = tokio::spawn(add_and_join(folders.clone(), visitor.clone(), request, label));
     let folder = task
         .await
         .map_err(|error| Status::internal(error.to_string()))??;
     Ok(added(&folder))
 }
 
-/// Removes the folder again if it cannot join.
+/// Removes the folder again if it cannot get its label or join.
 async fn add_and_join(
     folders: Folders,
-    request: Request<v1::AddFolderRequest>,
+    visitor: Visitor,
+    request: v1::AddFolderRequest,
+    label: String,
 ) -> Result<v1::Folder, Status> {
     let service = folders.service()?;
-    let ticket = request.get_ref().ticket.clone();
-    let folder = service
-        .add_folder(request)
-        .await?
-        .into_inner()
-        .folder
-        .unwrap_or_default();
-    if ticket.is_empty() {
-        return Ok(folder);
-    }
-    if let Err(error) = join(&folders, &folder.name, ticket).await {
+    let (ticket, has_label) = (request.ticket.clone(), label != request.name);
+    let added = service.add_folder(as_user(&visitor, request)).await?;
+    let folder = added.into_inner().folder.unwrap_or_default();
+    let finish = async {
+        if has_label {
+            let change = [(sync_settings::LABEL.to_owned(), label)].into();
+            service
+                .edit_settings(&folder.name, as_user(&visitor, change), false)
+                .await?;
+        }
+        if ticket.is_empty() {
+            return Ok(());
+        }
+        join(&folders, &folder.name, ticket).await
+    };
+    if let Err(error) = finish.await {
         let request = v1::RemoveFolderRequest { name: folder.name };
         service.remove_folder(Request::new(request)).await?;
         return Err(error);

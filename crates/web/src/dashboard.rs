@@ -34,6 +34,7 @@ const MAX_DEVICES: usize = 100;
 
 struct Row<'a> {
     folder: &'a v1::Folder,
+    label: String,
     /// The visitor, in this folder.
     visitor: Visitor,
     report: Report,
@@ -63,6 +64,7 @@ async fn rows<'a>(folders: &Folders, list: &'a List, visitor: &Visitor) -> Vec<R
         };
         Row {
             folder,
+            label: list.label(folder),
             visitor: visitor.in_folder(list.base(folder), folder),
             report,
         }
@@ -82,7 +84,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     }
     let mut items: Vec<Markup> = problems
         .iter()
-        .map(|(row, it)| attention::finding(&row.visitor, Some(&row.folder.name), it))
+        .map(|(row, it)| attention::finding(&row.visitor, Some(&row.label), it))
         .collect();
     items.extend(list.offers.iter().map(|offer| offers::row(visitor, offer)));
     let any = |states: &[FolderState]| {
@@ -114,7 +116,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64)) }
         (attention::section(&items))
         @for row in rows {
-            @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.folder.name), now)) }
+            @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.label), now)) }
         }
         @if !rows.is_empty() {
             dl.stats {
@@ -147,7 +149,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                         @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
                     }
                 }
-                (facts::of_device(&answered().collect::<Vec<_>>()))
+                (facts::of_device(list, &answered().collect::<Vec<_>>()))
             }
         }
     }
@@ -157,9 +159,13 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
 fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
     let mut by_id: BTreeMap<String, Vec<(Standing, &str)>> = BTreeMap::new();
     for row in rows {
-        for standing in row.now().map(Standing::all).unwrap_or_default() {
+        for standing in row
+            .now()
+            .map(|now| Standing::all(now, &row.visitor, Some(&row.label)))
+            .unwrap_or_default()
+        {
             let id = standing.device.id.clone();
-            by_id.entry(id).or_default().push((standing, &row.folder.name));
+            by_id.entry(id).or_default().push((standing, &row.label));
         }
     }
     let devices = by_id.into_values().filter_map(|all| {
@@ -169,22 +175,7 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
             false => (*name).to_owned(),
         };
         let folders = all.iter().map(label).collect();
-        let standings: Vec<Standing> = all.into_iter().map(|(it, _)| it).collect();
-        let sum = |pair: fn(&Standing) -> Option<(u64, u64)>| {
-            standings
-                .iter()
-                .filter_map(pair)
-                .reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))
-        };
-        let sums = (sum(|it| it.rates), sum(|it| it.totals));
-        let has_confirmed = standings.iter().all(|it| it.has_confirmed);
-        let is_partial = standings.iter().any(|it| !it.is_connected());
-        let mut standing = standings.into_iter().max_by_key(Standing::weight)?;
-        (standing.rates, standing.totals) = sums;
-        standing.has_confirmed = has_confirmed;
-        if is_partial && standing.mood == Mood::Well {
-            (standing.mood, standing.state) = (Mood::Look, "Not connected in all folders");
-        }
+        let standing = Standing::merge(all.into_iter().map(|(it, _)| it).collect())?;
         Some(Shared { standing, folders })
     });
     let mut devices: Vec<Shared> = devices.collect();
@@ -224,7 +215,7 @@ impl Row<'_> {
             .and_then(Now::activity)
             .filter(|(_, text)| *text != state);
         let content = html! {
-            div.title { h3 { a href=(self.visitor.at("/")) { (self.folder.name) } } (ui::badge(mood, &state))
+            div.title { h3 { a href=(self.visitor.at("/")) { (self.label) } } (ui::badge(mood, &state))
                 @if let Some((_, activity)) = activity { (ui::badge(Mood::Idle, &activity)) }
             }
             p { (escape(&self.folder.path)) }
@@ -234,17 +225,17 @@ impl Row<'_> {
                 @if now.is_loaded() {
                     @let table = html! { dl.facts { (facts::of_folder(&self.visitor, self.folder, now)) } };
                     @if is_expanded { (table) }
-                    @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(now)) } (table) } }
+                    @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(self.folder, now)) } (table) } }
                 }
                 @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
                 @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }
         };
         let settings = html! {
-            a.button.quiet href=(self.visitor.at(SETTINGS)) aria-label={ "Settings of " (self.folder.name) } title="Settings" { (icon("settings")) }
+            a.button.quiet href=(self.visitor.at(SETTINGS)) aria-label={ "Settings of " (self.label) } title="Settings" { (icon("settings")) }
         };
         let buttons =
-            now.map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.folder.name)));
+            now.map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.label)));
         ui::detailed_row(
             &ui::tile(mood, "folder"),
             &content,

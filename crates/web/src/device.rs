@@ -2,6 +2,7 @@
 
 mod network;
 mod remote;
+pub(super) mod theme;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +13,13 @@ use p2p_sync_proto::v1;
 use tonic::Status;
 
 pub(super) use self::remote::REMOTE;
-use super::folders::List;
+use super::folders::{DeviceInfo, List};
 use super::frame::Reply;
 use super::guard::Refusal;
 use super::query::Query;
 use super::routes::Call;
 use super::sessions::Visitor;
-use super::{Server, Site, adding, help, limits, settings, time, ui};
+use super::{Server, Site, adding, help, limits, settings, sync_settings, time, ui};
 
 pub(super) const DEVICE: &str = "/this-device";
 const RENAME: &str = "/this-device/rename";
@@ -44,6 +45,10 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
             }
             saved => saved.map(|_| "Remote access saved.".to_owned()),
         },
+        (sync_settings::DEFAULTS, form) => {
+            return Ok(sync_settings::defaults(server.folders.service()?, visitor, form.as_ref()).await?);
+        }
+        (theme::SAVE, Some(form)) => theme::save(server.folders.service()?, visitor, form).await,
         (RENAME, Some(form)) => rename(server, list, visitor, form).await,
         (limits::SAVE, Some(form)) => ask(sites.first().map(|site| limits::save(site, form))).await,
         (limits::SAVE_ONE, Some(form)) => {
@@ -71,7 +76,7 @@ async fn ask<T>(call: Option<impl Future<Output = Result<T, Status>>>) -> Result
         .map_err(|_| Status::unavailable("A folder is not responding."))?
 }
 
-fn members(site: &Site) -> Vec<v1::Device> {
+pub(super) fn members(site: &Site) -> Vec<v1::Device> {
     let peers = site.rpcs.last_peers().peers.into_iter();
     peers
         .filter(|peer| peer.health.is_some())
@@ -93,6 +98,11 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup
     let network = current
         .clone()
         .map(|(values, _)| network::section(visitor, &values, status.as_ref().ok()));
+    let info = server.folders.info();
+    let defaults = html! {
+        p.faint { "Old versions, locks, notifications and the other options that a new folder starts with." }
+        div.acts { a.button.quiet href=(sync_settings::DEFAULTS) { "Edit defaults\u{2026}" } }
+    };
     let section = |title, topic, content| settings::section(title, &help::link(visitor, topic), content);
     html! {
         (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {}))
@@ -101,8 +111,9 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup
         }
         div.columns.even {
             div {
-                (section("This device", "members.md", status.map(|status| about(visitor, &status))))
+                (section("This device", "members.md", status.map(|status| about(visitor, &status, &info))))
                 (section("Network", "network.md", network))
+                (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }
             div {
                 (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
@@ -112,7 +123,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup
     }
 }
 
-fn about(visitor: &Visitor, status: &v1::Status) -> Markup {
+fn about(visitor: &Visitor, status: &v1::Status, info: &DeviceInfo) -> Markup {
     let device = status.device.clone().unwrap_or_default();
     let fields = html! {
         label for="name" { "Name" }
@@ -122,9 +133,10 @@ fn about(visitor: &Visitor, status: &v1::Status) -> Markup {
         dl.facts {
             dt { "ID" } dd { code { (device.id) } }
             dt { "Version" } dd { (status.version) }
-            @if let Some(start) = status.started_at { dt { "Started" } dd { (time::recent(start)) } }
+            @if let Some(start) = info.started_at { dt { "Started" } dd { (time::recent(start.into())) } }
         }
         (visitor.form(RENAME, &fields))
+        (theme::form(visitor, &info.theme))
     }
 }
 
@@ -142,7 +154,8 @@ async fn rename(server: &Server, list: &List, visitor: &Visitor, form: &Query) -
     let sites = server.folders.running(list);
     let calls = sites.iter().map(|site| ask(Some(settings::rename(site, form))));
     let mut results = futures::future::join_all(calls).await;
-    results.sort_by_key(Result::is_ok);
+    // The last is reported, and a notice with a warning is the longest.
+    results.sort_by_key(|result| result.as_ref().ok().map(String::len));
     match (results.iter().flatten().count(), list.folders.len()) {
         (done @ 1.., all) if done < all => Ok(ui::warning(&format!(
             "The name changed in only {done} of {all} folders."

@@ -1,6 +1,7 @@
 //! The rows that show another device's connection and progress, on the overviews and among the members.
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::backlog::Backlog;
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1::{self, Holds};
 use p2p_sync_proto::words::{self, device_text, escape, left, size, speed};
@@ -8,7 +9,9 @@ use p2p_sync_proto::words::{self, device_text, escape, left, size, speed};
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
-use super::{pausing, time};
+use super::{backlog, pausing, time};
+
+const PAUSED_HERE: &str = "Folder paused here";
 
 /// What one folder knows about another member.
 #[derive(Debug)]
@@ -22,26 +25,34 @@ pub(super) struct Standing {
     lacks: Option<v1::Amount>,
     details: v1::PeerDetails,
     /// Bytes received from it and sent to it per second.
-    pub(super) rates: Option<(u64, u64)>,
+    rates: Option<(u64, u64)>,
     /// The same since the start.
-    pub(super) totals: Option<(u64, u64)>,
+    totals: Option<(u64, u64)>,
     address: Option<String>,
-    /// Whether it had confirmed every event that this device has.
-    pub(super) has_confirmed: bool,
+    /// What it has not confirmed, for each folder; `None` where that is unknown.
+    backlogs: Vec<Option<Backlog>>,
+    /// The lists of those changes.
+    lists: Vec<Markup>,
 }
 
 impl Standing {
     /// Lists the other members. A removed device has none: it does not sync with them, even while they are connected.
-    pub(super) fn all(now: &Now) -> Vec<Self> {
+    /// `folder` labels the lists of changes.
+    pub(super) fn all(now: &Now, visitor: &Visitor, folder: Option<&str>) -> Vec<Self> {
         if now.progress.state() == v1::FolderState::Removed || !now.is_loaded() {
             return Vec::new();
         }
-        let mut all: Vec<Self> = now.progress.devices.iter().map(|it| Self::of(now, it)).collect();
+        let mut all: Vec<Self> = now
+            .progress
+            .devices
+            .iter()
+            .map(|it| Self::of(now, it, visitor, folder))
+            .collect();
         all.sort_by(|a, b| a.device.name.cmp(&b.device.name));
         all
     }
 
-    fn of(now: &Now, progress: &v1::DeviceProgress) -> Self {
+    fn of(now: &Now, progress: &v1::DeviceProgress, visitor: &Visitor, folder: Option<&str>) -> Self {
         let device = progress.device.clone().unwrap_or_default();
         let is_it = |other: &v1::Device| other.id == device.id;
         let peer = now.peers.iter().find(|peer| peer.device.iter().any(is_it));
@@ -52,6 +63,9 @@ impl Standing {
         let (mood, state) = match progress.holds() {
             _ if details.is_some_and(|it| it.paused) => (Mood::Look, "Paused"),
             _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused there"),
+            _ if connected.is_some() && now.progress.state() == v1::FolderState::Paused => {
+                (Mood::Idle, PAUSED_HERE)
+            }
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
             Holds::All => (Mood::Well, "Up to date"),
@@ -61,6 +75,10 @@ impl Standing {
             Holds::Away => (Mood::Idle, "Offline"),
         };
 
+        let backlog = match progress.holds() {
+            Holds::All | Holds::Chosen if state != PAUSED_HERE => Some(Backlog::default()),
+            _ => now.backlog(|all| all.members.get(&device.id)),
+        };
         let listening = details.map(|it| &it.listen_address).filter(|it| !it.is_empty());
         let address = connected
             .filter(|peer| !words::is_relayed(peer))
@@ -75,13 +93,59 @@ impl Standing {
             way: connected.map(|peer| words::way(peer, &now.peers)),
             health: peer.and_then(|peer| peer.health.clone()).unwrap_or_default(),
             lacks: progress.lacks,
-            has_confirmed: peer.and_then(|peer| peer.health.as_ref()?.backlog_events) == Some(0),
+            lists: Vec::from_iter(
+                backlog
+                    .as_ref()
+                    .map(|it| backlog::list(visitor, &device.id, folder, it)),
+            ),
+            backlogs: vec![backlog],
             device,
         }
     }
 
+    /// Combines a device's standings in several folders.
+    pub(super) fn merge(mut all: Vec<Self>) -> Option<Self> {
+        let sum = |pair: fn(&Self) -> Option<(u64, u64)>| {
+            all.iter()
+                .filter_map(pair)
+                .reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))
+        };
+        let is_partial = all.iter().any(|it| !it.is_connected());
+        let has_pause = all.iter().any(|it| it.state == PAUSED_HERE);
+        let mut merged = Self {
+            rates: sum(|it| it.rates),
+            totals: sum(|it| it.totals),
+            lacks: all.iter().filter_map(|it| it.lacks).reduce(add_amounts),
+            backlogs: all.iter_mut().flat_map(|it| it.backlogs.drain(..)).collect(),
+            lists: all.iter_mut().flat_map(|it| it.lists.drain(..)).collect(),
+            ..all.into_iter().max_by_key(Self::weight)?
+        };
+        match merged.mood {
+            Mood::Well if is_partial => {
+                (merged.mood, merged.state) = (Mood::Look, "Not connected in all folders");
+            }
+            Mood::Well if has_pause => merged.state = "Up to date in running folders",
+            _ => {}
+        }
+        Some(merged)
+    }
+
+    fn unconfirmed(&self) -> String {
+        let known: Vec<_> = self.backlogs.iter().flatten().collect();
+        match (backlog::amount(&known), known.len() == self.backlogs.len()) {
+            (Some(amount), true) => amount,
+            (Some(amount), false) => format!("{amount}; not all folders are counted"),
+            (None, true) => "No file changes".to_owned(),
+            (None, false) => "Not counted yet".to_owned(),
+        }
+    }
+
+    pub(super) const fn has_pause(&self) -> bool {
+        self.details.paused || self.details.folder_paused
+    }
+
     /// Orders a device's standings in several folders; the greatest represents it.
-    pub(super) fn weight(&self) -> (u8, Option<i64>) {
+    fn weight(&self) -> (u8, Option<i64>) {
         let rank = match self.mood {
             Mood::Idle => 0,
             Mood::Well => 1,
@@ -114,29 +178,44 @@ impl Standing {
                     @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
                     @else { "Never connected to this device" }
                 }
-                @if self.is_connected() {
-                    @if let Some(address) = &self.address { dt { "Address" } dd { (escape(address.as_bytes())) } }
-                    @if let Some((received, sent)) = self.totals {
-                        dt { "Received" } dd { (traffic(received, self.rates.unzip().0)) }
-                        dt { "Sent" } dd { (traffic(sent, self.rates.unzip().1)) }
-                    }
-                    @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
-                } @else {
-                    dt { "Changes" } dd { @if self.has_confirmed { "Has all that this device has" } @else { "May lack recent ones" } }
+                @if !self.is_connected() || self.details.folder_paused { dt { "Waiting for it" } dd { (self.unconfirmed()) } }
+                @if let Some(address) = &self.address { dt { "Address" } dd { (escape(address.as_bytes())) } }
+                @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
+                    @let rates = self.rates.filter(|_| self.is_connected()).unzip();
+                    dt { "Received" } dd { (traffic(received, rates.0)) }
+                    dt { "Sent" } dd { (traffic(sent, rates.1)) }
                 }
+                @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
                 (more)
                 dt { "ID" } dd { (words::short(&self.device.id)) }
             }
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
-            @if self.way.is_none() && !self.details.paused && (self.health.backlog().is_some() || self.health.last_error.is_some()) {
+            @for list in &self.lists { (list) }
+            @if self.way.is_none() && !self.details.paused && self.health.last_error.is_some() {
                 details {
                     summary id={ "details-" (self.device.id) } { "Details" }
-                    @if let Some(backlog) = self.health.backlog() { p { "Backlog: " (backlog) } }
                     @if let Some(error) = &self.health.last_error { p { "Last attempt: " (escape(error.message.as_bytes())) } }
                 }
             }
         };
         ui::detailed_row(&ui::tile(self.mood, "device"), &title, actions, &content)
+    }
+}
+
+fn add_amounts(a: v1::Amount, b: v1::Amount) -> v1::Amount {
+    let sum = |part: fn(&v1::Amount) -> u64| part(&a).saturating_add(part(&b));
+    let (files_done, files_to_go) = (sum(|it| it.files_done), sum(|it| it.files_to_go));
+    let (bytes_done, bytes_to_go) = (sum(|it| it.bytes_done), sum(|it| it.bytes_to_go));
+    let percent = |done: u64, to_go| done.saturating_mul(100).checked_div(done.saturating_add(to_go));
+    let percent = percent(bytes_done, bytes_to_go).or_else(|| percent(files_done, files_to_go));
+    v1::Amount {
+        files_done,
+        files_to_go,
+        bytes_done,
+        bytes_to_go,
+        bytes_per_second: Some(sum(v1::Amount::bytes_per_second)).filter(|rate| *rate > 0),
+        time_left: None,
+        percent: percent.and_then(|it| it.try_into().ok()).unwrap_or(0),
     }
 }
 

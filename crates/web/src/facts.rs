@@ -8,9 +8,10 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, role, size};
 
 use super::adding::MODES;
+use super::folders::List;
 use super::now::Now;
 use super::sessions::Visitor;
-use super::time;
+use super::{backlog, time};
 
 /// Members that are named; the rest is counted.
 const MAX_NAMED: usize = 5;
@@ -34,6 +35,7 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
             }
         }
         dt { "To download" } dd { (size(now.bytes_to_download())) }
+        @if let Some(unsent) = unsent(now) { dt { "Not delivered" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
         @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) } }
         dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) }
@@ -48,12 +50,24 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
 }
 
 /// Returns the line that stands for a collapsed table.
-pub(super) fn brief(now: &Now) -> Markup {
-    html! { @if let Some(facts) = &now.facts { (amount(facts.files, facts.bytes)) " \u{b7} " } (members(now)) }
+pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
+    let one_way = MODES
+        .iter()
+        .find(|(mode, ..)| *mode == listed.mode() && *mode != v1::FolderMode::SendReceive);
+    html! {
+        @if let Some(facts) = &now.facts { (amount(facts.files, facts.bytes)) " \u{b7} " }
+        @if let Some((_, mode, _)) = one_way { (mode) " \u{b7} " }
+        (members(now))
+    }
+}
+
+/// Returns the amount of the changes that no member has confirmed.
+pub(super) fn unsent(now: &Now) -> Option<String> {
+    backlog::amount(&[&now.backlog(|all| Some(&all.unsent))?])
 }
 
 /// Returns the section about this device, with the totals of these folders.
-pub(super) fn of_device(folders: &[&Now]) -> Markup {
+pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
     let Some(Now { status, .. }) = folders.first() else {
         return html! {};
     };
@@ -81,7 +95,7 @@ pub(super) fn of_device(folders: &[&Now]) -> Markup {
                 dt { "Received" } dd { (traffic(|peer| peer.bytes_in)) }
                 dt { "Sent" } dd { (traffic(|peer| peer.bytes_out)) }
                 @if let Some(addresses) = listen_addresses(status) { dt { "Listening on" } dd { (addresses) } }
-                @if let Some(start) = status.started_at { dt { "Started" } dd { (time::recent(start)) } }
+                @if let Some(start) = list.device.started_at.map(Into::into).or(status.started_at) { dt { "Started" } dd { (time::recent(start)) } }
                 dt { "Version" } dd { "p2p-sync " (status.version) }
             }
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use p2p_sync_daemon_api::status::with_reason;
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -41,8 +42,30 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         password: Option<String>,
     ) -> Result<(), Status>;
 
+    /// Returns the settings that new folders get.
+    fn defaults(&self) -> Result<BTreeMap<String, String>, Status>;
+
+    /// Changes some of them.
+    async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
+
+    /// Returns the name for a new folder with this label: the label itself if that is a valid name, or empty.
+    fn name_for(&self, label: &str) -> Result<String, Status>;
+
+    /// Returns `None` while the daemon stops. Never waits.
+    fn info(&self) -> Option<DeviceInfo>;
+
     /// Returns `None` while the folder is starting or between two runs. Never waits.
     fn site(&self, name: &str) -> Option<Arc<Site>>;
+}
+
+/// What every page may need to know about the device.
+#[derive(Debug, Default)]
+pub struct DeviceInfo {
+    /// By folder name.
+    pub labels: BTreeMap<String, String>,
+    /// `light`, `dark`, or empty to follow the browser.
+    pub theme: String,
+    pub started_at: Option<SystemTime>,
 }
 
 #[derive(Debug, Clone)]
@@ -73,7 +96,15 @@ impl Folders {
         Ok(List {
             folders: listed.folders,
             offers: listed.offers,
+            device: self.info(),
         })
+    }
+
+    pub(super) fn info(&self) -> DeviceInfo {
+        self.service()
+            .ok()
+            .and_then(FolderSource::info)
+            .unwrap_or_default()
     }
 
     pub(super) fn site(&self, name: &str) -> Option<Arc<Site>> {
@@ -109,11 +140,26 @@ impl Folders {
 pub(super) struct List {
     pub(super) folders: Vec<v1::Folder>,
     pub(super) offers: Vec<v1::Offer>,
+    pub(super) device: DeviceInfo,
 }
 
 impl List {
     pub(super) fn is_single(&self) -> bool {
         self.folders.len() == 1
+    }
+
+    /// Returns what pages call a folder. URLs and calls use its name, which also tells equal labels apart.
+    pub(super) fn label(&self, folder: &v1::Folder) -> String {
+        let label = self.device.labels.get(&folder.name).unwrap_or(&folder.name);
+        let alike = self
+            .device
+            .labels
+            .values()
+            .filter(|other| other.eq_ignore_ascii_case(label));
+        match alike.count() {
+            2.. => format!("{} ({})", escape(label.as_bytes()), folder.name),
+            _ => escape(label.as_bytes()),
+        }
     }
 
     pub(super) fn find(&self, name: &str) -> Result<&v1::Folder, Status> {

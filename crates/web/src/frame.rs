@@ -78,7 +78,7 @@ impl Frame<'_> {
         let device = any.map(|site| escape(site.device_name().as_bytes()));
         let owner = device.as_deref().unwrap_or("p2p-sync");
         let suffix = match self.folder.filter(|_| !self.list.is_single()) {
-            Some(folder) => format!(" \u{b7} {} \u{b7} {owner}", folder.name),
+            Some(folder) => format!(" \u{b7} {} \u{b7} {owner}", self.list.label(folder)),
             None => format!(" \u{b7} {owner}"),
         };
         let notice = self.server.sessions().told(self.visitor);
@@ -135,7 +135,7 @@ impl Frame<'_> {
 
     /// Returns the menu that names the current folder, and leads to the same view of another.
     fn switcher(&self, place: &str) -> Markup {
-        let current = self.folder.map(|folder| &*folder.name);
+        let current = self.folder.map(|folder| self.list.label(folder));
         let place = if current.is_some() && place != DEVICE {
             place
         } else {
@@ -144,7 +144,7 @@ impl Frame<'_> {
         let offers = self.list.offers.len();
         html! {
             details.switcher {
-                summary { (icon("folder")) span.clip { (current.unwrap_or("All folders")) } (count(offers)) (icon("chevron")) }
+                summary { (icon("folder")) span.clip { (current.as_deref().unwrap_or("All folders")) } (count(offers)) (icon("chevron")) }
                 ul {
                     @if !self.list.is_single() || offers > 0 {
                         li {
@@ -165,7 +165,7 @@ impl Frame<'_> {
         let is_current = self.folder.is_some_and(|current| current.name == folder.name);
         html! {
             a href={ (self.list.base(folder)) (place) } aria-current=[is_current.then_some("true")] {
-                (icon("folder")) span.clip { (folder.name) }
+                (icon("folder")) span.clip { (self.list.label(folder)) }
             }
         }
     }

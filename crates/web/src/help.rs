@@ -1,5 +1,7 @@
 //! Serves the manual, which is compiled in so that it matches the daemon and needs no network.
 
+mod search;
+
 use maud::{PreEscaped, html};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
@@ -16,7 +18,6 @@ macro_rules! pages {
     };
 }
 
-const MAX_RESULTS: usize = 20;
 const PAGES: &[(&str, &str)] = pages![
     "commands.md",
     "configuration-reference.md",
@@ -68,6 +69,7 @@ pub(super) fn topic(place: &str) -> &'static str {
         "/settings" => "web-ui.md#folder-settings",
         "/log" => "web-files.md#log",
         "/health" => "troubleshooting.md",
+        "/" | "/folders" => "web-ui.md#dashboard-and-overview",
         _ => "web-ui.md",
     }
 }
@@ -96,53 +98,10 @@ pub(super) fn page(path: &str, query: &Query) -> Option<Reply> {
             button.quiet { "Search" }
         }
         @if words.is_empty() { section.manual { (PreEscaped(render(text))) } }
-        @else {
-            @let found = search(&words);
-            section {
-                h1 { @if found.is_empty() { "No section has all of these words" } @else { "Results" } }
-                ul.effects { @for (url, label) in found { li { a href=(url) { (label) } } } }
-            }
-        }
+        @else { (search::results(&words)) }
         section { h2 { "All topics" } ul.topics { @for (title, name) in contents { li { a href=(name) { (title) } } } } }
     };
     Some(Reply::view(title(text), HELP, view))
-}
-
-/// Returns the link and title of the sections that contain every word, the best first.
-fn search(words: &str) -> Vec<(String, String)> {
-    let (words, mut found) = (words.to_lowercase(), Vec::new());
-    for (name, text) in PAGES {
-        for (index, section) in text.split("\n## ").enumerate() {
-            let (heading, body) = (section.lines().next().unwrap_or_default(), section.to_lowercase());
-            let least = |text: &str| {
-                words
-                    .split_whitespace()
-                    .map(|word| text.matches(word).count())
-                    .min()
-                    .unwrap_or(0)
-            };
-            if least(&body) > 0 {
-                // Whoever reads this is in a browser, so the command reference comes last.
-                let rank = (
-                    *name != "commands.md",
-                    least(&heading.to_lowercase()),
-                    name.starts_with("web-"),
-                    least(&body),
-                );
-                let label = match index {
-                    0 => title(text).to_owned(),
-                    _ => format!("{}: {heading}", title(text)),
-                };
-                found.push((rank, (format!("{name}#{}", anchor(heading)), label)));
-            }
-        }
-    }
-    found.sort_by_key(|(rank, _)| std::cmp::Reverse(*rank));
-    found
-        .into_iter()
-        .take(MAX_RESULTS)
-        .map(|(_, result)| result)
-        .collect()
 }
 
 /// Gives headings their anchors, and drops images, HTML and the links to files that are not served.
@@ -187,12 +146,6 @@ fn anchor(heading: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_search_needs_every_word_and_prefers_headings() {
-        assert_eq!(search("BANDWIDTH limits")[0].0, "network.md#bandwidth-limits");
-        assert_eq!(search("bandwidth xyzzy"), []);
-    }
 
     #[test]
     fn every_page_is_served() {

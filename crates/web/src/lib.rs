@@ -14,6 +14,7 @@ mod access;
 mod adding;
 mod admin;
 mod attention;
+mod backlog;
 mod config;
 mod conflicts;
 mod connections;
@@ -90,9 +91,9 @@ pub use self::access::WebAccess;
 pub use self::config::Web;
 #[doc(hidden)] // Internal.
 pub use self::config::{Network, Origin};
-#[doc(hidden)] // Internal.
-pub use self::folders::FolderSource;
 use self::folders::Folders;
+#[doc(hidden)] // Internal.
+pub use self::folders::{DeviceInfo, FolderSource};
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;

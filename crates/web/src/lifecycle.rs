@@ -61,7 +61,7 @@ impl Subject<'_> {
             REMOVE => ("Remove", SETTINGS, self.removal_fields()),
             _ => return None,
         };
-        let title = format!("{verb} {}", self.folder.name);
+        let title = format!("{verb} {}", self.list.label(self.folder));
         let view = ui::dialog(&title, error.as_ref(), &self.visitor.form(path, &fields));
         Some(Reply::view(title, place, view))
     }
@@ -115,7 +115,7 @@ impl Subject<'_> {
         let device = device_text(&shared.device.unwrap_or_default());
         Ok(Reply::Done {
             back: self.visitor.at(MEMBERS),
-            notice: format!("Offered {} to {device} as {role}.", self.folder.name),
+            notice: format!("Offered {} to {device} as {role}.", self.list.label(self.folder)),
         })
     }
 
@@ -165,7 +165,10 @@ impl Subject<'_> {
 
     async fn remove(&self) -> Result<Reply, Status> {
         let name = self.folder.name.clone();
-        let notice = format!("Stopped syncing {name}. Its files were kept.");
+        let notice = format!(
+            "Stopped syncing {}. Its files were kept.",
+            self.list.label(self.folder)
+        );
         let request = Request::new(v1::RemoveFolderRequest { name });
         self.folders.service()?.remove_folder(request).await?;
         let back = DASHBOARD.to_owned();

@@ -81,7 +81,7 @@ pub(super) async fn list(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let (mut members, former): (Vec<_>, Vec<_>) = all(site).await?.into_iter().partition(is_member);
     members.sort_by_cached_key(|it| (!it.this_device, it.device.as_ref().map(device_text)));
     let now = Now::of(site).await?;
-    let (standings, relays) = (Standing::all(&now), site.rpcs.last_peers().relays);
+    let (standings, relays) = (Standing::all(&now, visitor, None), site.rpcs.last_peers().relays);
     Ok(html! {
         section {
             h2 { (counted(members.len() as u64, "device", "devices")) }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
 use p2p_sync_proto::findings::{Kind, is_about_absence};
 use p2p_sync_proto::{v1, v1::Elsewhere, v1::FolderState};
 use tonic::{Request, Status};
 
-use super::ledger_facts::LedgerFacts;
+use super::ledger_facts::{Basis, LedgerFacts};
 use super::samples::Graph;
 use super::site::Report;
 use super::ui::Mood;
@@ -25,6 +26,7 @@ pub(super) struct Now {
     pub(super) overview: v1::GetOverviewResponse,
     /// `None` until they are measured.
     pub(super) facts: Option<Arc<LedgerFacts>>,
+    has_current_facts: bool,
     /// Bytes received and sent per second, by device id.
     pub(super) peer_rates: BTreeMap<String, (u64, u64)>,
     pub(super) graph: Option<Graph>,
@@ -50,6 +52,20 @@ impl Report {
     }
 }
 
+fn name_conflicts(findings: &mut [v1::Finding], first: &v1::ListConflictsResponse) {
+    let mut names: Vec<String> = first
+        .conflicts
+        .iter()
+        .map(|it| String::from_utf8_lossy(&it.path).into_owned())
+        .collect();
+    names.extend((!first.next_page_token.is_empty()).then(|| "\u{2026}".to_owned()));
+    if let Some(finding) = findings.iter_mut().find(|it| it.code == "CONFLICTS")
+        && !names.is_empty()
+    {
+        finding.message = format!("{}: {}", finding.message, names.join(", "));
+    }
+}
+
 impl Now {
     /// Asks all rpcs that the view needs, and takes a sample for the graph.
     pub(super) async fn of(site: &Site) -> Result<Self, Status> {
@@ -61,16 +77,27 @@ impl Now {
         )
         .await?;
         let status = status.into_inner().status.unwrap_or_default();
-        let overview = rpcs
+        let (peers, progress) = (
+            peers.into_inner().peers,
+            progress.into_inner().progress.unwrap_or_default(),
+        );
+        let mut overview = rpcs
             .get_overview(Request::new(v1::GetOverviewRequest {}))
             .await?
             .into_inner();
-        let facts = site.facts.get(rpcs, &status).await;
+        let facts = site.facts.get(rpcs, Basis::of(&status, &peers)).await;
+        let current = facts
+            .as_ref()
+            .filter(|facts| facts.basis == Basis::of(&status, &peers));
+        if let Some(facts) = current {
+            name_conflicts(&mut overview.findings, &facts.conflicts);
+        }
+        let idle = progress.files.is_empty().then_some((0, 0));
         let peer_rates = overview.peers.iter().filter_map(|peer| {
             let mut all = locked(&site.peer_samples);
             let samples = all.entry(peer.device_id.clone()).or_default();
             samples.take(Instant::now(), peer.bytes_in, peer.bytes_out);
-            Some((peer.device_id.clone(), samples.rates()?))
+            Some((peer.device_id.clone(), samples.rates().or(idle)?))
         });
         let mut samples = locked(&site.samples);
         let total = |bytes: fn(&v1::PeerDetails) -> u64| overview.peers.iter().map(bytes).sum();
@@ -81,8 +108,9 @@ impl Now {
         );
         Ok(Self {
             status,
-            peers: peers.into_inner().peers,
-            progress: progress.into_inner().progress.unwrap_or_default(),
+            peers,
+            progress,
+            has_current_facts: current.is_some(),
             peer_rates: peer_rates.collect(),
             overview,
             facts,
@@ -115,6 +143,16 @@ impl Now {
     pub(super) fn details(&self, progress: &v1::DeviceProgress) -> Option<&v1::PeerDetails> {
         let device = progress.device.as_ref()?;
         self.overview.peers.iter().find(|it| it.device_id == device.id)
+    }
+
+    /// Returns one of the backlogs; `None` if it is unknown. **An empty one is never outdated**, and needs a folder that has
+    /// recorded its local changes.
+    pub(super) fn backlog(&self, pick: impl Fn(&Backlogs) -> Option<&Backlog>) -> Option<Backlog> {
+        let backlog = pick(self.facts.as_ref()?.backlogs.as_ref()?)
+            .cloned()
+            .unwrap_or_default();
+        let is_settled = self.has_current_facts && self.folder().state() == FolderState::InSync;
+        (backlog.paths() > 0 || is_settled).then_some(backlog)
     }
 
     /// Returns whether the folder is paused here or on a member, or a member is paused.
@@ -235,6 +273,7 @@ mod tests {
         };
         overview::view(
             &Report::Answered(now.into()),
+            &crate::folders::List::default(),
             &v1::Folder::default(),
             &Visitor::default(),
         )

@@ -7,6 +7,7 @@ use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, si
 
 use super::admin::MEMBERS;
 use super::devices::{self, Standing};
+use super::folders::List;
 use super::now::{self, Now};
 use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
@@ -19,7 +20,7 @@ const MAX_ROWS: usize = 20;
 const MAX_DEVICES: usize = 100;
 
 /// Returns the whole view; the script fetches it again and again.
-pub(super) fn view(report: &Report, listed: &v1::Folder, visitor: &Visitor) -> Markup {
+pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
     let Report::Answered(now) = report else {
         let about = if matches!(report, Report::Hung) {
             now::HUNG
@@ -50,7 +51,7 @@ pub(super) fn view(report: &Report, listed: &v1::Folder, visitor: &Visitor) -> M
                 div {
                     dt { "Size of all files" }
                     dd { (now.facts.as_ref().map_or_else(|| "\u{2026}".to_owned(), |facts| size(facts.bytes))) }
-                    dd.hint { (counted(folder.files_total, "item", "items")) " on this device" }
+                    @if let Some(facts) = &now.facts { dd.hint { (counted(facts.files, "file", "files")) } }
                 }
                 (ui::stat("To download", &size(now.bytes_to_download())))
                 (rates(now.rates(), now.status.limits))
@@ -69,11 +70,12 @@ pub(super) fn view(report: &Report, listed: &v1::Folder, visitor: &Visitor) -> M
                 section {
                     h2 { "This folder" }
                     dl.facts {
+                        @if list.label(listed) != listed.name { dt { "In commands" } dd { (listed.name) } }
                         dt { "Path" } dd { (escape(&folder.path)) }
                         @if now.is_loaded() { (facts::of_folder(visitor, listed, now)) }
                     }
                 }
-                (facts::of_device(&[now]))
+                (facts::of_device(list, &[now]))
                 @if let Some(graph) = &now.graph { (traffic(graph)) }
             }
         }
@@ -157,7 +159,7 @@ pub(super) fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Ma
 }
 
 fn members(now: &Now, visitor: &Visitor) -> Markup {
-    let others = Standing::all(now);
+    let others = Standing::all(now, visitor, None);
     html! {
         @if !others.is_empty() {
             section {

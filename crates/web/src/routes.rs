@@ -30,7 +30,6 @@ use super::sessions::Visitor;
 use super::{Server, adding, device, help, offers, origin, pausing, views};
 use crate::config::Origin;
 
-const STYLE: &str = concat!(include_str!("style.css"), include_str!("files.css"));
 const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
 const ICON: &str = include_str!("icon.svg");
 
@@ -84,7 +83,10 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     let (name, path) = folders::split(head.uri.path());
     let id = cookie(&head.headers, server.address).unwrap_or_default();
     match (&head.method, path) {
-        (&Method::GET, "/style.css") => return Ok(typed("text/css; charset=utf-8", STYLE)),
+        (&Method::GET, "/style.css") => {
+            let style = device::theme::stylesheet(&server.folders.info().theme);
+            return Ok(typed("text/css; charset=utf-8", style));
+        }
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),
         (&Method::GET, "/icon.svg") => return Ok(typed("image/svg+xml", ICON)),
         // The link works only once, so a link checker must not redeem it.
@@ -212,7 +214,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         folder: list
             .folders
             .first()
-            .filter(|_| list.is_single() && call.path == device::DEVICE),
+            .filter(|_| list.is_single() && call.path.starts_with(device::DEVICE)),
         visitor,
     };
     respond(&frame, reply)
@@ -243,7 +245,7 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     let reply = subject.answer(&call.path, call.form.as_ref()).await;
     let reply = match reply.or_else(|| help::page(&call.path, &call.query)) {
         Some(reply) => reply,
-        None => views::answer(site, folder, list.is_single(), call).await?,
+        None => views::answer(site, folder, list, call).await?,
     };
     let frame = Frame {
         server,

@@ -30,7 +30,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
             }
             div {
                 (section("Old versions", "versions.md#retention", versions))
-                (section("Name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
+                (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
     }
@@ -65,7 +65,7 @@ fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
         }
     };
     html! {
-        details { summary { "Use another name in this folder" } (visitor.form("/rename", &fields)) }
+        details { summary { "Use another device name in this folder" } (visitor.form("/rename", &fields)) }
         @if status.warnings.iter().any(|warning| warning.code == "RECOVERY_UNREAD") {
             div.acts { a.button.quiet href=(visitor.at("/recovery")) { (ui::icon("key")) "Back up the recovery phrase" } }
         } @else if status.role() == v1::Role::Owner {
@@ -78,7 +78,7 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
     html! {
         p { @if let Some(folder) = &status.folder { (escape(&folder.path)) } }
         div.acts {
-            a.button href=(visitor.at(sync_settings::EDIT)) { "Direction and sync options\u{2026}" }
+            a.button href=(visitor.at(sync_settings::EDIT)) { "Label, direction and options\u{2026}" }
             a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
             @if status.peers.is_some_and(|peers| peers.total > 0) {
                 a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave group\u{2026}" }
@@ -90,7 +90,13 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
 
 pub(super) async fn rename(site: &Site, form: &Query) -> Result<String, Status> {
     let name = form.text("name");
-    let notice = format!("This device is now called {}.", escape(name.as_bytes()));
+    let mut notice = format!("This device is now called {}.", escape(name.as_bytes()));
+    if super::device::members(site)
+        .iter()
+        .any(|other| other.name.eq_ignore_ascii_case(&name))
+    {
+        notice = ui::warning(&format!("{notice} Another device has the same name."));
+    }
     site.rpcs
         .rename_device(Request::new(v1::RenameDeviceRequest { name }))
         .await?;

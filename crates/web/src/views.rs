@@ -8,6 +8,7 @@ use maud::html;
 use p2p_sync_proto::v1;
 
 use super::dashboard::DASHBOARD;
+use super::folders::List;
 use super::frame::{self, QUESTIONS, Reply};
 use super::guard::Refusal;
 use super::now::Now;
@@ -25,7 +26,7 @@ const VIEW_PATIENCE: Duration = Duration::from_secs(30);
 pub(super) async fn answer(
     site: Option<Arc<Site>>,
     folder: &v1::Folder,
-    is_single: bool,
+    list: &List,
     mut call: Call,
 ) -> Result<Reply, Refusal> {
     let unavailable = |why| {
@@ -35,10 +36,11 @@ pub(super) async fn answer(
         )
     };
     if call.form.is_none() && matches!(&*call.path, "/" | "/now") {
-        return overview(site, folder, is_single, &call).await;
+        return overview(site, folder, list, &call).await;
     }
     let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
-    let is_limited = !is_single && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
+    let is_limited =
+        !list.is_single() && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
     let own = Arc::clone(&site);
     let reply = site.run(async move {
         match call.form.take() {
@@ -56,19 +58,19 @@ pub(super) async fn answer(
 async fn overview(
     site: Option<Arc<Site>>,
     folder: &v1::Folder,
-    is_single: bool,
+    list: &List,
     call: &Call,
 ) -> Result<Reply, Refusal> {
     let report = match site {
         None => Report::Starting,
         // As in `syncctl status`, a busy sole folder shows its last snapshot; systemd restarts the daemon if it hangs.
-        Some(site) if is_single => {
+        Some(site) if list.is_single() => {
             let own = Arc::clone(&site);
             Report::Answered(Arc::new(site.run(async move { Now::of(&own).await }).await??))
         }
         Some(site) => site.report(HUNG_AFTER).await,
     };
-    let view = overview::view(&report, folder, &call.visitor);
+    let view = overview::view(&report, list, folder, &call.visitor);
     if call.path == "/now" {
         return Ok(Reply::Raw(frame::page_of(&view)));
     }

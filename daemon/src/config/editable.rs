@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use p2p_sync_folder::free_space::Reserve;
 
-use super::{ConfigError, MaxSize, Settings, retention, values, web};
+use super::{ConfigError, MaxSize, Settings, monitoring, retention, scrub, values, web};
 use crate::network::with_port;
 use crate::support::address::{host_port, parse_address, port_of};
 
@@ -18,12 +18,21 @@ const SCAN_INTERVAL: &str = "folder.scan_interval";
 const MERGE_TEXTS: &str = "folder.merge_texts";
 const AUTOMATIC_LOCKS: &str = "lock.automatic";
 const RELAY: &str = "network.relay";
+const LABEL: &str = "folder.label";
+const KEEP_DELETED: &str = "versions.keep_deleted";
+const SCRUB_INTERVAL: &str = "folder.scrub_interval";
+const DOCUMENT_LOCKS: &str = "lock.documents";
+const DESKTOP: &str = "notify.desktop";
+const ABSENT_AFTER: &str = "notify.absent_after";
+const THEME: &str = "web.theme";
 const NAME: &str = "daemon.name";
 pub(crate) const PORT: &str = "network.port";
 const MDNS: &str = "network.mdns";
 const MAP_PORT: &str = "network.map_port";
 const WEB_LISTEN: &str = "web.listen";
 const DAY: u64 = 24 * 3_600;
+/// The maximum length of a label in characters.
+const MAX_LABEL: usize = 64;
 
 impl Settings {
     /// Returns a folder's values. Equal settings have equal texts, and [`Self::edit`] reads them back exactly.
@@ -59,7 +68,13 @@ impl Settings {
                     reserve => reserve.to_string(),
                 },
             ),
-            (SCAN_INTERVAL, format!("{}s", self.scan_interval.as_secs())),
+            (SCAN_INTERVAL, monitoring::duration_text(self.scan_interval)),
+            (LABEL, self.folders.label.clone()),
+            (KEEP_DELETED, self.keep_deleted.to_string()),
+            (SCRUB_INTERVAL, scrub::show(self.scrub_interval)),
+            (DOCUMENT_LOCKS, self.document_locks.to_string()),
+            (DESKTOP, self.folders.notifies_desktop.to_string()),
+            (ABSENT_AFTER, monitoring::duration_text(self.absent_after)),
             (MERGE_TEXTS, self.merge_texts.to_string()),
             (AUTOMATIC_LOCKS, self.automatic_locks.to_string()),
             (RELAY, self.relay.to_string()),
@@ -72,6 +87,13 @@ impl Settings {
             .collect()
     }
 
+    /// Returns those of [`Self::editable`] that can be defaults for new folders.
+    pub(crate) fn editable_defaults(&self) -> BTreeMap<String, String> {
+        let mut values = self.editable();
+        values.retain(|key, _| ![LABEL, MODE].contains(&key.as_str()));
+        values
+    }
+
     /// Like [`Self::editable`], for the device. The port is empty if the daemon chooses it.
     pub(crate) fn editable_of_device(&self) -> BTreeMap<String, String> {
         let port = self
@@ -82,6 +104,7 @@ impl Settings {
         [
             (PORT, port.map(|port| port.to_string()).unwrap_or_default()),
             (NAME, self.name.clone()),
+            (THEME, self.folders.theme.clone()),
             (MDNS, self.mdns.to_string()),
             (MAP_PORT, self.map_port.to_string()),
             (
@@ -112,6 +135,7 @@ impl Settings {
 
     pub(crate) fn may_keep_fewer_versions_than(&self, other: &Self) -> bool {
         self.keep_versions < other.keep_versions
+            || (other.keep_deleted && !self.keep_deleted)
             || match (self.max_versions, other.max_versions) {
                 (MaxSize::Bytes(own), MaxSize::Bytes(other)) => own < other,
                 (MaxSize::Percent(own), MaxSize::Percent(other)) => own < other,
@@ -147,6 +171,19 @@ impl Settings {
             MERGE_TEXTS => self.merge_texts = flag()?,
             AUTOMATIC_LOCKS => self.automatic_locks = flag()?,
             RELAY => self.relay = flag()?,
+            LABEL if text.chars().count() > MAX_LABEL || text.contains(char::is_control) => {
+                return Err(format!(
+                    "A label has at most {MAX_LABEL} characters, and no control characters"
+                ));
+            }
+            LABEL => text.clone_into(&mut self.folders.label),
+            KEEP_DELETED => self.keep_deleted = flag()?,
+            SCRUB_INTERVAL => self.scrub_interval = scrub::interval(Some(text)).map_err(explain)?,
+            DOCUMENT_LOCKS => self.document_locks = flag()?,
+            DESKTOP => self.folders.notifies_desktop = flag()?,
+            ABSENT_AFTER => self.absent_after = monitoring::absent_after(Some(text)).map_err(explain)?,
+            THEME if matches!(text, "" | "light" | "dark") => text.clone_into(&mut self.folders.theme),
+            THEME => return Err(format!("{text:?} is not a theme")),
             NAME => self.name = values::checked_name(text).map_err(explain)?,
             PORT if text.is_empty() => {}
             PORT => self.set_port(text)?,

@@ -24,6 +24,10 @@ pub struct Folders {
     pub(crate) lock_files: Vec<String>,
     /// `[notify] desktop`.
     pub(crate) notifies_desktop: bool,
+    /// What the web UI calls [`Settings::folder`]; empty for its name. Only the web UI sets this and the theme.
+    pub(crate) label: String,
+    /// `light`, `dark`, or empty to follow the browser.
+    pub(crate) theme: String,
     /// Whether [`Settings::folder`] is synced. The default path is not if other folders are declared instead.
     pub(crate) has_primary: bool,
     pub(crate) declared: BTreeMap<String, Settings>,

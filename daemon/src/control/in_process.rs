@@ -7,6 +7,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+use p2p_sync_daemon_api::backlog::Backlogs;
 use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload,
     UploadRequest, Uploaded, WriteError,
@@ -76,6 +77,11 @@ impl Queries for Rpcs {
     async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status> {
         let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
         Ok(convert::why(answer, &self.backend.status.borrow()))
+    }
+
+    async fn backlogs(&self) -> Result<Backlogs, Status> {
+        self.read_files(|reply| FilesCommand::Backlogs(self.health_report(), reply))
+            .await
     }
 
     async fn held_counts(&self, device: &str) -> Result<Vec<u64>, Status> {

@@ -89,6 +89,7 @@ pub struct Options {
 pub(crate) struct Shared {
     pub(crate) attachment: Attachment,
     pub(crate) limiter: Arc<Limiter>,
+    pub(crate) traffic: crate::sync::adapters::Traffic,
     pub(crate) lenders: crate::sync::adapters::lending::Lenders,
     pub(crate) offers: mpsc::Sender<ReceivedOffer>,
     pub(crate) notifications: broadcast::Sender<Notification>,

@@ -104,7 +104,9 @@ impl Running {
         let limits = StreamLimits {
             limiter,
             ends: places,
-            traffic: Arc::default(),
+            traffic: device
+                .map(|device| Arc::clone(&device.traffic))
+                .unwrap_or_default(),
         };
         network_service.limit_forwarded(limits.clone());
         for address in &options.peers {

@@ -73,6 +73,9 @@ impl Device {
         // Another daemon or an earlier release may have stopped syncing it.
         block_in_place(|| plan::mark_unsynced(plan.state_dir()))?;
         block_in_place(|| plan.forget_mode_override())?;
+        if !is_resumed {
+            self.copy_defaults(&plan)?;
+        }
         let folder = self.start_folder(plan, rebind).await?;
         let stored = self.change_registry(|contents| {
             contents

@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use p2p_sync_folder::word_file;
+use p2p_sync_folder::{free_space, word_file};
 use serde::{Deserialize, Serialize};
 use tokio::task::block_in_place;
 
@@ -34,7 +34,7 @@ struct Override {
     replaces: String,
 }
 
-fn file(state_dir: &Path) -> PathBuf {
+pub(super) fn file(state_dir: &Path) -> PathBuf {
     state_dir.join("overrides.json")
 }
 
@@ -85,6 +85,16 @@ impl Overrides {
         self.settings
             .retain(|key, it| configured.get(key).is_none_or(|value| *value == it.replaces));
         self
+    }
+
+    /// Returns the configured values with these overrides.
+    pub(super) fn over(self, mut configured: BTreeMap<String, String>) -> BTreeMap<String, String> {
+        configured.extend(self.settings.into_iter().map(|(key, it)| (key, it.value)));
+        configured
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.settings.is_empty()
     }
 
     pub(super) fn apply(&self, settings: &mut Settings) -> io::Result<()> {
@@ -171,7 +181,38 @@ impl Plan {
     }
 }
 
+/// Refuses a reserve that would stop every download.
+fn check_reserve(settings: &Settings) -> Result<(), FolderError> {
+    match std::fs::File::open(&settings.folder)
+        .ok()
+        .and_then(free_space::size_of)
+    {
+        Some((total, _)) if settings.min_free.of(total) >= total => Err(FolderError::Refused(format!(
+            "Cannot keep {} free on a disk of {}",
+            settings.min_free,
+            free_space::Size(total)
+        ))),
+        _ => Ok(()),
+    }
+}
+
 impl Device {
+    /// Two folders that look alike could make a user share the wrong one.
+    fn check_label(&self, own: &Plan, label: &str) -> Result<(), FolderError> {
+        let (folders, wanted) = (self.folders(), label.to_lowercase());
+        let mut others = folders
+            .iter()
+            .map(|folder| &folder.plan)
+            .filter(|plan| plan.name != own.name);
+        match others.find(|plan| plan.name == wanted || plan.label().to_lowercase() == wanted) {
+            Some(other) => Err(FolderError::Refused(format!(
+                "{} is already called {label}",
+                other.path().display()
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// Returns a folder's plan by the current configuration, without overrides.
     fn configured_plan(&self, name: &str) -> Result<Plan, FolderError> {
         let (folder, settings) = (self.folder(name)?, locked(&self.settings).clone());
@@ -185,10 +226,9 @@ impl Device {
     }
 
     pub(super) fn editable_settings(&self, name: &str) -> Result<BTreeMap<String, String>, FolderError> {
-        let mut values = self.configured_plan(name)?.settings.editable();
+        let values = self.configured_plan(name)?.settings.editable();
         let overrides = self.folder(name)?.plan.overrides.clone().unwrap_or_default();
-        values.extend(overrides.settings.into_iter().map(|(key, it)| (key, it.value)));
-        Ok(values)
+        Ok(overrides.over(values))
     }
 
     /// Stores the changes, and restarts the folder with them. Nothing changes if one is invalid.
@@ -211,12 +251,18 @@ impl Device {
         let edited = edit(before.clone(), &changes)?;
         if !may_prune && edited.may_keep_fewer_versions_than(&before) {
             return Err(FolderError::Refused(
-                "The new limits may permanently delete old versions. Confirm that below, and save again"
+                "The new limits may permanently delete old versions. Tick the box below to confirm that, and save again"
                     .to_owned(),
             ));
         }
         if edited.editable() == current {
             return Ok(());
+        }
+        if edited.folders.label != before.folders.label {
+            self.check_label(&folder.plan, &edited.folders.label)?;
+        }
+        if edited.min_free != before.min_free {
+            block_in_place(|| check_reserve(&edited))?;
         }
         let mode = edited.folders.mode;
         if mode != folder.plan.settings.folders.mode && states::is_read_only(plan.state_dir()) {

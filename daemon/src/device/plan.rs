@@ -104,6 +104,14 @@ impl Plan {
         }
     }
 
+    /// Returns what the web UI calls the folder.
+    pub(super) fn label(&self) -> &str {
+        match &*self.settings.folders.label {
+            "" => &self.name,
+            label => label,
+        }
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.settings.folder
     }

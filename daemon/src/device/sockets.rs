@@ -1,10 +1,9 @@
 //! The device's control socket, and the sockets named after each folder that older clients look for.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
-use p2p_sync_daemon_web::{FolderSource, Pages, Site};
+use p2p_sync_daemon_web::Pages;
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::{error_chain, word_file};
 use p2p_sync_proto::socket_path::{SOCKET_RECORD, folder_socket_name};
@@ -156,52 +155,6 @@ impl Device {
                 tracing::error!(error = error_chain(&error), "The control socket failed");
             }
         })
-    }
-}
-
-#[tonic::async_trait]
-impl FolderSource for FolderRpcs {
-    fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, tonic::Status> {
-        Ok(self.device()?.editable_settings(name)?)
-    }
-
-    async fn edit_settings(
-        &self,
-        name: &str,
-        changes: tonic::Request<BTreeMap<String, String>>,
-        may_prune: bool,
-    ) -> Result<(), tonic::Status> {
-        crate::control::require_own_user(&changes, "change a folder's mode, retention or addresses")?;
-        let (device, name) = (self.device()?, name.to_owned());
-        super::rpc::detached(
-            async move { device.edit_settings(&name, changes.into_inner(), may_prune).await },
-        )
-        .await
-    }
-
-    async fn device_settings(
-        &self,
-    ) -> Result<(BTreeMap<String, String>, p2p_sync_proto::v1::WebAccess), tonic::Status> {
-        let device = self.device()?;
-        let values = locked(&device.overridden).editable_of_device();
-        Ok((values, device.web_access.describe().await))
-    }
-
-    async fn edit_device(
-        &self,
-        changes: tonic::Request<BTreeMap<String, String>>,
-        password: Option<String>,
-    ) -> Result<(), tonic::Status> {
-        crate::control::require_own_user(
-            &changes,
-            "change the device's name, network settings or remote access",
-        )?;
-        let device = self.device()?;
-        super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
-    }
-
-    fn site(&self, name: &str) -> Option<Arc<Site>> {
-        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.site)
     }
 }
 

@@ -268,6 +268,11 @@ impl Supervisor {
             attachment: place.attachment.clone(),
             limiter: Arc::clone(&device.limiter),
             lenders: device.lenders.clone(),
+            traffic: Arc::clone(
+                locked(&device.traffic)
+                    .entry(settings.state_dir.clone())
+                    .or_default(),
+            ),
             offers: device.offers.clone(),
             notifications: folder.notifications.clone(),
             mode: settings.folders.mode,

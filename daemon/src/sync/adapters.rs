@@ -239,13 +239,15 @@ impl StreamSource for SwarmStreams {
     }
 }
 
+/// The bytes that have passed, by device.
+pub(crate) type Traffic = Arc<Mutex<BTreeMap<DeviceId, Arc<Both<AtomicU64>>>>>;
+
 /// The limits as the network's streams need them. Every stream of contents passes here, whoever opened it.
 #[derive(Debug, Clone)]
 pub(crate) struct StreamLimits {
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) ends: watch::Receiver<Ends>,
-    /// The bytes that have passed, by device.
-    pub(crate) traffic: Arc<Mutex<BTreeMap<DeviceId, Arc<Both<AtomicU64>>>>>,
+    pub(crate) traffic: Traffic,
 }
 
 impl StreamLimits {

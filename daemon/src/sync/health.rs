@@ -2,6 +2,7 @@
 //!
 //! The event loop publishes a [`Report`]; the control API and the metrics read it. Nothing here affects sync.
 
+mod backlog;
 mod disks;
 mod presence;
 
@@ -65,6 +66,8 @@ pub(crate) struct DeviceHealth {
     pub(crate) last_error: Option<DialFailure>,
     /// Other devices' events since it last confirmed being up to date; `None` if it never did.
     pub(crate) events_behind: Option<u64>,
+    /// The events that it had then.
+    pub(crate) confirmed: Option<Arc<LogSizes>>,
     /// Whether it has been offline for longer than `notify.absent_after`.
     pub(crate) is_absent: bool,
     /// Empty while it is offline.

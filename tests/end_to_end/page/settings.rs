@@ -42,24 +42,31 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
     let (browser, address) = (Browser::open(&anna)?, format!("127.0.0.1:{}", free_port()?));
     browser.answer(
         EDIT,
-        &format!("prune=1&versions.keep=90d&versions.max_size=2GiB&network.peers={address}"),
+        &format!("prune=1&versions.keep=90&versions.keep.unit=days&versions.max_size=2&versions.max_size.unit=GiB&network.peers={address}"),
     )?;
     browser.answer(
         EDIT,
-        "folder.min_free=1500B&folder.scan_interval=2m&lock.automatic=false",
+        "folder.min_free=1500&folder.min_free.unit=bytes&folder.scan_interval=120&folder.scan_interval.unit=seconds&lock.automatic=false",
     )?;
-    browser.answer(EDIT, "folder.merge_texts=false")?;
+    browser.answer(EDIT, "folder.merge_texts=false&versions.keep_deleted=true")?;
     wait_for(
-        &["1500B", "120s", r#"was.folder.merge_texts" value="false"#],
+        &[
+            "1500B",
+            r#"value="2m""#,
+            r#"was.folder.merge_texts" value="false"#,
+        ],
         || browser.get(EDIT),
     )?;
     for refused in [
-        "prune=1&versions.keep=1d&versions.max_size=50",
-        "versions.keep=1d",
-        "prune=1&versions.keep=6m",
-        "versions.max_size=1GiB",
+        "prune=1&versions.keep=1&versions.keep.unit=days&versions.max_size=50",
+        "versions.keep=1&versions.keep.unit=days",
+        "prune=1&versions.keep=6m&versions.keep.unit=days",
+        "prune=1&versions.keep=&versions.keep.unit=days",
+        "versions.max_size=1&versions.max_size.unit=GiB",
+        "versions.keep_deleted=false",
+        "folder.min_free=9999&folder.min_free.unit=TiB",
     ] {
-        browser.answer(EDIT, refused)?;
+        ensure!(browser.send(EDIT, refused)?.contains("notice bad"), "{refused}");
     }
     wait_for(&["90 days, in up to 2.0 GiB"], || browser.get("/settings"))?;
     ensure!(browser.get(EDIT)?.contains(&format!(">{address}</textarea>")));
@@ -71,4 +78,59 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+#[test]
+fn defaults_reach_only_new_folders() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    let add = |anna: &Device, name: &str| {
+        anna.ctl_ok([
+            "folder",
+            "add",
+            &anna.folder().with_file_name(name).to_string_lossy(),
+        ])
+    };
+    add(&anna, "old")?;
+    anna.ctl_ok(["folder", "remove", "old"])?;
+    Browser::open(&anna)?.answer(
+        "/this-device/defaults",
+        "versions.keep=2&versions.keep.unit=weeks",
+    )?;
+    add(&anna, "old")?;
+    add(&anna, "new")?;
+    Browser::open(&anna)?.answer("/this-device/defaults", "versions.keep=3&versions.keep.unit=days")?;
+    anna.restart()?;
+    add(&anna, "newer")?;
+    let browser = Browser::open(&anna)?;
+    for (name, days) in [("folder", 30), ("old", 30), ("new", 14), ("newer", 3)] {
+        wait_for(&[&format!("kept for {days} days")], || {
+            browser.get(&format!("/folder/{name}/settings"))
+        })?;
+    }
+    fs::write(anna.state().join("defaults.json"), "{")?;
+    ensure!(add(&anna, "last").is_err_and(|error| format!("{error:#}").contains("defaults.json")));
+    Ok(())
+}
+
+#[test]
+fn a_label_is_unique_and_leaves_the_name_for_commands() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    let (browser, path) = (Browser::open(&anna)?, anna.folder().with_file_name("dcim"));
+    browser.answer(EDIT, "folder.label=B%C3%BCro+%3C1%3E")?;
+    browser.answer("/add", &format!("path={}&name=Family+Photos", path.display()))?;
+    for taken in ["family+photos", "family-photos"] {
+        ensure!(
+            browser
+                .send(EDIT, &format!("folder.label={taken}"))?
+                .contains("already called")
+        );
+    }
+    anna.restart()?;
+    let page = Browser::open(&anna)?.get("/folders")?;
+    ensure!(
+        page.contains("B\u{fc}ro &lt;1&gt;") && page.contains("Family Photos"),
+        "{page}"
+    );
+    anna.ctl_ok(["--folder", "folder", "status"])?;
+    anna.ctl_ok(["--folder", "family-photos", "status"]).map(drop)
 }

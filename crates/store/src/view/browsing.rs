@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use p2p_sync_core::fold::Version;
+use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Installed};
 use rusqlite::Row;
@@ -87,6 +87,23 @@ impl StoreView {
                 if !each(path_column(row, 0)?, entry(row, 1)?) {
                     break;
                 }
+            }
+            Ok(())
+        });
+    }
+
+    /// Passes every path with its state, including deleted ones.
+    #[doc(hidden)] // Internal.
+    pub fn for_each_state(&self, mut each: impl FnMut(&RelPath, &PathState)) {
+        self.read("all paths", |c| {
+            let mut statement =
+                c.prepare_cached("SELECT path, state FROM paths WHERE path > ?1 AND path < ?2")?;
+            let mut rows = statement.query(range_below(None))?;
+            while let Some(row) = rows.next()? {
+                each(
+                    &path_column(row, 0)?,
+                    &read_path_state(row.get_ref(1)?.as_blob()?)?,
+                );
             }
             Ok(())
         });

@@ -6,16 +6,16 @@ use p2p_sync_proto::v1::{Elsewhere, FolderState};
 use p2p_sync_proto::words::{device_text, listed};
 
 use super::{Row, Shared};
-use crate::attention;
 use crate::now::Now;
 use crate::ui::{self, Mood};
+use crate::{attention, facts};
 
 pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Markup {
     let folders = |test: fn(&Now) -> bool| {
         listed(
             rows.iter()
                 .filter(|row| row.now().is_some_and(test))
-                .map(|row| row.folder.name.clone())
+                .map(|row| row.label.clone())
                 .collect(),
         )
     };
@@ -23,11 +23,17 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
         .iter()
         .map(|it| &it.standing)
         .filter(|it| it.mood != Mood::Well);
+    let paused = folders(|now| now.folder().state() == FolderState::Paused);
+    let paused_devices = others
+        .clone()
+        .filter(|it| it.has_pause())
+        .map(|it| device_text(&it.device));
+    let any_paused = paused.clone().or(listed(paused_devices.collect()));
+    let unsent = rows
+        .iter()
+        .filter_map(|row| Some(format!("{} in {}", facts::unsent(row.now()?)?, row.label)));
     let notes = [
-        (
-            "Paused",
-            folders(|now| now.folder().state() == FolderState::Paused),
-        ),
+        ("Paused", paused.clone()),
         (
             "Other devices",
             listed(
@@ -37,14 +43,10 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
             ),
         ),
         (
-            "Changes stay on this device in",
-            folders(|now| {
-                matches!(
-                    now.progress.elsewhere(),
-                    Elsewhere::Alone | Elsewhere::NobodyConnected
-                )
-            }),
+            "Not shared yet",
+            folders(|now| now.progress.elsewhere() == Elsewhere::Alone),
         ),
+        ("Not yet delivered to any device", listed(unsent.collect())),
         (
             "Files cannot be locked in",
             folders(|now| {
@@ -57,9 +59,10 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
     let (mood, headline) = match problems {
         1.. => (Mood::Look, attention::headline(problems)),
         0 if !all(|mood| mood != Mood::Busy) => (Mood::Busy, "Syncing".to_owned()),
-        0 if rows.iter().filter_map(Row::now).any(Now::has_pause) => {
-            (Mood::Idle, "Something is paused".to_owned())
-        }
+        0 if rows.iter().filter_map(Row::now).any(Now::has_pause) => (
+            Mood::Idle,
+            any_paused.map_or_else(|| "Paused".to_owned(), |names| format!("Paused: {names}")),
+        ),
         0 if devices.iter().any(|it| !it.standing.is_connected()) => {
             (Mood::Idle, "Waiting for offline devices".to_owned())
         }
@@ -68,12 +71,15 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
         }
         0 => (Mood::Idle, "No problems found".to_owned()),
     };
+    let lines = notes
+        .into_iter()
+        .filter_map(|(label, names)| Some(format!("{label}: {}", names?)));
     html! {
         section.verdict {
             (ui::tile(mood, mood.icon()))
             div.heading { div {
                 h2 { (headline) }
-                @for (label, names) in notes { @if let Some(names) = names { p { (label) ": " (names) } } }
+                @for line in lines.filter(|line| *line != headline) { p { (line) } }
             } }
         }
     }

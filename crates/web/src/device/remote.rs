@@ -31,7 +31,7 @@ pub(super) fn section(visitor: &Visitor, access: &v1::WebAccess) -> Markup {
             input id=(name) name=(name) type="password" minlength="8" autocomplete="new-password"
                 placeholder=[access.has_password.then_some("Unchanged")];
         }
-        p.hint { "At least 8 characters. Whoever knows it can read and change your files. A change signs out all remote browsers." }
+        p.hint { "At least 8 characters. It gives full access to your files. A change signs out all remote browsers." }
         button { "Save remote access" }
     };
     html! {

@@ -1,12 +1,14 @@
 //! Requests of the file browser: listings from the ledger, reading versions, and uploads.
 
 use std::io;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::LockReport;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+use p2p_sync_daemon_api::backlog::Backlogs;
 pub(crate) use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Listed, MAX_MATCHES, NameFilter, OpenVersion, RestorePreview, Upload,
     UploadRequest, Uploaded,
@@ -15,6 +17,7 @@ use tokio::sync::oneshot;
 
 use super::history::Pick;
 use super::{ControlError, ReplyTo};
+use crate::sync::health::Report;
 
 pub(crate) type UploadReply<T> = oneshot::Sender<Result<T, UploadError>>;
 
@@ -44,6 +47,8 @@ pub(crate) enum FilesCommand {
         limit: usize,
         reply: ReplyTo<Vec<Deleted>>,
     },
+    /// Count the changes that the members of a report have not confirmed.
+    Backlogs(Arc<Report>, ReplyTo<Backlogs>),
     /// Look up the SMB user who saved each version.
     SavedBy(Vec<Option<Dot>>, ReplyTo<Vec<Option<String>>>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),

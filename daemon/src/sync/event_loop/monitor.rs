@@ -125,6 +125,7 @@ impl Monitor {
                 last_seen: self.presence.last_seen(device),
                 last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
                 events_behind: self.presence.events_behind(device, &self.logs),
+                confirmed: self.presence.confirmed(device),
                 is_absent: self.presence.is_absent(device, limit, wall, now),
                 identity: peer
                     .filter(|_| member.is_connected)

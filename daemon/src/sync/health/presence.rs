@@ -7,6 +7,7 @@
 //! file only loses this history: no device then counts as having confirmed anything.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::ids::{DeviceId, Dot, GroupId, ShortId};
@@ -46,7 +47,7 @@ pub(crate) struct Presence {
 struct Member {
     known_since: u64,
     last_seen: Option<u64>,
-    confirmed: Option<LogSizes>,
+    confirmed: Option<Arc<LogSizes>>,
     /// When it was last connected or added in this run, by a clock that cannot be set.
     present_at: Option<Instant>,
 }
@@ -88,7 +89,8 @@ impl Presence {
                 last_seen: stored.last_seen,
                 confirmed: stored
                     .confirmed
-                    .and_then(|logs| logs.into_iter().map(size).collect()),
+                    .and_then(|logs| logs.into_iter().map(size).collect())
+                    .map(Arc::new),
                 present_at: None,
             };
             presence.members.insert(DeviceId::from_hex(&id).ok()?, member);
@@ -106,7 +108,7 @@ impl Presence {
             let stored = StoredMember {
                 known_since: member.known_since,
                 last_seen: member.last_seen,
-                confirmed: member.confirmed.as_ref().map(hex),
+                confirmed: member.confirmed.as_deref().map(hex),
             };
             (device.to_hex(), stored)
         });
@@ -149,8 +151,8 @@ impl Presence {
         member.present_at = Some(now);
         let is_first = member.last_seen.replace(seconds).is_none();
         save_after(if is_first { Duration::ZERO } else { IDLE_SAVE });
-        if sighting.is_in_sync && member.confirmed.as_ref() != Some(logs) {
-            member.confirmed = Some(logs.clone());
+        if sighting.is_in_sync && member.confirmed.as_deref() != Some(logs) {
+            member.confirmed = Some(Arc::new(logs.clone()));
             save_after(BUSY_SAVE);
         }
     }
@@ -190,17 +192,21 @@ impl Presence {
         )
     }
 
-    /// Returns whether a member wrote a version, or was up to date after this device had it.
-    pub(crate) fn has_confirmed(&self, device: &DeviceId, dot: Dot) -> bool {
-        let confirmed = self
-            .members
-            .get(device)
-            .and_then(|member| member.confirmed.as_ref());
-        dot.device == device.short()
-            || confirmed
-                .and_then(|logs| logs.get(&dot.device))
-                .is_some_and(|size| dot.seq < *size)
+    pub(crate) fn confirmed(&self, device: &DeviceId) -> Option<Arc<LogSizes>> {
+        self.members.get(device)?.confirmed.clone()
     }
+
+    pub(crate) fn has_confirmed(&self, device: &DeviceId, dot: Dot) -> bool {
+        has_confirmed(device, self.confirmed(device).as_deref(), dot)
+    }
+}
+
+/// Returns whether a member wrote a version, or was up to date after this device had it.
+pub(super) fn has_confirmed(device: &DeviceId, confirmed: Option<&LogSizes>, dot: Dot) -> bool {
+    dot.device == device.short()
+        || confirmed
+            .and_then(|logs| logs.get(&dot.device))
+            .is_some_and(|size| dot.seq < *size)
 }
 
 #[cfg(test)]

@@ -34,6 +34,9 @@ impl History {
                     let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
                     answer(reply, this.query(list)).await;
                 }
+                FilesCommand::Backlogs(report, reply) => {
+                    answer(reply, this.query(move |view| report.backlogs(view))).await;
+                }
                 FilesCommand::SavedBy(dots, reply) => {
                     answer(
                         reply,

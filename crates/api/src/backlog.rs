@@ -1,0 +1,66 @@
+//! The changes that other members have not confirmed.
+//!
+//! These are upper bounds: a member may have synced with a third one since, may exclude a directory, or may have a renamed
+//! file's content already.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use p2p_sync_core::fold::Version;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::time::Hlc;
+use p2p_sync_core::tree::Node;
+
+/// Changes that are named; the rest is counted.
+const MAX_NAMED: usize = 50;
+
+#[derive(Debug, Default)]
+pub struct Backlogs {
+    /// By device id in hexadecimal. A member that has confirmed every event has no entry.
+    pub members: BTreeMap<String, Backlog>,
+    /// What no member has confirmed.
+    pub unsent: Backlog,
+}
+
+/// Counts each path once, by its newest unconfirmed version.
+#[derive(Debug, Clone, Default)]
+pub struct Backlog {
+    pub files: u64,
+    pub bytes: u64,
+    pub deletions: u64,
+    /// Directories and links.
+    pub others: u64,
+    /// The newest changes, the oldest of them first.
+    pub newest: BTreeSet<(Hlc, RelPath, Change)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Change {
+    File { size: u64 },
+    Directory,
+    Link,
+    Deletion,
+}
+
+impl Backlog {
+    #[must_use]
+    pub const fn paths(&self) -> u64 {
+        self.files + self.deletions + self.others
+    }
+
+    pub fn add(&mut self, path: &RelPath, version: &Version) {
+        let (count, change) = match version.node() {
+            Some(&Node::File { size, .. }) => {
+                self.bytes = self.bytes.saturating_add(size);
+                (&mut self.files, Change::File { size })
+            }
+            Some(Node::Dir) => (&mut self.others, Change::Directory),
+            Some(Node::Link { .. }) => (&mut self.others, Change::Link),
+            None => (&mut self.deletions, Change::Deletion),
+        };
+        *count += 1;
+        self.newest.insert((version.hlc, path.clone(), change));
+        if self.newest.len() > MAX_NAMED {
+            self.newest.pop_first();
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The sync options, with their labels and hints.
+
+use super::quantity::{LONG_TIMES, Quantity, SHORT_TIMES, SIZES};
+
+pub(crate) const LABEL: &str = "folder.label";
+
+pub(super) struct Field {
+    pub(super) key: &'static str,
+    pub(super) label: &'static str,
+    pub(super) hint: &'static str,
+    pub(super) input: Input,
+}
+
+pub(super) enum Input {
+    Text,
+    Lines,
+    Switch,
+    Direction,
+    Quantity(Quantity),
+}
+
+/// Each mode's value and label, and the effect of changing to it.
+pub(super) const MODES: [(&str, &str, &str); 3] = [
+    (
+        "send-receive",
+        "Send and receive",
+        "Changes sync in both directions, including files that are only here so far.",
+    ),
+    (
+        "send-only",
+        "Send only",
+        "This device's files, edits and deletions are sent. Other devices' changes are not applied.",
+    ),
+    (
+        "receive-only",
+        "Receive only",
+        "New files stay on this device. Edits and deletions made here are undone.",
+    ),
+];
+
+pub(super) const GROUPS: [(&str, &[Field]); 6] = [
+    ("General", GENERAL),
+    ("Old versions", RETENTION),
+    ("Working together", SHARING),
+    ("Notifications", NOTIFICATIONS),
+    ("Disk", DISK),
+    ("Connections", CONNECTIONS),
+];
+
+const GENERAL: &[Field] = &[
+    Field {
+        key: LABEL,
+        label: "Label",
+        hint: "What these pages call the folder. Its directory and its name in commands do not change.",
+        input: Input::Text,
+    },
+    Field {
+        key: "folder.mode",
+        label: "Direction",
+        hint: "",
+        input: Input::Direction,
+    },
+];
+
+pub(super) const RETENTION: &[Field] = &[
+    Field {
+        key: "versions.keep",
+        label: "Keep old versions for",
+        hint: "Older versions are deleted permanently.",
+        input: Input::Quantity(Quantity::of(LONG_TIMES)),
+    },
+    Field {
+        key: "versions.max_size",
+        label: "Space for old versions",
+        hint: "Versions beyond it are deleted permanently, intermediate saves first.",
+        input: Input::Quantity(Quantity::of(SIZES)),
+    },
+    Field {
+        key: "versions.keep_deleted",
+        label: "Keep deleted files forever",
+        hint: "The last version of each file that another device deletes is exempt from these limits.",
+        input: Input::Switch,
+    },
+];
+
+const SHARING: &[Field] = &[
+    Field {
+        key: "folder.merge_texts",
+        label: "Merge text edits that do not overlap",
+        hint: "To stop merges, untick this on every device.",
+        input: Input::Switch,
+    },
+    Field {
+        key: "lock.automatic",
+        label: "Lock files automatically while they change",
+        hint: "Such a lock ends 30 seconds after the last change.",
+        input: Input::Switch,
+    },
+    Field {
+        key: "lock.documents",
+        label: "Lock documents while they are open",
+        hint: "For office, CAD and other known programs. Needs automatic locks.",
+        input: Input::Switch,
+    },
+];
+
+const NOTIFICATIONS: &[Field] = &[
+    Field {
+        key: "notify.desktop",
+        label: "Show desktop notifications",
+        hint: "For conflicts and whatever else needs you. The system service cannot show them.",
+        input: Input::Switch,
+    },
+    Field {
+        key: "notify.absent_after",
+        label: "Warn when a device has been offline for",
+        hint: "0 turns the warning off.",
+        input: Input::Quantity(Quantity::of(LONG_TIMES)),
+    },
+];
+
+const DISK: &[Field] = &[
+    Field {
+        key: "folder.min_free",
+        label: "Disk space to keep free",
+        hint: "Downloads wait below it. Empty means 1% of the disk, at most 1 GiB.",
+        input: Input::Quantity(Quantity {
+            units: SIZES,
+            is_optional: true,
+            zero: Some("0"),
+        }),
+    },
+    Field {
+        key: "folder.scrub_interval",
+        label: "Check files for damage every",
+        hint: "Damaged files are repaired from other devices. 0 turns the check off.",
+        input: Input::Quantity(Quantity {
+            units: LONG_TIMES,
+            is_optional: false,
+            zero: Some("off"),
+        }),
+    },
+    Field {
+        key: "folder.scan_interval",
+        label: "Scan interval",
+        hint: "At most an hour. Used only where changes cannot be watched, as on network shares.",
+        input: Input::Quantity(Quantity::of(SHORT_TIMES)),
+    },
+];
+
+const CONNECTIONS: &[Field] = &[
+    Field {
+        key: "network.peers",
+        label: "Addresses of other devices",
+        hint: "One per line, such as nas.example.org:22010, for members that are not found automatically.",
+        input: Input::Lines,
+    },
+    Field {
+        key: "network.relay",
+        label: "Use relays, and relay for other members",
+        hint: "A relay forwards encrypted traffic between members that cannot connect directly.",
+        input: Input::Switch,
+    },
+    Field {
+        key: "network.relays",
+        label: "Relays",
+        hint: "One per line, as the relay prints it.",
+        input: Input::Lines,
+    },
+];

@@ -1,0 +1,103 @@
+//! Converts between a configured time or size, such as `30d`, and a number with a menu of units.
+
+use maud::{Markup, html};
+
+/// Each unit's name, and its amount in a unit of the configuration. Months and years are rounded up, so that versions are never
+/// kept for less time than was asked.
+const UNITS: [(&str, u64, &str); 13] = [
+    ("seconds", 1, "s"),
+    ("minutes", 1, "m"),
+    ("hours", 1, "h"),
+    ("days", 1, "d"),
+    ("weeks", 7, "d"),
+    ("months", 31, "d"),
+    ("years", 366, "d"),
+    ("bytes", 1, "B"),
+    ("KiB", 1, "KiB"),
+    ("MiB", 1, "MiB"),
+    ("GiB", 1, "GiB"),
+    ("TiB", 1, "TiB"),
+    ("% of the disk", 1, "%"),
+];
+
+// The first of each list is preselected if the value has no unit.
+pub(super) const SHORT_TIMES: &[&str] = &["seconds", "minutes", "hours"];
+pub(super) const LONG_TIMES: &[&str] = &["days", "hours", "weeks", "months", "years"];
+pub(super) const SIZES: &[&str] = &["GiB", "MiB", "TiB", "% of the disk"];
+
+pub(super) struct Quantity {
+    pub(super) units: &'static [&'static str],
+    pub(super) is_optional: bool,
+    /// How the configuration spells zero, if not with a unit.
+    pub(super) zero: Option<&'static str>,
+}
+
+impl Quantity {
+    pub(super) const fn of(units: &'static [&'static str]) -> Self {
+        Self {
+            units,
+            is_optional: false,
+            zero: None,
+        }
+    }
+
+    /// Returns the number, and the name of the largest unit that divides it.
+    pub(super) fn split(&self, value: &str) -> (String, &'static str) {
+        let value = if Some(value) == self.zero { "0" } else { value };
+        let mut fitting = UNITS.iter().filter_map(|(name, factor, suffix)| {
+            let number: u64 = value.strip_suffix(suffix)?.parse().ok()?;
+            (number.max(1).is_multiple_of(*factor)).then(|| ((number / factor).to_string(), *name))
+        });
+        fitting
+            .next_back()
+            .unwrap_or_else(|| (value.to_owned(), self.units[0]))
+    }
+
+    /// The inverse of [`Self::split`].
+    pub(super) fn join(&self, number: &str, unit: &str) -> Option<String> {
+        if number.is_empty() {
+            return self.is_optional.then(String::new);
+        }
+        let (_, factor, suffix) = UNITS.iter().find(|(name, ..)| *name == unit)?;
+        Some(
+            match (number.parse::<u64>().ok()?.checked_mul(*factor)?, self.zero) {
+                (0, Some(zero)) => zero.to_owned(),
+                (amount, _) => format!("{amount}{suffix}"),
+            },
+        )
+    }
+
+    /// Lists the usual units and the chosen one.
+    pub(super) fn options(&self, chosen: &str) -> Markup {
+        let offered = UNITS
+            .iter()
+            .filter(|(name, ..)| *name == chosen || self.units.contains(name));
+        html! { @for (name, ..) in offered { option selected[*name == chosen] { (name) } } }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_untouched_field_keeps_its_value() {
+        let quantity = Quantity {
+            units: SIZES,
+            is_optional: true,
+            zero: Some("off"),
+        };
+        for value in ["", "off", "90m", "30d", "14d", "93d", "1500B", "3KiB", "25%"] {
+            let (number, unit) = quantity.split(value);
+            assert_eq!(quantity.join(&number, unit).as_deref(), Some(value));
+            assert!(quantity.options(unit).0.contains("selected"), "{value}");
+        }
+    }
+
+    #[test]
+    fn a_missing_or_invalid_number_never_means_zero() {
+        for number in ["", "-1", "0.5", "1e3", "18446744073709551615"] {
+            assert_eq!(Quantity::of(LONG_TIMES).join(number, "years"), None, "{number}");
+        }
+    }
+}

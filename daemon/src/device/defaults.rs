@@ -1,0 +1,65 @@
+//! The web UI's defaults for new folders.
+//!
+//! They are [`Overrides`] in a file beside the list of folders, and are copied into each new state. **A change never reaches an
+//! existing state**, where a shorter retention would erase old versions.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use tokio::task::block_in_place;
+
+use super::overrides::{self, Overrides};
+use super::plan::Plan;
+use super::{Device, FolderError, locked, registry};
+use crate::config::Settings;
+use crate::daemon::{DaemonError, make_private_dir};
+
+fn file(settings: &Settings) -> PathBuf {
+    registry::sibling(&settings.folders.registry, "defaults")
+}
+
+fn load(settings: &Settings) -> Result<Overrides, DaemonError> {
+    let path = file(settings);
+    block_in_place(|| Overrides::load(&path, &settings.editable_defaults()))
+        .map_err(|source| DaemonError::Overrides { path, source })
+}
+
+fn store(mut overrides: Overrides, path: PathBuf) -> Result<(), DaemonError> {
+    block_in_place(|| {
+        path.parent().map_or(Ok(()), make_private_dir)?;
+        overrides
+            .write(&path)
+            .map_err(|source| DaemonError::Overrides { path, source })
+    })
+}
+
+impl Device {
+    pub(super) fn defaults(&self) -> Result<BTreeMap<String, String>, FolderError> {
+        let settings = locked(&self.settings).clone();
+        Ok(load(&settings)?.over(settings.editable_defaults()))
+    }
+
+    /// Nothing changes if one value is invalid.
+    pub(super) async fn edit_defaults(&self, changes: BTreeMap<String, String>) -> Result<(), FolderError> {
+        let _changing = self.begin_change().await?;
+        let mut edited = locked(&self.settings).clone();
+        let configured = edited.editable_defaults();
+        for (key, value) in self.defaults()?.iter().chain(&changes) {
+            edited.edit(key, value).map_err(FolderError::Refused)?;
+        }
+        Ok(store(
+            Overrides::between(configured, edited.editable_defaults()),
+            file(&edited),
+        )?)
+    }
+
+    /// Gives the defaults to a folder that has no state yet.
+    pub(super) fn copy_defaults(&self, plan: &Plan) -> Result<(), DaemonError> {
+        let settings = locked(&self.settings).clone();
+        let (defaults, own) = (load(&settings)?, overrides::file(plan.state_dir()));
+        if defaults.is_empty() || own.exists() {
+            return Ok(());
+        }
+        store(defaults, own)
+    }
+}

@@ -1,0 +1,88 @@
+//! The calls to the device that only the web UI makes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use p2p_sync_daemon_web::{DeviceInfo, FolderSource, Site};
+
+use super::rpc::FolderRpcs;
+use super::{locked, plan};
+use crate::config::folders::{check_name, name_for};
+
+#[tonic::async_trait]
+impl FolderSource for FolderRpcs {
+    fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, tonic::Status> {
+        Ok(self.device()?.editable_settings(name)?)
+    }
+
+    async fn edit_settings(
+        &self,
+        name: &str,
+        changes: tonic::Request<BTreeMap<String, String>>,
+        may_prune: bool,
+    ) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&changes, "change a folder's mode, retention or addresses")?;
+        let (device, name) = (self.device()?, name.to_owned());
+        super::rpc::detached(
+            async move { device.edit_settings(&name, changes.into_inner(), may_prune).await },
+        )
+        .await
+    }
+
+    async fn device_settings(
+        &self,
+    ) -> Result<(BTreeMap<String, String>, p2p_sync_proto::v1::WebAccess), tonic::Status> {
+        let device = self.device()?;
+        let values = locked(&device.overridden).editable_of_device();
+        Ok((values, device.web_access.describe().await))
+    }
+
+    async fn edit_device(
+        &self,
+        changes: tonic::Request<BTreeMap<String, String>>,
+        password: Option<String>,
+    ) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(
+            &changes,
+            "change the device's name, network settings or remote access",
+        )?;
+        let device = self.device()?;
+        super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
+    }
+
+    fn defaults(&self) -> Result<BTreeMap<String, String>, tonic::Status> {
+        Ok(self.device()?.defaults()?)
+    }
+
+    async fn edit_defaults(
+        &self,
+        changes: tonic::Request<BTreeMap<String, String>>,
+    ) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&changes, "change the defaults for new folders")?;
+        Ok(self.device()?.edit_defaults(changes.into_inner()).await?)
+    }
+
+    fn name_for(&self, label: &str) -> Result<String, tonic::Status> {
+        if label.is_empty() || check_name(label).is_ok() {
+            return Ok(label.to_owned());
+        }
+        let device = self.device()?;
+        Ok(plan::unique(&name_for(label), |name| device.folder(name).is_ok()))
+    }
+
+    fn info(&self) -> Option<DeviceInfo> {
+        let device = self.device.upgrade()?;
+        let folders = device.folders().into_iter();
+        Some(DeviceInfo {
+            labels: folders
+                .map(|it| (it.plan.name.clone(), it.plan.label().to_owned()))
+                .collect(),
+            theme: locked(&device.overridden).folders.theme.clone(),
+            started_at: Some(device.started_at),
+        })
+    }
+
+    fn site(&self, name: &str) -> Option<Arc<Site>> {
+        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.site)
+    }
+}
