@@ -106,7 +106,7 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
     let hint = if is_join {
         "It is created if it is missing. Files that are already in it are shared with the folder's members."
     } else {
-        "It is created if it is missing. Nothing is shared until you invite a device."
+        "It is created if it is missing. A new folder is not shared until you invite a device."
     };
     let chosen = mode_of(entered).max(1);
     html! {
@@ -114,13 +114,42 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
         label for="name" { "Name (optional)" }
         input id="name" name="name" type="text" value=(entered.text("name")) autocomplete="off" autocapitalize="none"
             spellcheck="false";
+        (direction(chosen))
+    }
+}
+
+fn direction(chosen: i32) -> Markup {
+    html! {
         fieldset {
             legend { "Direction" }
-            @for (mode, label, about) in MODES {
-                (ui::radio("mode", i32::from(mode), i32::from(mode) == chosen, label, about))
-            }
+            @for (mode, label, about) in MODES { (ui::radio("mode", i32::from(mode), i32::from(mode) == chosen, label, about)) }
         }
     }
+}
+
+/// Asks before a directory syncs with its former members again. The first form's preselected direction could publish the
+/// private files of a receive-only folder, or overwrite those of a send-only one.
+fn confirm_resuming(
+    visitor: &Visitor,
+    request: &v1::AddFolderRequest,
+    form: &Query,
+    last: v1::FolderMode,
+) -> Reply {
+    const TITLE: &str = "Sync this folder again";
+    let fields = html! {
+        p {
+            "This folder was shared before. " strong { (escape(&request.path)) } " will sync with its members again, "
+            "including the changes made since."
+            @if let Some((_, label, _)) = MODES.iter().find(|(mode, ..)| *mode == last) { " Its direction was " strong { (label) } "." }
+        }
+        @for name in ["path", "name"] { input type="hidden" name=(name) value=(form.text(name)); }
+        input type="hidden" name="ticket" value=(request.ticket);
+        input type="hidden" name="resume" value="1";
+        (direction(last.into()))
+        (ui::submit("Sync again", "/"))
+    };
+    let form = visitor.form(if request.for_join { JOIN } else { ADD }, &fields);
+    Reply::view(TITLE, "", ui::dialog(TITLE, None, &form))
 }
 
 fn mode_of(form: &Query) -> i32 {
@@ -244,6 +273,14 @@ pub(super) async fn add(
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
         join(folders, &folder.name, request.ticket).await?;
         return Ok(added(folder));
+    }
+    if form.get("resume").is_none()
+        && let Some(last) = folders
+            .service()?
+            .resumed_mode(as_user(visitor, request.clone()))?
+        && !(request.for_join && request.mode() == last)
+    {
+        return Ok(confirm_resuming(visitor, &request, form, last));
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
     let task = tokio::spawn(add_and_join(folders.clone(), visitor.clone(), request, label));

@@ -48,6 +48,9 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Changes some of them.
     async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
 
+    /// Returns the last mode of the shared folder that a request would resume: `Unspecified` if unknown, `None` if it resumes none.
+    fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<v1::FolderMode>, Status>;
+
     /// Returns the name for a new folder with this label: the label itself if that is a valid name, or empty.
     fn name_for(&self, label: &str) -> Result<String, Status>;
 

@@ -157,7 +157,7 @@ impl Subject<'_> {
                         "to end that, " a href=(self.visitor.at("/leave-group")) { "leave the group" } " first."
                     }
                 }
-                li { "If you add the directory again with the same direction, it resumes where it stopped." }
+                li { "If you add the directory again, it resumes where it stopped." }
             }
             (ui::confirm("Remove folder", &self.visitor.at(SETTINGS)))
         }

@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use super::plan::{self, Origin, Plan};
 use super::registry::{Contents, Entry, Removed};
 use super::{Device, Folder, FolderError, START_PATIENCE, last_failure, locked};
+use crate::config::Settings;
 use crate::config::folders::{check_name, name_of_path};
 use crate::config::paths::states;
 use crate::daemon::has_synced_files;
@@ -61,7 +62,45 @@ fn resolve(path: &Path) -> Result<PathBuf, FolderError> {
     }
 }
 
+/// Returns the state that belongs to a directory, and that of a removed folder in `group`.
+fn earlier_states(
+    settings: &Settings,
+    removed: &[Removed],
+    path: &Path,
+    group: Option<GroupId>,
+) -> (Option<PathBuf>, Option<PathBuf>) {
+    let mut known = removed
+        .iter()
+        .map(|removed| &removed.state_dir)
+        .chain([&settings.state_dir]);
+    let own = states::by_id(&settings.folders.states, path)
+        .or_else(|| known.find(|state| states::belongs_to(state, path)).cloned());
+    // Only the state that wrote this device's log in a group may continue it (I18).
+    let group = group.map(|group| group.to_hex());
+    let of_group = removed
+        .iter()
+        .find(|removed| Some(&removed.group) == group.as_ref() && removed.state_dir.exists());
+    (own, of_group.map(|removed| removed.state_dir.clone()))
+}
+
 impl Device {
+    /// Returns the state that an addition would resume, if that may have other members. Changes nothing.
+    pub(super) fn shared_state(&self, addition: &Addition) -> Result<Option<PathBuf>, FolderError> {
+        let settings = locked(&self.settings).clone();
+        let contents = locked(&self.registry).contents().clone();
+        let (own, of_group) = earlier_states(
+            &settings,
+            &contents.removed,
+            &resolve(&addition.path)?,
+            addition.group,
+        );
+        // A join to another group, and a state that is in use, are refused later.
+        let own = own.filter(|own| !addition.is_for_join && !contents.unshared.contains(own));
+        Ok(of_group
+            .or(own)
+            .filter(|state| self.folders().iter().all(|it| it.plan.state_dir() != state)))
+    }
+
     /// Returns the new folder, and whether it continues an earlier state.
     pub(crate) async fn add(
         self: &Arc<Self>,
@@ -123,12 +162,7 @@ impl Device {
             removed, unshared, ..
         } = locked(&self.registry).contents().clone();
         let is_own = |state: &Path| states::belongs_to(state, &path);
-        let mut known = removed
-            .iter()
-            .map(|removed| &removed.state_dir)
-            .chain([&settings.state_dir]);
-        let own = states::by_id(&settings.folders.states, &path)
-            .or_else(|| known.find(|state| is_own(state)).cloned());
+        let (own, of_group) = earlier_states(&settings, &removed, &path, addition.group);
         if let Some(other) = others.iter().find(|other| is_own(other.state_dir())) {
             let (name, quoted) = (&other.name, shell_word(&path));
             return refused(format!(
@@ -146,11 +180,6 @@ impl Device {
                 path.display()
             ));
         }
-        // Only the state that wrote this device's log in a group may continue it (I18).
-        let group = addition.group.map(|group| group.to_hex());
-        let of_group = removed
-            .iter()
-            .find(|removed| Some(&removed.group) == group.as_ref() && removed.state_dir.exists());
         // A resumed state would publish the directory to its former group before the join is refused.
         let may_be_shared = own.as_ref().is_some_and(|own| !unshared.contains(own));
         if addition.is_for_join && of_group.is_none() && may_be_shared {
@@ -165,9 +194,7 @@ impl Device {
                 parent.as_ref().unwrap_or(&path).display()
             ));
         }
-        let state_dir = of_group
-            .map(|removed| removed.state_dir.clone())
-            .or_else(|| own.clone());
+        let state_dir = of_group.or_else(|| own.clone());
         let rebind = state_dir != own;
         let mode = match (addition.mode, &state_dir) {
             (None, Some(state_dir)) => plan::last_mode(state_dir).ok_or_else(|| {

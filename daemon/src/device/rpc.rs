@@ -46,7 +46,7 @@ impl From<FolderError> for Status {
     }
 }
 
-const MODES: [(FolderMode, v1::FolderMode); 3] = [
+pub(super) const MODES: [(FolderMode, v1::FolderMode); 3] = [
     (FolderMode::SendReceive, v1::FolderMode::SendReceive),
     (FolderMode::SendOnly, v1::FolderMode::SendOnly),
     (FolderMode::ReceiveOnly, v1::FolderMode::ReceiveOnly),
@@ -92,6 +92,23 @@ pub(super) async fn detached<T: Send + 'static>(
     Ok(result.map_err(|_| from_error(&ControlError::Stopping))??)
 }
 
+pub(super) fn addition(request: v1::AddFolderRequest) -> Result<Addition, Status> {
+    let mode = match MODES.iter().find(|(_, mode)| i32::from(*mode) == request.mode) {
+        Some((mode, _)) => Some(*mode),
+        None if request.mode == 0 => None,
+        None => return Err(invalid("Unknown folder mode")),
+    };
+    let ticket = (!request.ticket.is_empty()).then(|| Ticket::parse(&request.ticket));
+    let bad_ticket = |error| with_reason(Code::InvalidArgument, reason::BAD_TICKET, format!("{error}"));
+    Ok(Addition {
+        path: path_of(request.path),
+        name: Some(request.name).filter(|name| !name.is_empty()),
+        mode,
+        is_for_join: request.for_join || ticket.is_some(),
+        group: ticket.transpose().map_err(bad_ticket)?.map(|ticket| ticket.group),
+    })
+}
+
 #[tonic::async_trait]
 impl FolderService for FolderRpcs {
     async fn list_folders(
@@ -131,21 +148,7 @@ impl FolderService for FolderRpcs {
         request: Request<v1::AddFolderRequest>,
     ) -> Result<Response<v1::AddFolderResponse>, Status> {
         require_own_user(&request, "add folders")?;
-        let request = request.into_inner();
-        let mode = match MODES.iter().find(|(_, mode)| i32::from(*mode) == request.mode) {
-            Some((mode, _)) => Some(*mode),
-            None if request.mode == 0 => None,
-            None => return Err(invalid("Unknown folder mode")),
-        };
-        let ticket = (!request.ticket.is_empty()).then(|| Ticket::parse(&request.ticket));
-        let bad_ticket = |error| with_reason(Code::InvalidArgument, reason::BAD_TICKET, format!("{error}"));
-        let addition = Addition {
-            path: path_of(request.path),
-            name: Some(request.name).filter(|name| !name.is_empty()),
-            mode,
-            is_for_join: request.for_join || ticket.is_some(),
-            group: ticket.transpose().map_err(bad_ticket)?.map(|ticket| ticket.group),
-        };
+        let addition = addition(request.into_inner())?;
         let (device, adding) = (self.device()?, self.device()?);
         let (folder, is_resumed) = detached(async move { adding.add(addition).await }).await?;
         let imported = tokio::task::block_in_place(|| stignore::imported(folder.plan.path()));

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use p2p_sync_daemon_web::{DeviceInfo, FolderSource, Site};
+use p2p_sync_proto::v1;
 
-use super::rpc::FolderRpcs;
+use super::rpc::{FolderRpcs, MODES, addition};
 use super::{locked, plan};
 use crate::config::folders::{check_name, name_for};
 
@@ -29,9 +30,7 @@ impl FolderSource for FolderRpcs {
         .await
     }
 
-    async fn device_settings(
-        &self,
-    ) -> Result<(BTreeMap<String, String>, p2p_sync_proto::v1::WebAccess), tonic::Status> {
+    async fn device_settings(&self) -> Result<(BTreeMap<String, String>, v1::WebAccess), tonic::Status> {
         let device = self.device()?;
         let values = locked(&device.overridden).editable_of_device();
         Ok((values, device.web_access.describe().await))
@@ -60,6 +59,21 @@ impl FolderSource for FolderRpcs {
     ) -> Result<(), tonic::Status> {
         crate::control::require_own_user(&changes, "change the defaults for new folders")?;
         Ok(self.device()?.edit_defaults(changes.into_inner()).await?)
+    }
+
+    fn resumed_mode(
+        &self,
+        request: tonic::Request<v1::AddFolderRequest>,
+    ) -> Result<Option<v1::FolderMode>, tonic::Status> {
+        crate::control::require_own_user(&request, "add folders")?;
+        let (device, addition) = (self.device()?, addition(request.into_inner())?);
+        tokio::task::block_in_place(|| {
+            Ok(device.shared_state(&addition)?.map(|state| {
+                let last = plan::last_mode(&state);
+                let known = MODES.iter().find(|(mode, _)| Some(*mode) == last);
+                known.map_or(v1::FolderMode::Unspecified, |(_, mode)| *mode)
+            }))
+        })
     }
 
     fn name_for(&self, label: &str) -> Result<String, tonic::Status> {

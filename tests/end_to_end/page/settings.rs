@@ -134,3 +134,30 @@ fn a_label_is_unique_and_leaves_the_name_for_commands() -> Result<()> {
     anna.ctl_ok(["--folder", "folder", "status"])?;
     anna.ctl_ok(["--folder", "family-photos", "status"]).map(drop)
 }
+
+#[test]
+fn adding_a_shared_folder_again_asks_first_and_suggests_its_direction() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let (browser, dir) = (Browser::open(&ben)?, ben.folder().with_file_name("mirror"));
+    let (place, mode) = (
+        format!("path={}", dir.display()),
+        p2p_sync_proto::v1::FolderMode::ReceiveOnly as i32,
+    );
+    browser.send("/join", &format!("{place}&mode={mode}&ticket={}", anna.invite()?))?;
+    fs::write(dir.join("private"), "text")?;
+    ben.ctl_ok(["folder", "remove", "mirror"])?;
+    for action in ["/add", "/join"] {
+        let page = browser.send(action, &format!("{place}&mode=1&ticket={}", anna.invite()?))?;
+        ensure!(
+            page.contains("shared before") && page.contains(&format!(r#"value="{mode}" checked"#)),
+            "{page}"
+        );
+        ensure!(!ben.ctl_ok(["folder", "list"])?.contains("mirror"));
+    }
+    browser.send("/add", &format!("{place}&mode={mode}&resume=1"))?;
+    wait_for(&["receive-only: private"], || {
+        ben.ctl_ok(["--folder", "mirror", "status"])
+    })?;
+    ensure!(!anna.path("private").exists());
+    Ok(())
+}
