@@ -221,7 +221,9 @@ impl Device {
         let _changing = self.begin_change().await?;
         let folder = self.changeable_folder(name)?;
         let (plan, status) = (&folder.plan, folder.last_status());
-        let is_shared = other_members(&status.engine).next().is_some();
+        // Just after a join, the events that name the members have not arrived yet.
+let is_joining = status.engine.group.is_some() && status.engine.role.is_none();
+let is_shared = is_joining || other_members(&status.engine).next().is_some();
         let removed = status.engine.group.filter(|_| is_shared).map(|group| Removed {
             state_dir: plan.state_dir().to_owned(),
             group: group.to_hex(),
