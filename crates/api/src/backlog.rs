@@ -10,8 +10,13 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::Node;
 
-/// Changes that are named; the rest is counted.
-const MAX_NAMED: usize = 50;
+#[derive(Debug)]
+pub struct BacklogQuery {
+    /// A member's id in hexadecimal; `None` for all.
+    pub member: Option<String>,
+    /// How many changes to name; the rest is counted.
+    pub named: usize,
+}
 
 #[derive(Debug, Default)]
 pub struct Backlogs {
@@ -29,6 +34,8 @@ pub struct Backlog {
     pub deletions: u64,
     /// Directories and links.
     pub others: u64,
+    /// After an unfinished sync, the paths and bytes that remain: the member's last report, plus the later changes.
+    pub remaining: Option<(u64, u64)>,
     /// The newest changes, the oldest of them first.
     pub newest: BTreeSet<(Hlc, RelPath, Change)>,
 }
@@ -47,7 +54,20 @@ impl Backlog {
         self.files + self.deletions + self.others
     }
 
-    pub fn add(&mut self, path: &RelPath, version: &Version) {
+    /// Returns the best estimate of the paths and bytes that remain.
+    #[must_use]
+    pub fn estimate(&self) -> (u64, u64) {
+        self.remaining.unwrap_or((self.paths(), self.bytes))
+    }
+
+    pub fn reduce_to(&mut self, paths: u64, bytes: u64) {
+        let before = self.estimate();
+        if paths < before.0 || bytes < before.1 {
+            self.remaining = Some((paths.min(before.0), bytes.min(before.1)));
+        }
+    }
+
+    pub fn add(&mut self, path: &RelPath, version: &Version, named: usize) {
         let (count, change) = match version.node() {
             Some(&Node::File { size, .. }) => {
                 self.bytes = self.bytes.saturating_add(size);
@@ -58,8 +78,11 @@ impl Backlog {
             None => (&mut self.deletions, Change::Deletion),
         };
         *count += 1;
+        if named == 0 {
+            return;
+        }
         self.newest.insert((version.hlc, path.clone(), change));
-        if self.newest.len() > MAX_NAMED {
+        if self.newest.len() > named {
             self.newest.pop_first();
         }
     }

@@ -30,7 +30,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use crate::backlog::Backlogs;
+use crate::backlog::{BacklogQuery, Backlogs};
 use crate::files::Files;
 
 /// The responses of a streaming RPC.
@@ -86,6 +86,9 @@ pub trait Queries {
 
     fn is_receive_only(&self) -> bool;
 
+    /// Returns whether deleted files are kept forever.
+    fn keeps_deleted(&self) -> bool;
+
     /// Returns the devices that have asked to join.
     fn joining_devices(&self) -> Vec<DeviceId>;
 
@@ -102,7 +105,10 @@ pub trait Queries {
     async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status>;
 
     /// Reads every path, unless all members have confirmed every event.
-    async fn backlogs(&self) -> Result<Backlogs, Status>;
+    async fn backlogs(&self, query: BacklogQuery) -> Result<Backlogs, Status>;
+
+    /// Returns the number and size of the synced files on this device, without conflict copies. Reads every path.
+    async fn local_size(&self) -> Result<(u64, u64), Status>;
 
     /// Returns the sizes of the held mass changes that `ConfirmDeletes` would answer for this device name.
     async fn held_counts(&self, device: &str) -> Result<Vec<u64>, Status>;

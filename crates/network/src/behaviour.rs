@@ -47,6 +47,8 @@ pub const DELTA_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/delta/
 const SUMMARY_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/summary/1");
 /// Carries nothing. It is offered while the folder is paused, which members learn through identify.
 pub(super) const PAUSED_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/paused/1");
+/// The same for a folder that needs its user before it can apply all changes.
+pub(super) const BLOCKED_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/blocked/1");
 /// Offers of other folders; members only.
 pub(super) const OFFER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/1");
 

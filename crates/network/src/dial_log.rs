@@ -43,6 +43,7 @@ pub struct Identity {
     pub version: String,
     /// Whether its user has paused this folder.
     pub is_paused: bool,
+    pub is_blocked: bool,
     /// Where it listens at the connection's IP address.
     pub address: Option<Multiaddr>,
 }
@@ -85,6 +86,7 @@ impl DialLog {
         let is_direct = |address: &Multiaddr| address.iter().all(|part| part != Protocol::P2pCircuit);
         let mut direct = info.listen_addrs.iter().filter(|address| is_direct(address));
         let identity = Identity {
+            is_blocked: info.protocols.contains(&crate::behaviour::BLOCKED_PROTOCOL),
             is_paused: info.protocols.contains(&crate::behaviour::PAUSED_PROTOCOL),
             version: version
                 .chars()

@@ -99,6 +99,8 @@ pub use port::with_port;
 pub use routing::Slot;
 #[doc(hidden)] // Internal.
 pub use service::Summaries;
+#[doc(hidden)] // Internal.
+pub use service::pausing::Halt;
 pub use service::{NetworkService, REGATE_PATIENCE};
 pub use streams::{OpenError, StreamOpener};
 

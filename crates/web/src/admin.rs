@@ -7,8 +7,8 @@ use super::guard::Refusal;
 use super::query::Query;
 use super::routes::Call;
 use super::{
-    Site, attention, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding, parts,
-    recovery, settings, storage, ui,
+    Site, attention, backlog, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding,
+    parts, recovery, settings, storage, ui,
 };
 
 pub(super) const MEMBERS: &str = "/members";
@@ -20,6 +20,11 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let (title, place, view) = match &*call.path {
         MEMBERS => ("Members", MEMBERS, members::view(site, visitor).await?),
+        backlog::BACKLOG => (
+            "Missed changes",
+            MEMBERS,
+            backlog::page(site, visitor, query).await?,
+        ),
         members::LIVE => return Ok(Reply::Raw(frame::page_of(&members::list(site, visitor).await?))),
         "/member" => ("Member", MEMBERS, members::details(site, visitor, query).await?),
         "/member/remove" => (

@@ -1,15 +1,30 @@
 //! Shows the changes that another device has not confirmed.
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::backlog::{Backlog, Change};
-use p2p_sync_proto::words::{counted, escape, number, size};
+use p2p_sync_daemon_api::backlog::{Backlog, BacklogQuery, Change};
+use p2p_sync_proto::words::{counted, device_text, escape, number, size};
+use tonic::Status;
 
-use super::query::link;
+use super::query::{Query, link};
 use super::sessions::Visitor;
+use super::{Site, device, ui};
 
-/// Returns the sum, such as `2 files (4 KiB), 1 deletion`; `None` if there is nothing.
+pub(super) const BACKLOG: &str = "/backlog";
+/// The changes in a device's row, and on a page of the full list.
+pub(super) const NAMED: usize = 10;
+const PAGE: usize = 200;
+
+/// Returns the sum, such as `up to 2 files (4 KiB), 1 deletion`; `None` if there is nothing.
 pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
     let sum = |part: fn(&Backlog) -> u64| backlogs.iter().copied().map(part).fold(0, u64::saturating_add);
+    if backlogs.iter().any(|it| it.remaining.is_some()) {
+        let (paths, bytes) = (sum(|it| it.estimate().0), sum(|it| it.estimate().1));
+        return Some(format!(
+            "about {} ({})",
+            counted(paths, "change", "changes"),
+            size(bytes)
+        ));
+    }
     let count = |part, one, many| {
         Some(sum(part))
             .filter(|sum| *sum > 0)
@@ -24,34 +39,77 @@ pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
         .into_iter()
         .flatten()
         .reduce(|all, part| format!("{all}, {part}"))
+        .map(|all| format!("up to {all}"))
 }
 
 /// Returns a collapsed list of the newest changes. `folder` is needed among the lists of other folders.
 pub(super) fn list(visitor: &Visitor, device: &str, folder: Option<&str>, backlog: &Backlog) -> Markup {
-    let more = backlog.paths() - backlog.newest.len() as u64;
     html! {
         @if backlog.paths() > 0 {
             details {
                 summary id={ "backlog-" (device) (visitor.base) } {
-                    (counted(backlog.paths(), "change", "changes"))
-                    @if let Some(folder) = folder { " in " (folder) }
-                    " since it was up to date"
+                    "Changes" @if let Some(folder) = folder { " in " (folder) } " since it was up to date"
                 }
-                ul.backlog {
-                    @for (_, path, change) in backlog.newest.iter().rev() {
-                        li {
-                            a href=(visitor.at(&link("/log", "path", path.as_bytes()))) { (escape(path.as_bytes())) }
-                            span.faint.nowrap {
-                                @match change {
-                                    Change::File { size: bytes } => (size(*bytes)),
-                                    Change::Directory => "directory",
-                                    Change::Link => "link",
-                                    Change::Deletion => "deleted",
-                                }
-                            }
+                (rows(visitor, backlog, 0))
+                @if has_more(backlog) { p { a href=(url(visitor, device, 0)) { "Show all" } } }
+            }
+        }
+    }
+}
+
+pub(super) async fn page(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let (id, page) = (query.text("device"), query.number("page") as usize);
+    let member = device::members(site).into_iter().find(|it| it.id == id);
+    let name = device_text(&member.ok_or_else(|| Status::not_found("There is no such member."))?);
+    let skipped = page.saturating_mul(PAGE);
+    let query = BacklogQuery {
+        member: Some(id.clone()),
+        named: skipped.saturating_add(PAGE),
+    };
+    let backlog = site
+        .rpcs
+        .backlogs(query)
+        .await?
+        .members
+        .remove(&id)
+        .unwrap_or_default();
+    let content = html! {
+        p.faint { (number(backlog.paths())) " in all, the newest first. It may already have some of them." }
+        (rows(visitor, &backlog, skipped))
+        div.acts {
+            @if page > 0 { a.button.quiet href=(url(visitor, &id, page - 1)) { "Newer" } }
+            @if has_more(&backlog) { a.button.quiet href=(url(visitor, &id, page + 1)) { "Older" } }
+        }
+    };
+    Ok(ui::dialog(
+        &format!("Changes since {name} was up to date"),
+        None,
+        &content,
+    ))
+}
+
+fn has_more(backlog: &Backlog) -> bool {
+    backlog.paths() > backlog.newest.len() as u64
+}
+
+fn url(visitor: &Visitor, device: &str, page: usize) -> String {
+    visitor.at(&format!("{BACKLOG}?device={device}&page={page}"))
+}
+
+fn rows(visitor: &Visitor, backlog: &Backlog, skipped: usize) -> Markup {
+    html! {
+        ul.backlog {
+            @for (_, path, change) in backlog.newest.iter().rev().skip(skipped) {
+                li {
+                    a href=(visitor.at(&link("/log", "path", path.as_bytes()))) { (escape(path.as_bytes())) }
+                    span.faint.nowrap {
+                        @match change {
+                            Change::File { size: bytes } => (size(*bytes)),
+                            Change::Directory => "directory",
+                            Change::Link => "link",
+                            Change::Deletion => "deleted",
                         }
                     }
-                    @if more > 0 { li { a href=(visitor.at("/log")) { (number(more)) " more in the log" } } }
                 }
             }
         }

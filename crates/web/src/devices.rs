@@ -11,6 +11,7 @@ use super::sessions::Visitor;
 use super::ui::{self, Mood};
 use super::{backlog, pausing, time};
 
+pub(super) const BLOCKED: &str = "Needs attention there";
 const PAUSED_HERE: &str = "Folder paused here";
 
 /// What one folder knows about another member.
@@ -70,6 +71,9 @@ impl Standing {
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
             Holds::All => (Mood::Well, "Up to date"),
             Holds::Chosen => (Mood::Well, "Up to date (selective sync)"),
+            Holds::Lacks | Holds::NotKnown if details.is_some_and(|it| it.folder_blocked) => {
+                (Mood::Look, BLOCKED)
+            }
             Holds::Lacks => (Mood::Busy, "Syncing"),
             Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
             Holds::Away => (Mood::Idle, "Offline"),
@@ -92,7 +96,9 @@ impl Standing {
             address: address.and_then(|text| Some(host_port(&text.parse().ok()?))),
             way: connected.map(|peer| words::way(peer, &now.peers)),
             health: peer.and_then(|peer| peer.health.clone()).unwrap_or_default(),
-            lacks: progress.lacks,
+            lacks: progress
+                .lacks
+                .filter(|_| details.is_none_or(|it| !it.folder_paused)),
             lists: Vec::from_iter(
                 backlog
                     .as_ref()
@@ -122,7 +128,7 @@ impl Standing {
         };
         match merged.mood {
             Mood::Well if is_partial => {
-                (merged.mood, merged.state) = (Mood::Look, "Not connected in all folders");
+                (merged.mood, merged.state) = (Mood::Look, "Connected in only some folders");
             }
             Mood::Well if has_pause => merged.state = "Up to date in running folders",
             _ => {}
@@ -147,10 +153,10 @@ impl Standing {
     /// Orders a device's standings in several folders; the greatest represents it.
     fn weight(&self) -> (u8, Option<i64>) {
         let rank = match self.mood {
-            Mood::Idle => 0,
-            Mood::Well => 1,
-            Mood::Busy => 2,
-            Mood::Look | Mood::Bad => 3,
+            Mood::Idle => u8::from(self.is_connected()),
+            Mood::Well => 2,
+            Mood::Busy => 3,
+            Mood::Look | Mood::Bad => 4,
         };
         (rank, self.health.last_seen.map(|seen| seen.seconds))
     }
@@ -190,6 +196,7 @@ impl Standing {
                 dt { "ID" } dd { (words::short(&self.device.id)) }
             }
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
+            @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why it cannot apply all changes." } }
             @for list in &self.lists { (list) }
             @if self.way.is_none() && !self.details.paused && self.health.last_error.is_some() {
                 details {

@@ -8,6 +8,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, role, size};
 
 use super::adding::MODES;
+use super::admin::SETTINGS;
 use super::folders::List;
 use super::now::Now;
 use super::sessions::Visitor;
@@ -28,10 +29,13 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
     html! {
         @if let Some(facts) = &now.facts {
             dt { "In the group" } dd { (amount(facts.files, facts.bytes)) }
-            dt { "Included here" }
+            dt { "Synced here" }
             dd {
-                @if folder.left_out.is_empty() { (amount(facts.files, facts.bytes)) " (all)" }
-                @else { a href=(visitor.at("/directories")) { "Up to " (amount(facts.included.0, facts.included.1)) } }
+                (amount(facts.local.0, facts.local.1))
+                @if !folder.left_out.is_empty() { " (" a href=(visitor.at("/directories")) { "selective sync" } ")" }
+                @else if facts.local.0 < facts.files && now.is_settled() && folder.files_needed == 0 {
+                    " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
+                }
             }
         }
         dt { "To download" } dd { (size(now.bytes_to_download())) }
@@ -73,7 +77,7 @@ pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
     };
     let measured: Option<Vec<_>> = folders
         .iter()
-        .map(|now| Some(now.facts.as_ref()?.included))
+        .map(|now| Some(now.facts.as_ref()?.local))
         .collect();
     let traffic = |bytes: fn(&v1::PeerDetails) -> u64| {
         size(

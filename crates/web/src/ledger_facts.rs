@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use p2p_sync_daemon_api::backlog::Backlogs;
+use p2p_sync_daemon_api::backlog::{BacklogQuery, Backlogs};
 use p2p_sync_daemon_api::folder::FolderApi;
 use p2p_sync_proto::v1;
 use tokio::sync::Mutex;
@@ -22,8 +22,8 @@ const NAMED_CONFLICTS: i32 = 3;
 pub(super) struct LedgerFacts {
     pub(super) files: u64,
     pub(super) bytes: u64,
-    /// The files and bytes outside wholly excluded directories.
-    pub(super) included: (u64, u64),
+    /// The files and bytes on this device.
+    pub(super) local: (u64, u64),
     pub(super) last_change: Option<LastChange>,
     pub(super) backlogs: Option<Backlogs>,
     /// The first few.
@@ -35,20 +35,24 @@ pub(super) struct LedgerFacts {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Basis {
     events: u64,
-    /// The entries on this device, which change with the selection and with conflict copies.
-    entries: Option<u64>,
-    /// The number of events that each member has not confirmed.
-    unconfirmed: Vec<Option<u64>>,
+    /// The entries on this device, and those that it needs.
+    entries: Option<(u64, u64)>,
+    /// A change of the ignore rules causes a scan.
+    last_scan: Option<prost_types::Timestamp>,
+    /// The events that each member has not confirmed, and the bytes that it needs.
+    unconfirmed: Vec<(Option<u64>, Option<u64>)>,
 }
 
 impl Basis {
-    pub(super) fn of(status: &v1::Status, peers: &[v1::Peer]) -> Self {
+    pub(super) fn of(status: &v1::Status, peers: &[v1::Peer], overview: &v1::GetOverviewResponse) -> Self {
         Self {
             events: status.events,
-            entries: status.folder.as_ref().map(|it| it.files_total),
+            entries: status.folder.as_ref().map(|it| (it.files_total, it.files_needed)),
+            last_scan: overview.last_scan,
             unconfirmed: peers
                 .iter()
-                .filter_map(|peer| Some(peer.health.as_ref()?.backlog_events))
+                .filter_map(|peer| peer.health.as_ref())
+                .map(|it| (it.backlog_events, it.backlog_bytes))
                 .collect(),
         }
     }
@@ -95,37 +99,19 @@ async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
     Some(LedgerFacts {
         files: listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>(),
         bytes: sizes.fold(listed.loose_bytes, u64::saturating_add),
-        included: included(rpcs, listed).await,
+        local: rpcs.local_size().await.ok()?,
         last_change: LastChange::find(rpcs).await,
-        backlogs: rpcs.backlogs().await.ok(),
+        backlogs: rpcs
+            .backlogs(BacklogQuery {
+                member: None,
+                named: super::backlog::NAMED,
+            })
+            .await
+            .ok(),
         conflicts: conflicts
             .await
             .map(tonic::Response::into_inner)
             .unwrap_or_default(),
         basis,
     })
-}
-
-async fn included(rpcs: &dyn FolderApi, top: v1::ListPartsResponse) -> (u64, u64) {
-    let (mut sum, mut pending) = ((0, 0_u64), vec![top]);
-    let mut add = |files, bytes| sum = (sum.0 + files, sum.1.saturating_add(bytes));
-    while let Some(listed) = pending.pop() {
-        add(listed.loose_files, listed.loose_bytes);
-        for part in listed
-            .parts
-            .into_iter()
-            .filter(|part| part.held() != v1::PartHeld::No)
-        {
-            if part.held() == v1::PartHeld::Partly
-                && let Ok(below) = rpcs
-                    .list_parts(Request::new(v1::ListPartsRequest { path: part.path }))
-                    .await
-            {
-                pending.push(below.into_inner());
-            } else {
-                add(part.files, part.bytes);
-            }
-        }
-    }
-    sum
 }

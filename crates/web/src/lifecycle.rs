@@ -46,6 +46,9 @@ impl Subject<'_> {
             Some(Err(status)) => Some(status),
             None => None,
         };
+        let refused = form
+            .zip(error.as_ref())
+            .map(|(form, error)| sync_settings::Refused::new(form, error));
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
             MOVE => (
@@ -56,13 +59,18 @@ impl Subject<'_> {
             sync_settings::EDIT => (
                 "Settings of",
                 SETTINGS,
-                sync_settings::fields(self, form).unwrap_or_else(|error| ui::notice(&ui::failure(&error))),
+                sync_settings::fields(self, refused.as_ref())
+                    .unwrap_or_else(|error| ui::notice(&ui::failure(&error))),
             ),
             REMOVE => ("Remove", SETTINGS, self.removal_fields()),
             _ => return None,
         };
         let title = format!("{verb} {}", self.list.label(self.folder));
-        let view = ui::dialog(&title, error.as_ref(), &self.visitor.form(path, &fields));
+        let view = ui::dialog(
+            &title,
+            refused.as_ref().map(|it| &it.error),
+            &self.visitor.form(path, &fields),
+        );
         Some(Reply::view(title, place, view))
     }
 

@@ -82,6 +82,11 @@ pub(super) async fn section(
 pub(super) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
     let limits = current(site).await?;
     let all = limits.all.unwrap_or_default();
+    if form.text("upload") == "0" || form.text("download") == "0" {
+        return Err(Status::invalid_argument(
+            "For no limit, leave the field empty. To stop transfers, use Pause.",
+        ));
+    }
     let changed = |name: &str, limit: &Option<v1::SpeedLimit>| {
         let entered = Some(form.text(name)).filter(|text| !text.is_empty());
         Some(entered.unwrap_or_else(|| NONE.to_owned())).filter(|text| text != rule(limit.as_ref()))

@@ -85,10 +85,10 @@ impl Now {
             .get_overview(Request::new(v1::GetOverviewRequest {}))
             .await?
             .into_inner();
-        let facts = site.facts.get(rpcs, Basis::of(&status, &peers)).await;
+        let facts = site.facts.get(rpcs, Basis::of(&status, &peers, &overview)).await;
         let current = facts
             .as_ref()
-            .filter(|facts| facts.basis == Basis::of(&status, &peers));
+            .filter(|facts| facts.basis == Basis::of(&status, &peers, &overview));
         if let Some(facts) = current {
             name_conflicts(&mut overview.findings, &facts.conflicts);
         }
@@ -151,8 +151,11 @@ impl Now {
         let backlog = pick(self.facts.as_ref()?.backlogs.as_ref()?)
             .cloned()
             .unwrap_or_default();
-        let is_settled = self.has_current_facts && self.folder().state() == FolderState::InSync;
-        (backlog.paths() > 0 || is_settled).then_some(backlog)
+        (backlog.paths() > 0 || self.is_settled()).then_some(backlog)
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.has_current_facts && self.folder().state() == FolderState::InSync
     }
 
     /// Returns whether the folder is paused here or on a member, or a member is paused.
@@ -215,6 +218,14 @@ impl Now {
                     (Mood::Idle, "Other devices are paused or offline".to_owned())
                 }
                 Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
+                Elsewhere::NotYet
+                    if self
+                        .behind()
+                        .filter_map(|it| self.details(it))
+                        .any(|it| it.folder_blocked) =>
+                {
+                    (Mood::Look, "Another device needs attention".to_owned())
+                }
                 Elsewhere::NotYet if self.waits_only_for_paused() => {
                     (Mood::Idle, "Waiting for a paused device".to_owned())
                 }

@@ -29,7 +29,9 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     ];
     Ok(html! {
         p.faint {
-            "Replaced and deleted files are kept for " (kept)
+            @if site.rpcs.keeps_deleted() { "Files that other devices delete are kept forever. Other old versions" }
+            @else { "Replaced and deleted files" }
+            " are kept for " (kept)
             ", in up to " (size(usage.max_bytes)) ". "
             a href=(visitor.at(super::sync_settings::EDIT)) { "Change" }
         }

@@ -29,14 +29,42 @@ pub(super) fn original(key: &str) -> String {
     format!("was.{key}")
 }
 
+/// A form that was not saved.
+pub(super) struct Refused<'a> {
+    form: &'a Query,
+    /// The key at fault, with the reason.
+    fault: Option<(&'static str, String)>,
+    /// The error for the top of the page.
+    pub(super) error: Status,
+}
+
+impl<'a> Refused<'a> {
+    /// An error about one setting starts with its key.
+    pub(super) fn new(form: &'a Query, error: &Status) -> Self {
+        let named = error.message().split_once(": ");
+        let fault = named.and_then(|(key, why)| Some((fields::all().find(|it| it.key == key)?, why)));
+        Self {
+            form,
+            fault: fault.map(|(field, why)| (field.key, why.to_owned())),
+            error: fault.map_or_else(
+                || error.clone(),
+                |(field, _)| {
+                    Status::invalid_argument(format!("Nothing was saved. Check \"{}\".", field.label))
+                },
+            ),
+        }
+    }
+}
+
 /// Shows the current settings, or those of a form that was refused.
-pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Query>) -> Result<Markup, Status> {
+pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Refused<'_>>) -> Result<Markup, Status> {
     let mut current = subject.folders.service()?.settings(&subject.folder.name)?;
     if let Some(label) = current.get_mut(LABEL).filter(|label| label.is_empty()) {
         label.clone_from(&subject.folder.name);
     }
     let manual = help::link(subject.visitor, "web-ui.md#folder-settings");
-    let changes_retention = refused.is_some_and(|form| RETENTION.iter().any(|field| field.is_edited(form)));
+    let changes_retention = refused
+        .is_some_and(|it| it.fault.is_none() && RETENTION.iter().any(|field| field.is_edited(it.form)));
     Ok(html! {
         @if changes_retention {
             label.check { input type="checkbox" name="prune" value="1"; strong { "Delete the old versions beyond these limits" } }
@@ -68,7 +96,7 @@ pub(super) async fn defaults(
     form: Option<&Query>,
 ) -> Result<Reply, Status> {
     const TITLE: &str = "Defaults for new folders";
-    let mut error = None;
+    let mut refused = None;
     if let Some(form) = form {
         match async {
             device
@@ -80,26 +108,35 @@ pub(super) async fn defaults(
             Ok(()) => {
                 return Ok(Reply::Done {
                     back: DEFAULTS.to_owned(),
-                    notice: "Defaults saved.".to_owned(),
+                    notice: match RETENTION.iter().any(|field| form.text(field.key) == "0") {
+                        true => ui::warning(
+                            "Defaults saved. With a limit of 0, new folders cannot restore old versions.",
+                        ),
+                        false => "Defaults saved.".to_owned(),
+                    },
                 });
             }
-            Err(status) => error = Some(status),
+            Err(status) => refused = Some(Refused::new(form, &status)),
         }
     }
     let fields = html! {
         p.faint { "Folders that you add or join from now on start with these. Existing folders do not change." }
-        (groups(&device.defaults()?, form))
+        (groups(&device.defaults()?, refused.as_ref()))
         div.sticky { (ui::submit("Save", DEVICE)) }
     };
     Ok(Reply::view(
         TITLE,
         DEVICE,
-        ui::dialog(TITLE, error.as_ref(), &visitor.form(DEFAULTS, &fields)),
+        ui::dialog(
+            TITLE,
+            refused.as_ref().map(|it| &it.error),
+            &visitor.form(DEFAULTS, &fields),
+        ),
     ))
 }
 
 /// Returns the fields that have a current value.
-fn groups(current: &Values, refused: Option<&Query>) -> Markup {
+fn groups(current: &Values, refused: Option<&Refused<'_>>) -> Markup {
     html! {
         @for (title, fields) in GROUPS {
             @let shown: Vec<_> = fields.iter().filter_map(|it| Some(it.view(current.get(it.key)?, refused))).collect();
@@ -110,17 +147,14 @@ fn groups(current: &Values, refused: Option<&Query>) -> Markup {
 
 /// Returns only the edited fields, so that an outdated page does not undo a later change.
 fn changes(form: &Query) -> Result<Values, Status> {
-    let all = GROUPS.iter().flat_map(|(_, fields)| *fields);
-    let change = |field: &Field| {
-        let invalid = || {
-            Status::invalid_argument(format!(
-                "{}: enter a whole number and choose a unit.",
-                field.label
-            ))
-        };
-        Ok((field.key.to_owned(), field.entered(form).ok_or_else(invalid)?))
+    let change = |field: &Field| match field.entered(form) {
+        Ok(value) => Ok((field.key.to_owned(), value)),
+        Err(why) => Err(Status::invalid_argument(format!("{}: {why}", field.key))),
     };
-    all.filter(|field| field.is_edited(form)).map(change).collect()
+    fields::all()
+        .filter(|field| field.is_edited(form))
+        .map(change)
+        .collect()
 }
 
 impl Field {
@@ -128,19 +162,21 @@ impl Field {
         format!("{}.unit", self.key)
     }
 
-    /// Returns the value as the configuration spells it; `None` for an invalid quantity.
-    fn entered(&self, form: &Query) -> Option<String> {
+    /// Returns the value as the configuration spells it.
+    fn entered(&self, form: &Query) -> Result<String, &'static str> {
         match &self.input {
-            Input::Quantity(quantity) => quantity.join(&form.text(self.key), &form.text(&self.unit_field())),
-            _ => Some(form.text(self.key)),
+            Input::Quantity(quantity) => quantity
+                .join(&form.text(self.key), &form.text(&self.unit_field()))
+                .ok_or("Enter a whole number, and choose a unit."),
+            _ => Ok(form.text(self.key)),
         }
     }
 
     fn is_edited(&self, form: &Query) -> bool {
-        form.get(self.key).is_some() && self.entered(form) != Some(form.text(&original(self.key)))
+        form.get(self.key).is_some() && self.entered(form) != Ok(form.text(&original(self.key)))
     }
 
-    fn view(&self, current: &str, refused: Option<&Query>) -> Markup {
+    fn view(&self, current: &str, refused: Option<&Refused<'_>>) -> Markup {
         let Self {
             key,
             label,
@@ -148,21 +184,32 @@ impl Field {
             input,
         } = self;
         let shown =
-            |field: &str, current: &str| refused.map_or_else(|| current.to_owned(), |form| form.text(field));
-        let labelled = |control: Markup| html! { label for=(key) { (label) } (control) p.hint { (hint) } };
+            |field: &str, current: &str| refused.map_or_else(|| current.to_owned(), |it| it.form.text(field));
+        let fault = refused
+            .and_then(|it| it.fault.as_ref())
+            .filter(|(faulty, _)| faulty == key);
+        let is_faulty = fault.is_some();
+        let labelled = |control: Markup| {
+            html! {
+                label for=(key) { (label) }
+                (control)
+                @if let Some((_, why)) = fault { p.error { (why) } }
+                p.hint { (hint) }
+            }
+        };
         let value = shown(key, current);
         let control = match input {
-            Input::Text => {
-                labelled(html! { input id=(key) name=(key) type="text" value=(value) autocomplete="off"; })
-            }
-            Input::Lines => {
-                labelled(html! { textarea id=(key) name=(key) rows="2" spellcheck="false" { (value) } })
-            }
+            Input::Text => labelled(
+                html! { input id=(key) name=(key) autofocus[is_faulty] type="text" value=(value) autocomplete="off"; },
+            ),
+            Input::Lines => labelled(
+                html! { textarea id=(key) name=(key) autofocus[is_faulty] rows="2" spellcheck="false" { (value) } },
+            ),
             Input::Quantity(quantity) => {
                 let (number, unit) = quantity.split(current);
                 labelled(html! {
                     div.quantity {
-                        input id=(key) name=(key) type="number" min="0" value=(shown(key, &number)) required[!quantity.is_optional];
+                        input id=(key) name=(key) autofocus[is_faulty] type="number" min="0" value=(shown(key, &number)) required[!quantity.is_optional];
                         select name=(self.unit_field()) aria-label={ "Unit: " (label) } {
                             (quantity.options(&shown(&self.unit_field(), unit)))
                         }

@@ -13,12 +13,12 @@ const KEEP: &str = "versions.keep";
 const MAX_SIZE: &str = "versions.max_size";
 const PEERS: &str = "network.peers";
 const RELAYS: &str = "network.relays";
-const MIN_FREE: &str = "folder.min_free";
+pub(crate) const MIN_FREE: &str = "folder.min_free";
 const SCAN_INTERVAL: &str = "folder.scan_interval";
 const MERGE_TEXTS: &str = "folder.merge_texts";
 const AUTOMATIC_LOCKS: &str = "lock.automatic";
 const RELAY: &str = "network.relay";
-const LABEL: &str = "folder.label";
+pub(crate) const LABEL: &str = "folder.label";
 const KEEP_DELETED: &str = "versions.keep_deleted";
 const SCRUB_INTERVAL: &str = "folder.scrub_interval";
 const DOCUMENT_LOCKS: &str = "lock.documents";
@@ -160,14 +160,20 @@ impl Settings {
             MAX_SIZE | MIN_FREE if text.parse::<u64>().is_ok() && (key, text) != (MIN_FREE, "0") => {
                 return Err(format!("{text} needs a unit, such as {text}% or {text}GiB"));
             }
-            MAX_SIZE => self.max_versions = retention::max_size(Some(text)).map_err(explain)?,
+            MAX_SIZE => {
+                self.max_versions =
+                    retention::max_size(Some(text)).or(Err("Enter a size, or at most 100% of the disk"))?;
+            }
             PEERS => self.peers = values::peers(&list(text)).map_err(explain)?,
             RELAYS => self.relays = values::relays(&list(text)).map_err(explain)?,
             MIN_FREE => {
                 self.min_free =
                     values::min_free(Some(text).filter(|text| !text.is_empty())).map_err(explain)?;
             }
-            SCAN_INTERVAL => self.scan_interval = values::scan_interval(Some(text)).map_err(explain)?,
+            SCAN_INTERVAL => {
+                self.scan_interval = values::scan_interval(Some(text))
+                    .or(Err("The scan interval is from 1 second to 1 hour"))?;
+            }
             MERGE_TEXTS => self.merge_texts = flag()?,
             AUTOMATIC_LOCKS => self.automatic_locks = flag()?,
             RELAY => self.relay = flag()?,
@@ -178,7 +184,10 @@ impl Settings {
             }
             LABEL => text.clone_into(&mut self.folders.label),
             KEEP_DELETED => self.keep_deleted = flag()?,
-            SCRUB_INTERVAL => self.scrub_interval = scrub::interval(Some(text)).map_err(explain)?,
+            SCRUB_INTERVAL => {
+                self.scrub_interval =
+                    scrub::interval(Some(text)).or(Err("The longest interval is 3,650 days"))?;
+            }
             DOCUMENT_LOCKS => self.document_locks = flag()?,
             DESKTOP => self.folders.notifies_desktop = flag()?,
             ABSENT_AFTER => self.absent_after = monitoring::absent_after(Some(text)).map_err(explain)?,

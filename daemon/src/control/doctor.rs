@@ -56,6 +56,7 @@ impl OverviewService for Rpcs {
             device_id: id.to_hex(),
             paused: report.paused.contains_key(id),
             paused_until: report.paused.get(id).copied().flatten().map(Into::into),
+            folder_blocked: device.identity.is_blocked,
             folder_paused: device.identity.is_paused,
             version: device.identity.version.clone(),
             listen_address: device

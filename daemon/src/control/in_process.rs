@@ -7,7 +7,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_daemon_api::backlog::Backlogs;
+use p2p_sync_daemon_api::backlog::{BacklogQuery, Backlogs};
 use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload,
     UploadRequest, Uploaded, WriteError,
@@ -53,6 +53,11 @@ impl Queries for Rpcs {
         self.health_report().is_receive_only
     }
 
+    fn keeps_deleted(&self) -> bool {
+        self.versions_backend()
+            .is_ok_and(|versions| versions.keeps_deleted())
+    }
+
     fn joining_devices(&self) -> Vec<DeviceId> {
         let requests = &self.backend.status.borrow().engine.join_requests;
         requests.iter().map(|request| request.device).collect()
@@ -79,8 +84,12 @@ impl Queries for Rpcs {
         Ok(convert::why(answer, &self.backend.status.borrow()))
     }
 
-    async fn backlogs(&self) -> Result<Backlogs, Status> {
-        self.read_files(|reply| FilesCommand::Backlogs(self.health_report(), reply))
+    async fn local_size(&self) -> Result<(u64, u64), Status> {
+        self.read_files(FilesCommand::LocalSize).await
+    }
+
+    async fn backlogs(&self, query: BacklogQuery) -> Result<Backlogs, Status> {
+        self.read_files(|reply| FilesCommand::Backlogs(self.health_report(), query, reply))
             .await
     }
 

@@ -265,7 +265,7 @@ impl Running {
             monitor: Monitor::new(
                 options.health(),
                 network_service.dial_log(),
-                network_service.pause_flag(),
+                network_service.halt_flag(),
                 &options.state_dir,
             ),
             changing: Changing {

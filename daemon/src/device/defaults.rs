@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use p2p_sync_core::engine::FolderMode;
 use tokio::task::block_in_place;
 
 use super::overrides::{self, Overrides};
@@ -45,7 +46,7 @@ impl Device {
         let mut edited = locked(&self.settings).clone();
         let configured = edited.editable_defaults();
         for (key, value) in self.defaults()?.iter().chain(&changes) {
-            edited.edit(key, value).map_err(FolderError::Refused)?;
+            edited.edit(key, value).map_err(overrides::refusal(key))?;
         }
         Ok(store(
             Overrides::between(configured, edited.editable_defaults()),
@@ -54,12 +55,24 @@ impl Device {
     }
 
     /// Gives the defaults to a folder that has no state yet.
-    pub(super) fn copy_defaults(&self, plan: &Plan) -> Result<(), DaemonError> {
+    pub(super) fn copy_defaults(&self, plan: &Plan) -> Result<(), FolderError> {
         let settings = locked(&self.settings).clone();
         let (defaults, own) = (load(&settings)?, overrides::file(plan.state_dir()));
         if defaults.is_empty() || own.exists() {
             return Ok(());
         }
-        store(defaults, own)
+        let mut edited = plan.settings.clone();
+        let path = file(&settings);
+        defaults
+            .apply(&mut edited)
+            .map_err(|source| DaemonError::Overrides { path, source })?;
+        if edited.min_free != settings.min_free && edited.folders.mode != FolderMode::SendOnly {
+            overrides::check_reserve(&edited).map_err(|why| {
+                FolderError::Refused(format!(
+                    "{why}; change the defaults for new folders in the web UI's Device settings"
+                ))
+            })?;
+        }
+        Ok(store(defaults, own)?)
     }
 }

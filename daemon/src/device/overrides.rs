@@ -16,7 +16,7 @@ use tokio::task::block_in_place;
 use super::plan::{Origin, Plan};
 use super::{Device, FolderError, START_PATIENCE, locked};
 use crate::config::Settings;
-use crate::config::editable::MODE;
+use crate::config::editable::{LABEL, MIN_FREE, MODE};
 use crate::config::paths::states;
 use crate::daemon::DaemonError;
 
@@ -181,17 +181,19 @@ impl Plan {
     }
 }
 
+/// Starts the message with the setting's key, by which the web UI finds the field.
+pub(super) fn refusal(key: &str) -> impl FnOnce(String) -> FolderError {
+    move |why| FolderError::Refused(format!("{key}: {why}"))
+}
+
 /// Refuses a reserve that would stop every download.
-fn check_reserve(settings: &Settings) -> Result<(), FolderError> {
-    match std::fs::File::open(&settings.folder)
-        .ok()
-        .and_then(free_space::size_of)
-    {
-        Some((total, _)) if settings.min_free.of(total) >= total => Err(FolderError::Refused(format!(
+pub(super) fn check_reserve(settings: &Settings) -> Result<(), String> {
+    match block_in_place(|| free_space::size_of(std::fs::File::open(&settings.folder).ok()?)) {
+        Some((total, _)) if settings.min_free.of(total) >= total => Err(format!(
             "Cannot keep {} free on a disk of {}",
             settings.min_free,
             free_space::Size(total)
-        ))),
+        )),
         _ => Ok(()),
     }
 }
@@ -205,7 +207,7 @@ impl Device {
             .map(|folder| &folder.plan)
             .filter(|plan| plan.name != own.name);
         match others.find(|plan| plan.name == wanted || plan.label().to_lowercase() == wanted) {
-            Some(other) => Err(FolderError::Refused(format!(
+            Some(other) => Err(refusal(LABEL)(format!(
                 "{} is already called {label}",
                 other.path().display()
             ))),
@@ -244,8 +246,8 @@ impl Device {
         let edit = |mut settings: Settings, values: &BTreeMap<String, String>| {
             let done = values
                 .iter()
-                .try_for_each(|(key, value)| settings.edit(key, value));
-            done.map(|()| settings).map_err(FolderError::Refused)
+                .try_for_each(|(key, value)| settings.edit(key, value).map_err(refusal(key)));
+            done.map(|()| settings)
         };
         let before = edit(plan.settings.clone(), &current)?;
         let edited = edit(before.clone(), &changes)?;
@@ -262,7 +264,7 @@ impl Device {
             self.check_label(&folder.plan, &edited.folders.label)?;
         }
         if edited.min_free != before.min_free {
-            block_in_place(|| check_reserve(&edited))?;
+            check_reserve(&edited).map_err(refusal(MIN_FREE))?;
         }
         let mode = edited.folders.mode;
         if mode != folder.plan.settings.folders.mode && states::is_read_only(plan.state_dir()) {

@@ -21,7 +21,7 @@ use p2p_sync_folder::own_dir;
 use tokio::sync::watch;
 
 pub(crate) use self::disks::{Disk, DiskSpace};
-pub(crate) use self::presence::{LogSizes, Presence, Sighting};
+pub(crate) use self::presence::{LogSizes, Presence, Reported, Sighting};
 use crate::config::DEFAULT_ABSENT_AFTER;
 use crate::network::{DialFailure, Identity, RelayHealth};
 
@@ -68,6 +68,7 @@ pub(crate) struct DeviceHealth {
     pub(crate) events_behind: Option<u64>,
     /// The events that it had then.
     pub(crate) confirmed: Option<Arc<LogSizes>>,
+    pub(crate) reported: Option<Reported>,
     /// Whether it has been offline for longer than `notify.absent_after`.
     pub(crate) is_absent: bool,
     /// Empty while it is offline.

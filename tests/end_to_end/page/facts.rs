@@ -15,8 +15,10 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
         group[0].write(name, name)?;
     }
     group.settle()?;
-    group[1].stop()?;
     let browser = Browser::open(&group[0])?;
+    // The confirmation arrives after the files.
+    wait_for(&["Everything is up to date"], || browser.get("/folders"))?;
+    group[1].stop()?;
     wait_for(&["Offline since", "No file changes"], || browser.get("/folders"))?;
 
     group[0].ctl_ok(["pause"])?;
@@ -26,7 +28,7 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
     wait_for(&["1 file (100 B)"], || browser.get("/folders"))?;
     group[0].write("edited", [2; 200])?;
     fs::remove_file(group[0].path("deleted"))?;
-    wait_for(&["any device: 1 file (200 B), 1 deletion"], || {
+    wait_for(&["any device: up to 1 file (200 B), 1 deletion"], || {
         browser.get("/folders")
     })?;
     fs::rename(group[0].path("dir"), group[0].path("other"))?;
@@ -50,11 +52,68 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
 #[test]
 fn traffic_totals_outlive_a_change_of_settings() -> Result<()> {
     let group = Group::of(2)?;
-    let mut content = vec![0; 3 << 20];
-    blake3::Hasher::new().finalize_xof().fill(&mut content);
-    group[0].write("large", content)?;
+    group[0].write("large", incompressible(3 << 20))?;
     group.settle()?;
     let browser = Browser::open(&group[1])?;
     browser.answer("/settings/sync", "folder.merge_texts=false")?;
     wait_for(&["Received</dt><dd>3.0 MiB"], || browser.get("/")).map(drop)
+}
+
+#[test]
+fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
+    ben.answer("/settings/sync", "folder.mode=send-only")?;
+    group[0].write("refused", [1; 100])?;
+    wait_for(&["Needs attention on ben"], || anna.get("/folders"))?;
+    ben.answer("/settings/sync", "folder.mode=send-receive")?;
+    wait_for(&["Everything is up to date"], || anna.get("/folders"))?;
+
+    group[1].ctl_ok(["limit", "--down", "50kB/s"])?;
+    group[1].stop()?;
+    group[0].write("large", incompressible(20 << 20))?;
+    for number in 0..210 {
+        group[0].write(&format!("empty-{number}"), "")?;
+    }
+    wait_for(&["up to 211 files", "Show all"], || anna.get("/folders"))?;
+    group[1].start()?;
+    let id = group[1].status()?.0["device"]["id"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
+    let last_page = anna.get(&format!("/backlog?device={id}&page=1"))?;
+    ensure!(last_page.matches("/log?path=").count() == 11, "{last_page}");
+    wait_for(&["Needs 1 file"], || anna.get("/folders"))?;
+    group[1].kill()?;
+    wait_for(&["Offline since"], || anna.get("/folders"))?;
+    group[0].write("later", "text")?;
+    wait_for(&["Waiting for it</dt><dd>about 2 changes"], || {
+        anna.get("/folders")
+    })
+    .map(drop)
+}
+
+#[test]
+fn an_ignored_file_counts_as_no_copy() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].configure("[folder]\nignore = ['*.pdf']\n")?;
+    group[1].restart()?;
+    group[0].write("a.pdf", "12345")?;
+    group[0].write("dir/b", "123")?;
+    let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
+    wait_for(
+        &["group</dt><dd>2 files, 8 B", "here</dt><dd>1 file, 3 B (see"],
+        || ben.get("/"),
+    )?;
+    wait_for(&["ben: no copy"], || anna.get("/file?path=a.pdf&copies=1"))?;
+    wait_for(&["ben: has a verified copy"], || {
+        anna.get("/file?path=dir/b&copies=1")
+    })
+    .map(drop)
+}
+
+fn incompressible(size: usize) -> Vec<u8> {
+    let mut bytes = vec![0; size];
+    blake3::Hasher::new().finalize_xof().fill(&mut bytes);
+    bytes
 }

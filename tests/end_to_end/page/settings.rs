@@ -68,7 +68,9 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
     ] {
         ensure!(browser.send(EDIT, refused)?.contains("notice bad"), "{refused}");
     }
-    wait_for(&["90 days, in up to 2.0 GiB"], || browser.get("/settings"))?;
+    wait_for(&["90 days, in up to 2.0 GiB", "kept forever"], || {
+        browser.get("/settings")
+    })?;
     ensure!(browser.get(EDIT)?.contains(&format!(">{address}</textarea>")));
     for days in [60, 30] {
         anna.configure(&format!("[versions]\nkeep = '{days}d'\n"))?;
@@ -107,6 +109,11 @@ fn defaults_reach_only_new_folders() -> Result<()> {
             browser.get(&format!("/folder/{name}/settings"))
         })?;
     }
+    browser.answer(
+        "/this-device/defaults",
+        "folder.min_free=9999&folder.min_free.unit=TiB",
+    )?;
+    ensure!(add(&anna, "last").is_err_and(|error| format!("{error:#}").contains("Cannot keep")));
     fs::write(anna.state().join("defaults.json"), "{")?;
     ensure!(add(&anna, "last").is_err_and(|error| format!("{error:#}").contains("defaults.json")));
     Ok(())

@@ -1,23 +1,36 @@
-//! Keeps paused members disconnected, and tells members when this folder is paused.
+//! Keeps paused members disconnected, and tells members when this folder is paused or blocked.
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::NetworkService;
-use crate::behaviour::PAUSED_PROTOCOL;
+use crate::behaviour::{BLOCKED_PROTOCOL, PAUSED_PROTOCOL};
+
+/// Why a folder does not catch up by itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[doc(hidden)] // Internal.
+pub enum Halt {
+    Paused,
+    /// It has failed, has stuck paths, or awaits a decision.
+    Blocked,
+}
 
 impl NetworkService {
-    /// Returns the flag that says whether this folder is paused. It changes only what the members display.
+    /// Returns the flag that says whether this folder is paused or blocked. It changes only what the members display.
     #[doc(hidden)] // Internal.
-    pub fn pause_flag(&self) -> watch::Sender<bool> {
-        self.is_paused.clone()
+    pub fn halt_flag(&self) -> watch::Sender<Option<Halt>> {
+        self.halt.clone()
     }
 
-    pub(super) fn announce_pause(&mut self) {
-        self.pause_marker = None;
-        if *self.is_paused.borrow() {
+    pub(super) fn announce_halt(&mut self) {
+        self.halt_marker = None;
+        if let Some(halt) = *self.halt.borrow() {
+            let protocol = match halt {
+                Halt::Paused => PAUSED_PROTOCOL,
+                Halt::Blocked => BLOCKED_PROTOCOL,
+            };
             let streams = &self.swarm.behaviour_mut().members.inner_mut().streams;
-            self.pause_marker = streams.new_control().accept(PAUSED_PROTOCOL).ok();
+            self.halt_marker = streams.new_control().accept(protocol).ok();
         }
         // An idle connection would not notice that its protocols have changed.
         self.push_addresses();

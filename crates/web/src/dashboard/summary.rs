@@ -29,6 +29,8 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
         .filter(|it| it.has_pause())
         .map(|it| device_text(&it.device));
     let any_paused = paused.clone().or(listed(paused_devices.collect()));
+    let blocked = others.clone().filter(|it| it.state == crate::devices::BLOCKED);
+    let blocked = listed(blocked.map(|it| device_text(&it.device)).collect()).unwrap_or_default();
     let unsent = rows
         .iter()
         .filter_map(|row| Some(format!("{} in {}", facts::unsent(row.now()?)?, row.label)));
@@ -58,6 +60,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
     let all = |test: fn(Mood) -> bool| rows.iter().all(|row| test(row.report.verdict().0));
     let (mood, headline) = match problems {
         1.. => (Mood::Look, attention::headline(problems)),
+        0 if !blocked.is_empty() => (Mood::Look, format!("Needs attention on {blocked}")),
         0 if !all(|mood| mood != Mood::Busy) => (Mood::Busy, "Syncing".to_owned()),
         0 if rows.iter().filter_map(Row::now).any(Now::has_pause) => (
             Mood::Idle,

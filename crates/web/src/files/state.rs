@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::{self, PathCause};
 use p2p_sync_proto::words::{device_text, listed};
@@ -30,6 +31,28 @@ pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<Stat
     (!(is_dir && is_plain)).then(|| describe(why))
 }
 
+/// Asks the connected members to verify their copies of a file.
+pub(super) async fn copies(site: &Site, path: &[u8]) -> Result<Markup, tonic::Status> {
+    let request = tonic::Request::new(v1::WhyRequest { path: path.to_vec() });
+    let holders = site.rpcs.why(request).await?.into_inner().holders;
+    Ok(html! {
+        @if holders.is_empty() { p { "No other device could be asked." } }
+        @for copy in holders {
+            p {
+                (copy.device.as_ref().map(device_text).unwrap_or_default()) ": "
+                @match copy.state() {
+                    v1::CopyState::Verified => "has a verified copy",
+                    v1::CopyState::Unverified => "has a copy, which was not verified",
+                    v1::CopyState::Damaged => "its copy is damaged",
+                    v1::CopyState::LeftOut => "no copy, because it ignores or excludes the file",
+                    v1::CopyState::Unspecified => "no answer",
+                    _ => "does not have this version",
+                }
+            }
+        }
+    })
+}
+
 fn describe(why: v1::WhyResponse) -> State {
     let conflict = match (why.copy_of.is_empty(), why.copies.is_empty()) {
         (false, _) => Some(why.copy_of.clone()),
@@ -44,7 +67,11 @@ fn describe(why: v1::WhyResponse) -> State {
         PathCause::InSync if conflict.is_some() => (Mood::Look, "Conflict", ""),
         PathCause::InSync => match &lacking {
             Some(detail) => (Mood::Idle, "Up to date here", &**detail),
-            None => (Mood::Well, "Synced", ""),
+            None => (
+                Mood::Well,
+                "Synced",
+                "Devices that ignore or exclude it have no copy.",
+            ),
         },
         PathCause::Ignored if why.reason.is_empty() => {
             (Mood::Idle, "Ignored", "An ignore pattern matches it.")

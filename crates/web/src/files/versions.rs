@@ -57,6 +57,10 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         .into_iter()
         .find(|version| version.current);
     let (locks, state) = (Locks::held(site).await, state::of(site, &path, false).await);
+    let copies = match query.get("copies") {
+        Some(_) => Some(state::copies(site, bytes).await?),
+        None => None,
+    };
     let can_download = match &content {
         Ok(_) => true,
         Err(status) => selector.is_some() && status.code() == Code::Unavailable,
@@ -97,6 +101,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                         p { (ui::badge(state.mood, state.label)) " " span.faint { (ui::message(&state.detail)) } }
                         @if state.conflict.is_some() { p { a href=(visitor.at(QUESTIONS)) { "Resolve the conflict" } } }
                     }
+                    @if let Some(copies) = copies { (copies) }
+                    @else if can_download && selector.is_none() { p { a href={ (here) "&copies=1" } { "Check which devices have it" } } }
                     p { (locks.on(bytes)) }
                     @if may_write(site) { (locks.button(visitor, bytes, current.as_ref())) }
                 }

@@ -168,3 +168,7 @@ const CONNECTIONS: &[Field] = &[
         input: Input::Lines,
     },
 ];
+
+pub(super) fn all() -> impl Iterator<Item = &'static Field> {
+    GROUPS.iter().flat_map(|(_, fields)| *fields)
+}

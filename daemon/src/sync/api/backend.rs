@@ -72,6 +72,8 @@ pub(crate) struct MergeText {
 pub(crate) trait VersionsBackend: Send + Sync {
     /// Returns the disk usage of the versions, and how long they are kept. Blocks.
     fn usage(&self) -> Result<(Usage, Duration), ControlError>;
+    /// Returns `[versions] keep_deleted`.
+    fn keeps_deleted(&self) -> bool;
     /// Removes versions. Blocks.
     fn prune(&self, prune: &Prune) -> Result<Purged, ControlError>;
     /// Returns the held and the listed mass changes.

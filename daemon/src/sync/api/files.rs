@@ -8,7 +8,7 @@ use p2p_sync_core::engine::LockReport;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_daemon_api::backlog::Backlogs;
+use p2p_sync_daemon_api::backlog::{BacklogQuery, Backlogs};
 pub(crate) use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Listed, MAX_MATCHES, NameFilter, OpenVersion, RestorePreview, Upload,
     UploadRequest, Uploaded,
@@ -48,7 +48,9 @@ pub(crate) enum FilesCommand {
         reply: ReplyTo<Vec<Deleted>>,
     },
     /// Count the changes that the members of a report have not confirmed.
-    Backlogs(Arc<Report>, ReplyTo<Backlogs>),
+    Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
+    /// Count the synced files on this device, and their bytes.
+    LocalSize(ReplyTo<(u64, u64)>),
     /// Look up the SMB user who saved each version.
     SavedBy(Vec<Option<Dot>>, ReplyTo<Vec<Option<String>>>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::{BatchNo, Cause, FolderMode, PeerStatus, StateView as _, Status, WhyReport};
+use p2p_sync_core::engine::{
+    BatchNo, Cause, FolderMode, PeerStatus, StateView as _, Status, SyncEngine, WhyReport,
+};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
@@ -14,7 +16,7 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 
 use super::EventLoop;
-use crate::network::{DialLog, RelayState, unchecked_peer_of};
+use crate::network::{DialLog, Halt, RelayState, unchecked_peer_of};
 use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::Warning;
@@ -30,8 +32,8 @@ const FILE: &str = "last-seen";
 pub(crate) struct Monitor {
     health: Health,
     dials: DialLog,
-    /// Tells the members whether this folder is paused.
-    pause_flag: watch::Sender<bool>,
+    /// Tells the members whether this folder is paused or blocked.
+    halt_flag: watch::Sender<Option<Halt>>,
     pub(super) last_scan: Option<SystemTime>,
     presence: Presence,
     path: PathBuf,
@@ -53,7 +55,7 @@ impl Monitor {
     pub(crate) fn new(
         health: Health,
         dials: DialLog,
-        pause_flag: watch::Sender<bool>,
+        halt_flag: watch::Sender<Option<Halt>>,
         state_dir: &Path,
     ) -> Self {
         let (path, now) = (state_dir.join(FILE), Instant::now());
@@ -69,7 +71,7 @@ impl Monitor {
         Self {
             health,
             dials,
-            pause_flag,
+            halt_flag,
             last_scan: None,
             presence,
             path,
@@ -105,12 +107,14 @@ impl Monitor {
         status: &Status,
         knows_members: bool,
         streams: &StreamLimits,
+        engine: &SyncEngine,
     ) -> BTreeMap<DeviceId, DeviceHealth> {
         let (wall, now) = (SystemTime::now(), Instant::now());
         let members = others(status).map(|peer| Sighting {
             device: peer.device,
             is_connected: peer.connected,
             is_in_sync: peer.in_sync,
+            lacks: engine.lacked_by(&peer.device),
         });
         let members: Vec<Sighting> = members.collect();
         if let Some(group) = status.group.filter(|_| knows_members) {
@@ -126,6 +130,7 @@ impl Monitor {
                 last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
                 events_behind: self.presence.events_behind(device, &self.logs),
                 confirmed: self.presence.confirmed(device),
+                reported: self.presence.reported(device),
                 is_absent: self.presence.is_absent(device, limit, wall, now),
                 identity: peer
                     .filter(|_| member.is_connected)
@@ -182,10 +187,18 @@ impl EventLoop {
             }
             current.clone()
         };
-        let is_paused = self.engine.is_paused();
+        let is_blocked = self.failure.is_some()
+            || status.stuck_count > 0
+            || status.deletions_held > 0
+            || status.join_held > 0
+            || !status.mass_changes.is_empty();
+        let halt = match self.engine.is_paused() {
+            true => Some(Halt::Paused),
+            false => is_blocked.then_some(Halt::Blocked),
+        };
         monitor
-            .pause_flag
-            .send_if_modified(|flag| std::mem::replace(flag, is_paused) != is_paused);
+            .halt_flag
+            .send_if_modified(|flag| std::mem::replace(flag, halt) != halt);
         let paused = monitor
             .health
             .lock()
@@ -197,7 +210,7 @@ impl EventLoop {
             paused: paused.unwrap_or_default(),
             last_scan: monitor.last_scan,
             is_receive_only: self.engine.mode() == FolderMode::ReceiveOnly,
-            devices: monitor.observe(status, knows_members, &self.services.limits),
+            devices: monitor.observe(status, knows_members, &self.services.limits, &self.engine),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
             listen_error: self.listening.error(),

@@ -2,7 +2,7 @@
 
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
+use p2p_sync_daemon_api::backlog::{Backlog, BacklogQuery, Backlogs};
 
 use super::presence::has_confirmed;
 use super::{DeviceHealth, Report};
@@ -13,37 +13,45 @@ fn lacks((id, health): (&DeviceId, &DeviceHealth), version: &Version) -> bool {
 }
 
 impl Report {
-    pub(crate) fn backlogs(&self, view: &StoreView) -> Backlogs {
-        let behind = self
-            .devices
-            .iter()
-            .filter(|(_, health)| health.events_behind != Some(0));
-        let mut members: Vec<_> = behind.map(|member| (member, Backlog::default())).collect();
+    pub(crate) fn backlogs(&self, view: &StoreView, query: &BacklogQuery) -> Backlogs {
+        let behind = self.devices.iter().filter(|(id, health)| {
+            health.events_behind != Some(0) && query.member.as_ref().is_none_or(|it| *it == id.to_hex())
+        });
+        let mut members: Vec<_> = behind
+            .map(|member| (member, Backlog::default(), Backlog::default()))
+            .collect();
+        let mut all = Backlogs::default();
         if members.is_empty() {
-            return Backlogs::default();
+            return all;
         }
-        let mut unsent = Backlog::default();
         view.for_each_state(|path, state| {
-            let count = |backlog: &mut Backlog, is_lacking: &dyn Fn(&Version) -> bool| {
-                if let Some(version) = state
-                    .standing()
-                    .filter(|it| is_lacking(it))
-                    .max_by_key(|it| it.order())
-                {
-                    backlog.add(path, version);
+            let count = |backlog: &mut Backlog, named, is_lacking: &dyn Fn(&Version) -> bool| {
+                let lacking = state.standing().filter(|it| is_lacking(it));
+                if let Some(version) = lacking.max_by_key(|it| it.order()) {
+                    backlog.add(path, version, named);
                 }
             };
-            for (member, backlog) in &mut members {
-                count(backlog, &|version| lacks(*member, version));
+            for ((id, health), backlog, since_report) in &mut members {
+                count(backlog, query.named, &|it| lacks((id, health), it));
+                if let Some((_, logs)) = &health.reported {
+                    count(since_report, 0, &|it| !has_confirmed(id, Some(logs), it.dot));
+                }
             }
-            count(&mut unsent, &|version| {
-                self.devices.iter().all(|member| lacks(member, version))
+            count(&mut all.unsent, 0, &|it| {
+                self.devices.iter().all(|member| lacks(member, it))
             });
         });
-        let members = members
-            .into_iter()
-            .map(|((id, _), backlog)| (id.to_hex(), backlog))
-            .collect();
-        Backlogs { members, unsent }
+        for ((id, health), mut backlog, since) in members {
+            if let Some((lacks, _)) = &health.reported {
+                let (paths, bytes) = (
+                    lacks.paths.saturating_add(since.paths()),
+                    lacks.bytes.saturating_add(since.bytes),
+                );
+                backlog.reduce_to(paths, bytes);
+                all.unsent.reduce_to(paths, bytes);
+            }
+            all.members.insert(id.to_hex(), backlog);
+        }
+        all
     }
 }

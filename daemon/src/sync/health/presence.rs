@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use p2p_sync_core::engine::Lacks;
 use p2p_sync_core::ids::{DeviceId, Dot, GroupId, ShortId};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,9 @@ const RECONNECT_TIME: Duration = Duration::from_secs(120);
 /// The number of events in each log.
 pub(crate) type LogSizes = BTreeMap<ShortId, u64>;
 
+/// What a member last reported to lack, and this device's events at that time.
+pub(crate) type Reported = (Lacks, Arc<LogSizes>);
+
 /// Another member's current state.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sighting {
@@ -31,6 +35,7 @@ pub(crate) struct Sighting {
     pub(crate) is_connected: bool,
     /// Whether it has confirmed that it is up to date with this device.
     pub(crate) is_in_sync: bool,
+    pub(crate) lacks: Option<Lacks>,
 }
 
 #[derive(Debug)]
@@ -50,6 +55,8 @@ struct Member {
     confirmed: Option<Arc<LogSizes>>,
     /// When it was last connected or added in this run, by a clock that cannot be set.
     present_at: Option<Instant>,
+    /// Not stored; `None` once it is up to date.
+    reported: Option<Reported>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -92,6 +99,7 @@ impl Presence {
                     .and_then(|logs| logs.into_iter().map(size).collect())
                     .map(Arc::new),
                 present_at: None,
+                reported: None,
             };
             presence.members.insert(DeviceId::from_hex(&id).ok()?, member);
         }
@@ -149,6 +157,13 @@ impl Presence {
             return;
         }
         member.present_at = Some(now);
+        if sighting.is_in_sync {
+            member.reported = None;
+        } else if let Some(lacks) = sighting.lacks.filter(|lacks| lacks.paths > 0)
+            && member.reported.as_ref().is_none_or(|(last, _)| *last != lacks)
+        {
+            member.reported = Some((lacks, Arc::new(logs.clone())));
+        }
         let is_first = member.last_seen.replace(seconds).is_none();
         save_after(if is_first { Duration::ZERO } else { IDLE_SAVE });
         if sighting.is_in_sync && member.confirmed.as_deref() != Some(logs) {
@@ -192,6 +207,10 @@ impl Presence {
         )
     }
 
+    pub(crate) fn reported(&self, device: &DeviceId) -> Option<Reported> {
+        self.members.get(device)?.reported.clone()
+    }
+
     pub(crate) fn confirmed(&self, device: &DeviceId) -> Option<Arc<LogSizes>> {
         self.members.get(device)?.confirmed.clone()
     }
@@ -223,6 +242,7 @@ mod tests {
             device: BEN,
             is_connected,
             is_in_sync: is_connected,
+            lacks: None,
         }
     }
 

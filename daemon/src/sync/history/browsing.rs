@@ -34,8 +34,9 @@ impl History {
                     let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
                     answer(reply, this.query(list)).await;
                 }
-                FilesCommand::Backlogs(report, reply) => {
-                    answer(reply, this.query(move |view| report.backlogs(view))).await;
+                FilesCommand::LocalSize(reply) => answer(reply, this.query(local_size)).await,
+                FilesCommand::Backlogs(report, query, reply) => {
+                    answer(reply, this.query(move |view| report.backlogs(view, &query))).await;
                 }
                 FilesCommand::SavedBy(dots, reply) => {
                     answer(
@@ -148,6 +149,23 @@ pub(super) async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<O
 pub(super) fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {
     let entries = entries.into_iter();
     entries.map(|(path, entry)| Listed { path, entry }).collect()
+}
+
+fn local_size(view: &StoreView) -> (u64, u64) {
+    const PAGE: usize = 1_000;
+    let (mut files, mut bytes, mut after) = (0, 0_u64, None);
+    loop {
+        let page = view.installed_after(after.as_ref(), PAGE);
+        if page.is_empty() {
+            return (files, bytes);
+        }
+        for (path, row) in page {
+            if !(row.entry.node.is_dir() || row.copy_of.is_some() || row.is_set_aside()) {
+                (files, bytes) = (files + 1, bytes.saturating_add(row.entry.node.size()));
+            }
+            after = Some(path);
+        }
+    }
 }
 
 fn search(view: &StoreView, dir: Option<&RelPath>, filter: &NameFilter) -> Vec<Listed> {

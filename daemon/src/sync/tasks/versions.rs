@@ -337,6 +337,10 @@ impl VersionsBackend for OldVersions {
         Ok((usage.map_err(|error| self.error(error))?, retention.keep))
     }
 
+    fn keeps_deleted(&self) -> bool {
+        self.settings().keep_deleted
+    }
+
     fn prune(&self, prune: &Prune) -> Result<Purged, ControlError> {
         let pruned = self.installer.kept().prune(prune, &|path| self.history(path));
         pruned.map_err(|error| self.error(error))
