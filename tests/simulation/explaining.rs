@@ -75,6 +75,22 @@ fn a_path_is_followed_from_its_event_to_its_install() {
 }
 
 #[test]
+fn a_download_that_resumes_is_no_longer_stuck() {
+    let mut peers = TestGroup::pair();
+    peers.holds_fetches = true;
+    peers.report(0, &[(path("a"), file(1))]);
+    for _ in 0..2 {
+        let (content, reason) = (ContentHash::of(&1_u64.to_be_bytes()), FetchFailure::NoSource);
+        peers.disconnect(0, 1);
+        peers.tell(1, Input::FetchFailed { content, reason });
+        assert_eq!(peers.devices[1].engine.status().stuck_count, 1);
+        peers.connect(0, 1);
+        assert!(matches!(why(&mut peers, 1, "a").cause, Cause::Fetching { .. }));
+        assert_eq!(peers.devices[1].engine.status().stuck_count, 0);
+    }
+}
+
+#[test]
 fn what_the_disk_refuses_is_told_with_the_next_try() {
     let mut peers = TestGroup::pair();
     peers.refuses = Some(InstallOutcome::Failed("Permission denied".to_owned()));

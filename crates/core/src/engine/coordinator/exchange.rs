@@ -166,7 +166,7 @@ impl Parts {
             self.folder.leasing.unbar_all();
             self.peers.wait_for(&device, cx.now.boot);
             self.peers.ask_heads(device, &self.global, cx);
-            self.folder.work.sources_changed();
+            self.folder.work.member_connected();
         } else {
             self.joining
                 .stranger_connected(device, &self.global, &mut self.peers, cx);

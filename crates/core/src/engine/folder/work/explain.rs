@@ -86,6 +86,12 @@ impl Work {
         self.reasons.insert(path.clone(), Cow::Borrowed(NO_SOURCE));
     }
 
+    /// Retries the paths without a source. They are not stuck unless the new member lacks their content too.
+    pub(in crate::engine) fn member_connected(&mut self) {
+        self.reasons.retain(|_, reason| reason != NO_SOURCE);
+        self.sources_changed();
+    }
+
     /// Notes that a file with this content was added to the folder, or removed from it.
     pub(in crate::engine::folder) fn may_be_here(&mut self, content: Option<ContentHash>) {
         let Some(content) = content.filter(|_| !self.unsourced.is_empty()) else {
