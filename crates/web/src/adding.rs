@@ -136,16 +136,21 @@ fn confirm_resuming(
     last: v1::FolderMode,
 ) -> Reply {
     const TITLE: &str = "Sync this folder again";
+    // Only a one-way direction is certain to be a choice.
+    let suggested = match request.mode() {
+        chosen @ (v1::FolderMode::SendOnly | v1::FolderMode::ReceiveOnly) => chosen,
+        _ => last,
+    };
     let fields = html! {
         p {
-            "This folder was shared before. " strong { (escape(&request.path)) } " will sync with its members again, "
+            "This folder was synced before. " strong { (escape(&request.path)) } " will sync with its members, if it has any, "
             "including the changes made since."
             @if let Some((_, label, _)) = MODES.iter().find(|(mode, ..)| *mode == last) { " Its direction was " strong { (label) } "." }
         }
         @for name in ["path", "name"] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
-        (direction(last.into()))
+        (direction(suggested.into()))
         (ui::submit("Sync again", "/"))
     };
     let form = visitor.form(if request.for_join { JOIN } else { ADD }, &fields);

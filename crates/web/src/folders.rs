@@ -48,7 +48,7 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Changes some of them.
     async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
 
-    /// Returns the last mode of the shared folder that a request would resume: `Unspecified` if unknown, `None` if it resumes none.
+    /// Returns the last mode of the shared or one-way folder that a request would resume, if any; `Unspecified` if unknown.
     fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<v1::FolderMode>, Status>;
 
     /// Returns the name for a new folder with this label: the label itself if that is a valid name, or empty.

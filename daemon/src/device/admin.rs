@@ -84,8 +84,8 @@ fn earlier_states(
 }
 
 impl Device {
-    /// Returns the state that an addition would resume, if that may have other members. Changes nothing.
-    pub(super) fn shared_state(&self, addition: &Addition) -> Result<Option<PathBuf>, FolderError> {
+    /// Returns the state that an addition would resume, if that may have other members or was one-way. Changes nothing.
+    pub(super) fn resumed_state(&self, addition: &Addition) -> Result<Option<PathBuf>, FolderError> {
         let settings = locked(&self.settings).clone();
         let contents = locked(&self.registry).contents().clone();
         let (own, of_group) = earlier_states(
@@ -94,8 +94,11 @@ impl Device {
             &resolve(&addition.path)?,
             addition.group,
         );
-        // A join to another group, and a state that is in use, are refused later.
-        let own = own.filter(|own| !addition.is_for_join && !contents.unshared.contains(own));
+        let own = own.filter(|own| match contents.unshared.contains(own) {
+            true => plan::last_mode(own) != Some(FolderMode::SendReceive),
+            // A join to another group is refused later, as is a state that is in use.
+            false => !addition.is_for_join,
+        });
         Ok(of_group
             .or(own)
             .filter(|state| self.folders().iter().all(|it| it.plan.state_dir() != state)))
@@ -222,8 +225,8 @@ impl Device {
         let folder = self.changeable_folder(name)?;
         let (plan, status) = (&folder.plan, folder.last_status());
         // Just after a join, the events that name the members have not arrived yet.
-let is_joining = status.engine.group.is_some() && status.engine.role.is_none();
-let is_shared = is_joining || other_members(&status.engine).next().is_some();
+        let is_joining = status.engine.group.is_some() && status.engine.role.is_none();
+        let is_shared = is_joining || other_members(&status.engine).next().is_some();
         let removed = status.engine.group.filter(|_| is_shared).map(|group| Removed {
             state_dir: plan.state_dir().to_owned(),
             group: group.to_hex(),

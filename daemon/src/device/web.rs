@@ -68,7 +68,7 @@ impl FolderSource for FolderRpcs {
         crate::control::require_own_user(&request, "add folders")?;
         let (device, addition) = (self.device()?, addition(request.into_inner())?);
         tokio::task::block_in_place(|| {
-            Ok(device.shared_state(&addition)?.map(|state| {
+            Ok(device.resumed_state(&addition)?.map(|state| {
                 let last = plan::last_mode(&state);
                 let known = MODES.iter().find(|(mode, _)| Some(*mode) == last);
                 known.map_or(v1::FolderMode::Unspecified, |(_, mode)| *mode)

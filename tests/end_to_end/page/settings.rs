@@ -156,7 +156,7 @@ fn adding_a_shared_folder_again_asks_first_and_suggests_its_direction() -> Resul
     for action in ["/add", "/join"] {
         let page = browser.send(action, &format!("{place}&mode=1&ticket={}", anna.invite()?))?;
         ensure!(
-            page.contains("shared before") && page.contains(&format!(r#"value="{mode}" checked"#)),
+            page.contains("synced before") && page.contains(&format!(r#"value="{mode}" checked"#)),
             "{page}"
         );
         ensure!(!ben.ctl_ok(["folder", "list"])?.contains("mirror"));
@@ -165,6 +165,17 @@ fn adding_a_shared_folder_again_asks_first_and_suggests_its_direction() -> Resul
     wait_for(&["receive-only: private"], || {
         ben.ctl_ok(["--folder", "mirror", "status"])
     })?;
+
+    ben.ctl_ok(["--folder", "mirror", "leave", "--yes"])?;
+    ben.ctl_ok(["folder", "remove", "mirror"])?;
+    let send_only = p2p_sync_proto::v1::FolderMode::SendOnly as i32;
+    for (sent, suggested) in [(1, mode), (send_only, send_only)] {
+        let page = browser.send("/join", &format!("{place}&mode={sent}&ticket={}", anna.invite()?))?;
+        ensure!(
+            page.contains("synced before") && page.contains(&format!(r#"value="{suggested}" checked"#)),
+            "{page}"
+        );
+    }
     ensure!(!anna.path("private").exists());
     Ok(())
 }
