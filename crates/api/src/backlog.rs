@@ -62,7 +62,8 @@ impl Backlog {
 
     pub fn reduce_to(&mut self, paths: u64, bytes: u64) {
         let before = self.estimate();
-        if paths < before.0 || bytes < before.1 {
+        // A member that downloads nothing, such as a send-only one, reports no bytes.
+        if paths < before.0 || (1..before.1).contains(&bytes) {
             self.remaining = Some((paths.min(before.0), bytes.min(before.1)));
         }
     }

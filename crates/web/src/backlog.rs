@@ -19,11 +19,12 @@ pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
     let sum = |part: fn(&Backlog) -> u64| backlogs.iter().copied().map(part).fold(0, u64::saturating_add);
     if backlogs.iter().any(|it| it.remaining.is_some()) {
         let (paths, bytes) = (sum(|it| it.estimate().0), sum(|it| it.estimate().1));
-        return Some(format!(
-            "about {} ({})",
-            counted(paths, "change", "changes"),
-            size(bytes)
-        ));
+        let about = format!("about {}", counted(paths, "change", "changes"));
+        return Some(if bytes == 0 {
+            about
+        } else {
+            format!("{about} ({})", size(bytes))
+        });
     }
     let count = |part, one, many| {
         Some(sum(part))

@@ -76,6 +76,9 @@ impl Standing {
             }
             Holds::Lacks => (Mood::Busy, "Syncing"),
             Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
+            Holds::Away if details.is_some_and(|it| it.online_elsewhere) => {
+                (Mood::Idle, "Not syncing this folder")
+            }
             Holds::Away => (Mood::Idle, "Offline"),
         };
 
@@ -181,6 +184,7 @@ impl Standing {
                     @if let Some(until) = self.details.paused_until { "Paused until " (time::recent(until)) }
                     @else if self.details.paused { "Paused until you resume it" }
                     @else if let Some(way) = &self.way { "Connected " (way) }
+                    @else if self.details.online_elsewhere { "Only in other folders; this one may be removed or stopped there" }
                     @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
                     @else { "Never connected to this device" }
                 }
@@ -198,9 +202,10 @@ impl Standing {
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
             @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why it cannot apply all changes." } }
             @for list in &self.lists { (list) }
-            @if self.way.is_none() && !self.details.paused && self.health.last_error.is_some() {
+            @if self.way.is_none() && !self.details.paused && (self.health.backlog().is_some() || self.health.last_error.is_some()) {
                 details {
                     summary id={ "details-" (self.device.id) } { "Details" }
+                    @if let Some(backlog) = self.health.backlog() { p { "Backlog: " (backlog) } }
                     @if let Some(error) = &self.health.last_error { p { "Last attempt: " (escape(error.message.as_bytes())) } }
                 }
             }

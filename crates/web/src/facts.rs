@@ -41,7 +41,7 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
         dt { "To download" } dd { (size(now.bytes_to_download())) }
         @if let Some(unsent) = unsent(now) { dt { "Not delivered" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
-        @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) } }
+        @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
         dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) }
         dt { "Shared with" } dd { (members(now)) }
         @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
@@ -127,6 +127,7 @@ fn members(now: &Now) -> String {
         let is_away = it.holds() == v1::Holds::Away;
         let note = match now.details(it) {
             Some(details) if details.paused || details.folder_paused => " (paused)",
+            Some(details) if details.online_elsewhere => " (not syncing it)",
             _ if is_away => " (offline)",
             _ => "",
         };

@@ -154,6 +154,18 @@ impl Now {
         (backlog.paths() > 0 || self.is_settled()).then_some(backlog)
     }
 
+    pub(super) fn has_connection(&self) -> bool {
+        self.status.peers.is_some_and(|peers| peers.connected > 0)
+    }
+
+    /// Returns whether changes are needed, and none of them can be applied now.
+    pub(super) fn is_waiting(&self) -> bool {
+        let folder = self.folder();
+        folder.files_needed > 0
+            && (folder.stuck_total >= folder.files_needed
+                || (folder.bytes_needed > 0 && !self.has_connection()))
+    }
+
     pub(super) fn is_settled(&self) -> bool {
         self.has_current_facts && self.folder().state() == FolderState::InSync
     }
@@ -207,6 +219,7 @@ impl Now {
     pub(super) fn activity(&self) -> Option<(Mood, String)> {
         Some(match self.folder().state() {
             FolderState::Scanning => (Mood::Busy, "Scanning".to_owned()),
+            FolderState::Syncing if self.is_waiting() => (Mood::Idle, "Waiting".to_owned()),
             FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
             FolderState::InSync => match self.progress.elsewhere() {
                 Elsewhere::Everywhere if self.has_pause() => {
@@ -216,6 +229,9 @@ impl Now {
                 Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
                 Elsewhere::NobodyConnected if self.has_pause() => {
                     (Mood::Idle, "Other devices are paused or offline".to_owned())
+                }
+                Elsewhere::NobodyConnected if self.overview.peers.iter().any(|it| it.online_elsewhere) => {
+                    (Mood::Idle, "No other device is syncing it".to_owned())
                 }
                 Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
                 Elsewhere::NotYet

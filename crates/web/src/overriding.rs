@@ -46,6 +46,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         }
         ul.devices { @for path in paths.iter().take(MAX_NAMED) { (row(path)) } }
         @if paths.len() > MAX_NAMED { p { "and " (paths.len() - MAX_NAMED) " more" } }
+        p { "To accept their changes instead, " a href=(visitor.at(super::sync_settings::EDIT)) { "change the direction" } "." }
         (ui::confirm("Override changes", &visitor.at("/")))
     };
     let content = html! {

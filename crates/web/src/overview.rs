@@ -13,7 +13,7 @@ use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
 use super::site::Report;
 use super::ui::{self, Mood, icon};
-use super::{adding, attention, controls, facts, merges};
+use super::{adding, attention, controls, facts, merges, offers};
 
 /// Rows of one kind that are shown; the rest is counted.
 const MAX_ROWS: usize = 20;
@@ -40,6 +40,9 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         let more = rows.split_off(MAX_ROWS).len();
         rows.push(html! { li { "and " (more) " more" } });
     }
+    // With several folders, the dashboard has them.
+    let offered = list.offers.iter().filter(|_| list.is_single());
+    rows.extend(offered.map(|offer| offers::row(&visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &controls::buttons(visitor, folder.state(), None)))
         (attention::section(&rows))
@@ -105,6 +108,13 @@ fn explanation(now: &Now) -> String {
             );
         }
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
+        (FolderState::Syncing, _) if now.is_waiting() && now.has_connection() => {
+            "The remaining changes are not being applied; the reasons are below."
+        }
+        (FolderState::Syncing, _) if now.is_waiting() => {
+            "Some changes are missing, and no other device is connected."
+        }
+        (FolderState::Syncing, _) if !now.has_connection() => "Local changes are being recorded.",
         (FolderState::Syncing, _) => "Changes are being sent or received.",
         (FolderState::InSync, _) if now.needs_attention() => "This device has all known changes.",
         (FolderState::InSync, _) if now.has_pause() => {

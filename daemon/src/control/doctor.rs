@@ -8,6 +8,7 @@ mod tests;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_core::engine::SEND_ONLY_DIFFERS;
 use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::findings::{of_warning, sort};
 use p2p_sync_proto::v1::doctor_service_server::DoctorService;
@@ -19,6 +20,7 @@ use super::health::peer_list;
 use super::service::Rpcs;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::{Disk, Report};
+use crate::sync::progress::DIFFERS_WARNING;
 
 /// How long the event loop may take to publish its status; `syncctl` waits 15 s for all checks.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -57,6 +59,7 @@ impl OverviewService for Rpcs {
             paused: report.paused.contains_key(id),
             paused_until: report.paused.get(id).copied().flatten().map(Into::into),
             folder_blocked: device.identity.is_blocked,
+            online_elsewhere: report.online_elsewhere.contains(id),
             folder_paused: device.identity.is_paused,
             version: device.identity.version.clone(),
             listen_address: device
@@ -118,11 +121,7 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
             &snapshot.listen,
             report.listen_error.as_deref(),
         ));
-        findings.extend(group::peers(
-            &status,
-            &peer_list(snapshot, report),
-            &report.paused,
-        ));
+        findings.extend(group::peers(&status, &peer_list(snapshot, report), report));
         findings.extend(group::paused_elsewhere(snapshot, report));
         findings.push(group::locking(snapshot, report));
         findings.push(group::clock(snapshot, report, SystemTime::now()));
@@ -136,7 +135,20 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
     }
     findings.extend(group::reverted_edits(&report.reverted_edits));
     add_other_warnings(&mut findings, status.warnings);
+    merge_differences(&mut findings, snapshot);
     findings
+}
+
+/// The paths in which a send-only folder differs are stuck too. If no others are, that is one problem.
+fn merge_differences(findings: &mut Vec<Finding>, snapshot: &StatusSnapshot) {
+    let engine = &snapshot.engine;
+    let is_one_cause = snapshot.unreadable_count == 0
+        && (1..=snapshot.differing_paths()).contains(&engine.stuck_count)
+        && engine.stuck.iter().all(|(_, reason)| reason == SEND_ONLY_DIFFERS);
+    if is_one_cause && let Some(differs) = findings.iter_mut().find(|it| it.code == DIFFERS_WARNING) {
+        differs.set_severity(Severity::Error);
+        findings.retain(|it| it.code != "PATH_STUCK");
+    }
 }
 
 /// Appends the status warnings whose codes no check has reported.

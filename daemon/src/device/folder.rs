@@ -1,6 +1,7 @@
 //! The device's handle to one folder, across the folder's runs.
 
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::Notification;
@@ -16,6 +17,7 @@ use crate::control::Served;
 use crate::daemon::{Changeable, Changer, DaemonError, Grace};
 use crate::network::StreamOpener;
 use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot, other_members};
+use crate::sync::health::OtherFolders;
 
 /// How long a call waits for a folder that is between two runs.
 const RESTART_PATIENCE: Duration = Duration::from_secs(3);
@@ -62,6 +64,34 @@ pub(crate) struct Folder {
     pub(super) error: Mutex<Option<DaemonError>>,
     /// The socket named after the folder.
     pub(super) server: Mutex<Option<tokio::task::JoinHandle<()>>>,
+}
+
+/// All folders except the one named `of`.
+#[derive(Debug)]
+pub(super) struct Siblings {
+    pub(super) device: Weak<Device>,
+    pub(super) of: String,
+}
+
+impl OtherFolders for Siblings {
+    fn connected(&self) -> BTreeSet<DeviceId> {
+        let folders = self
+            .device
+            .upgrade()
+            .map(|device| device.folders())
+            .unwrap_or_default();
+        let statuses: Vec<_> = folders
+            .iter()
+            .filter(|it| it.plan.name != self.of)
+            .map(|it| it.last_status())
+            .collect();
+        let running = statuses.iter().filter(|status| status.failure.is_none());
+        running
+            .flat_map(|status| other_members(&status.engine))
+            .filter(|peer| peer.connected)
+            .map(|peer| peer.device)
+            .collect()
+    }
 }
 
 fn starting(plan: &Plan) -> Arc<StatusSnapshot> {

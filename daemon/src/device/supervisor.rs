@@ -17,7 +17,7 @@ use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
 use tracing::{error, info};
 
-use super::folder::{Run, Stage};
+use super::folder::{Run, Siblings, Stage};
 use super::hosts::FolderEndpoint;
 use super::{Device, Folder, last_failure, locked};
 use crate::daemon::{
@@ -313,6 +313,10 @@ impl Supervisor {
     fn publish(&self, run: Run, health: Health) {
         let (name, folders) = (self.folder.plan.name.clone(), self.device.folders.subscribe());
         health.lock().web_problem = Some(self.device.web_access.problem());
+        health.lock().other_folders = Some(Arc::new(Siblings {
+            device: Arc::downgrade(&self.device),
+            of: name.clone(),
+        }));
         health.lock().listen = self.device.hosts.addresses.subscribe();
         health.lock().paused = Some(self.device.pauses.devices.subscribe());
         if let Some(metrics) = &self.device.metrics {

@@ -6,7 +6,7 @@ mod backlog;
 mod disks;
 mod presence;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -56,6 +56,8 @@ pub(crate) struct Report {
     pub(crate) recovery: Option<RecoveryStatus>,
     pub(crate) reverted_edits: Vec<RelPath>,
     pub(crate) paused: PausedDevices,
+    /// The members that are connected only in other folders.
+    pub(crate) online_elsewhere: BTreeSet<DeviceId>,
     pub(crate) last_scan: Option<SystemTime>,
 }
 
@@ -76,6 +78,12 @@ pub(crate) struct DeviceHealth {
     pub(crate) traffic: Arc<Both<AtomicU64>>,
 }
 
+/// The device's other folders.
+pub(crate) trait OtherFolders: std::fmt::Debug + Send + Sync {
+    /// Returns their connected members. Never waits.
+    fn connected(&self) -> BTreeSet<DeviceId>;
+}
+
 /// A cloneable handle to the monitoring data of one run of the daemon.
 #[derive(Debug, Clone)]
 pub(crate) struct Health(Arc<Mutex<State>>);
@@ -94,6 +102,7 @@ pub(crate) struct State {
     /// Why the web UI's settings are not in effect.
     pub(crate) web_problem: Option<watch::Receiver<Option<String>>>,
     pub(crate) paused: Option<watch::Receiver<PausedDevices>>,
+    pub(crate) other_folders: Option<Arc<dyn OtherFolders>>,
     pub(crate) report: Arc<Report>,
     measuring: [disks::Turn; 2],
 }
@@ -109,6 +118,7 @@ impl Health {
             metrics_error: None,
             web_problem: None,
             paused: None,
+            other_folders: None,
             report: Arc::default(),
             measuring: Default::default(),
         })))

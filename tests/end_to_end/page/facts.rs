@@ -65,7 +65,10 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     ben.answer("/settings/sync", "folder.mode=send-only")?;
     group[0].write("refused", [1; 100])?;
-    wait_for(&["Needs attention on ben"], || anna.get("/folders"))?;
+    wait_for(&["Needs attention on ben", "1 file (100 B)"], || {
+        anna.get("/folders")
+    })?;
+    wait_for(&["1 problem needs", "not being applied"], || ben.get("/"))?;
     ben.answer("/settings/sync", "folder.mode=send-receive")?;
     wait_for(&["Everything is up to date"], || anna.get("/folders"))?;
 
@@ -110,6 +113,23 @@ fn an_ignored_file_counts_as_no_copy() -> Result<()> {
         anna.get("/file?path=dir/b&copies=1")
     })
     .map(drop)
+}
+
+#[test]
+fn a_device_that_removed_one_folder_is_not_called_offline() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let [annas, bens] = [0, 1].map(|at| group[at].folder().with_file_name("work").display().to_string());
+    group[0].ctl_ok(["folder", "add", &annas])?;
+    wait_for(&["ben"], || group[0].ctl_ok(["folder", "share", "work", "ben"]))?;
+    let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
+    wait_for(&["offers this folder"], || ben.get("/"))?;
+    group[1].ctl_ok(["folder", "accept", "work", "--path", &bens])?;
+    group[1].ctl_ok(["folder", "remove", "work"])?;
+    wait_for(&["ben is online, but", "Not syncing this folder"], || {
+        anna.get("/folder/work/")
+    })?;
+    group[1].stop()?;
+    wait_for(&["ben (offline)"], || anna.get("/folder/work/")).map(drop)
 }
 
 fn incompressible(size: usize) -> Vec<u8> {

@@ -19,11 +19,8 @@ const MAX_CLOCK_LEAD: Duration = Duration::from_secs(5 * 60);
 /// 2025-01-01, before the first release. An earlier time means that the clock was never set.
 const EARLIEST_TIME: Duration = Duration::from_secs(1_735_689_600);
 
-pub(super) fn peers(
-    status: &v1::Status,
-    list: &v1::ListPeersResponse,
-    paused: &PausedDevices,
-) -> Vec<Finding> {
+pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &Report) -> Vec<Finding> {
+    let paused = &report.paused;
     let check = Check("peers");
     if status.role() == v1::Role::Unspecified {
         return vec![check.skipped("This device is not in a group")];
@@ -42,7 +39,7 @@ pub(super) fn peers(
             ALL_PEERS_OFFLINE,
             format!(
                 "No other device is connected, so changes stay on this one: {}",
-                listed(offline.map(|peer| with_absence(peer, paused)).collect()).unwrap_or_default()
+                listed(offline.map(|peer| with_absence(peer, report)).collect()).unwrap_or_default()
             ),
             "if one is switched on, see why: syncctl peers",
         ),
@@ -97,10 +94,17 @@ fn is_paused(peer: &v1::Peer, paused: &PausedDevices) -> bool {
         .any(|id| peer.device.iter().any(|device| device.id == id.to_hex()))
 }
 
-fn with_absence(peer: &v1::Peer, paused: &PausedDevices) -> String {
+fn with_absence(peer: &v1::Peer, report: &Report) -> String {
     let name = name(peer.device.as_ref());
-    if is_paused(peer, paused) {
+    if is_paused(peer, &report.paused) {
         return format!("{name} is paused");
+    }
+    if report
+        .online_elsewhere
+        .iter()
+        .any(|id| peer.device.iter().any(|device| device.id == id.to_hex()))
+    {
+        return format!("{name} is online, but is not syncing this folder");
     }
     match peer.health.as_ref().and_then(|health| health.last_seen) {
         Some(time) => format!("{name} has been offline since {time}"),

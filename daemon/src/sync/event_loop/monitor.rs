@@ -1,6 +1,6 @@
 //! Keeps the health report current, and derives the warnings about connections from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
@@ -143,6 +143,22 @@ impl Monitor {
         devices.collect()
     }
 
+    fn online_elsewhere(&self, status: &Status) -> BTreeSet<DeviceId> {
+        let away: BTreeSet<_> = others(status)
+            .filter(|peer| !peer.connected)
+            .map(|peer| peer.device)
+            .collect();
+        let folders = self
+            .health
+            .lock()
+            .other_folders
+            .clone()
+            .filter(|_| !away.is_empty());
+        folders
+            .map(|folders| &away & &folders.connected())
+            .unwrap_or_default()
+    }
+
     /// An event is never received before it is written, so its author's clock is now at least its time plus the time since.
     fn clock_leads(&self, own: Option<DeviceId>) -> BTreeMap<DeviceId, Duration> {
         let now = clock::now();
@@ -206,6 +222,7 @@ impl EventLoop {
             .as_ref()
             .map(|it| it.borrow().clone());
         let report = Report {
+            online_elsewhere: monitor.online_elsewhere(status),
             is_live: true,
             paused: paused.unwrap_or_default(),
             last_scan: monitor.last_scan,

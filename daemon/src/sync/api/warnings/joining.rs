@@ -24,7 +24,7 @@ pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
     let lost = is_lost(engine).then(|| Warning {
         code: "STATE_LOST",
         message: format!(
-            "This device's database is missing and will be rebuilt when a member connects. If none does, \
+            "This device lacks the group's history, and will download it from a member. If none connects, \
              run: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
         ),
     });
