@@ -86,6 +86,11 @@ pub trait Queries {
 
     fn is_receive_only(&self) -> bool;
 
+    fn is_send_only(&self) -> bool;
+
+    /// Returns the first of the deletions that await confirmation.
+    fn held_deletions(&self) -> Vec<RelPath>;
+
     /// Returns whether deleted files are kept forever.
     fn keeps_deleted(&self) -> bool;
 

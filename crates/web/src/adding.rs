@@ -239,7 +239,11 @@ pub(super) async fn join_here(
         }
     }
     let fields = html! {
-        p { "The files in " strong { (escape(&folder.path)) } " will be shared with the members of the folder that you join." }
+        p {
+            "The files in " strong { (escape(&folder.path)) }
+            @if folder.mode() == v1::FolderMode::ReceiveOnly { " are not sent, because this folder is receive-only." }
+            @else { " will be shared with the members of the folder that you join." }
+        }
         (ticket_field(form.unwrap_or(&Query::default())))
         (ui::submit("Join", &visitor.at("/")))
     };
@@ -272,10 +276,20 @@ pub(super) async fn add(
     };
     let is_meant = |folder: &&v1::Folder| {
         Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
-            && (label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == list.label(folder))
-            && request.mode == folder.mode
     };
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
+        let name = list.label(folder);
+        if request.mode != folder.mode
+            || !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
+        {
+            let mode = MODES
+                .iter()
+                .find(|(mode, ..)| *mode == folder.mode())
+                .map_or("", |(_, label, _)| label);
+            return Err(Status::failed_precondition(format!(
+                "This directory is already synced as {name}. To join with it, choose \"{mode}\" and leave the name empty."
+            )));
+        }
         join(folders, &folder.name, request.ticket).await?;
         return Ok(added(folder));
     }

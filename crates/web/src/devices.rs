@@ -12,6 +12,7 @@ use super::ui::{self, Mood};
 use super::{backlog, pausing, time};
 
 pub(super) const BLOCKED: &str = "Needs attention there";
+const PARTLY_CONNECTED: &str = "Connected in only some folders";
 const PAUSED_HERE: &str = "Folder paused here";
 
 /// What one folder knows about another member.
@@ -131,7 +132,7 @@ impl Standing {
         };
         match merged.mood {
             Mood::Well if is_partial => {
-                (merged.mood, merged.state) = (Mood::Look, "Connected in only some folders");
+                (merged.mood, merged.state) = (Mood::Look, PARTLY_CONNECTED);
             }
             Mood::Well if has_pause => merged.state = "Up to date in running folders",
             _ => {}
@@ -184,11 +185,11 @@ impl Standing {
                     @if let Some(until) = self.details.paused_until { "Paused until " (time::recent(until)) }
                     @else if self.details.paused { "Paused until you resume it" }
                     @else if let Some(way) = &self.way { "Connected " (way) }
-                    @else if self.details.online_elsewhere { "Only in other folders; this one may be removed or stopped there" }
+                    @else if self.details.online_elsewhere { "Only in other folders" }
                     @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
                     @else { "Never connected to this device" }
                 }
-                @if !self.is_connected() || self.details.folder_paused { dt { "Waiting for it" } dd { (self.unconfirmed()) } }
+                @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Waiting for it" } dd { (self.unconfirmed()) } }
                 @if let Some(address) = &self.address { dt { "Address" } dd { (escape(address.as_bytes())) } }
                 @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
                     @let rates = self.rates.filter(|_| self.is_connected()).unzip();

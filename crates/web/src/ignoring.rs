@@ -2,12 +2,12 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::{counted, escape};
+use p2p_sync_proto::words::{counted, escape, escape_line};
 use tonic::{Request, Status};
 
-use super::Site;
 use super::query::{Query, link};
 use super::sessions::Visitor;
+use super::{Site, ui};
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = site
@@ -87,7 +87,7 @@ pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status
 
 fn row(visitor: &Visitor, pattern: &v1::IgnorePattern) -> Markup {
     let is_group = pattern.source() == IgnoreSource::Group;
-    let text = escape(pattern.text.as_bytes());
+    let text = escape_line(pattern.text.as_bytes());
     let action = link("/ignore/remove", "pattern", pattern.text.as_bytes());
     let action = link(&action, "group", if is_group { b"1" } else { b"0" });
     html! {
@@ -107,8 +107,19 @@ fn row(visitor: &Visitor, pattern: &v1::IgnorePattern) -> Markup {
 
 pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     let pattern = form.text("pattern");
-    let text = escape(pattern.as_bytes());
+    let text = escape_line(pattern.as_bytes());
+    let doubt = if pattern.starts_with("~/") || std::path::Path::new(&pattern).starts_with(site.rpcs.root()) {
+        Some("paths start at the folder, as in /private/")
+    } else {
+        pattern
+            .contains(", ")
+            .then_some("a comma does not separate rules")
+    };
     Ok(match change(site, form, vec![pattern], Vec::new()).await? {
+        true if doubt.is_some() => ui::warning(&format!(
+            "Added the rule {text}, but it may match nothing: {}.",
+            doubt.unwrap_or_default()
+        )),
         true => format!("Added the rule {text}"),
         false => format!("The rule {text} already exists."),
     })
@@ -116,7 +127,7 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
 
 pub(super) async fn remove(site: &Site, query: &Query) -> Result<String, Status> {
     let pattern = query.get("pattern").unwrap_or_default();
-    let text = escape(pattern);
+    let text = escape_line(pattern);
     Ok(
         match change(
             site,

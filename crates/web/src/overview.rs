@@ -107,6 +107,7 @@ fn explanation(now: &Now) -> String {
                 p2p_sync_proto::words::held_changes(&folder.mass_changes)
             );
         }
+        _ if folder.deletions_held > 0 => "Deletions wait for your answer. Other files keep syncing.",
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) if now.is_waiting() && now.has_connection() => {
             "The remaining changes are not being applied; the reasons are below."

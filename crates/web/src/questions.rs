@@ -16,8 +16,6 @@ use super::{Site, conflicts, frame, invites, mass_change, ui};
 pub(super) const LIVE: &str = "/questions/now";
 
 const APPLIED: &str = "MASS_CHANGE_APPLIED";
-/// Missing files that are named; the rest is counted.
-const MAX_NAMED: usize = 10;
 
 /// Returns how many of the folder's problems are answered here.
 pub(super) fn count(site: &Site) -> usize {
@@ -91,7 +89,7 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
         }
         @for request in &requests { (newcomer(visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(visitor, change)) }
-        @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held).await) }
+        @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
         (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept))
@@ -119,11 +117,9 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     }
 }
 
-async fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
-    // While sync is paused there is no preview, only the count.
-    let missing = mass_change::undo(site, String::new(), true)
-        .await
-        .unwrap_or_default();
+fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
+    let missing = site.rpcs.held_deletions();
+    let more = held.saturating_sub(missing.len() as u64);
     html! {
         section {
             h2 { "Did you mean to delete " (counted(held, "entry", "entries")) "?" }
@@ -131,12 +127,17 @@ async fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
                 confirm." }
             @if !missing.is_empty() {
                 ul.effects {
-                    @for file in missing.iter().take(MAX_NAMED) { li { (escape(&file.path)) } }
-                    @if missing.len() > MAX_NAMED { li { "and " (missing.len() - MAX_NAMED) " more" } }
+                    @for path in &missing { li { (escape(path.as_bytes())) } }
+                    @if more > 0 { li { "and " (more) " more" } }
                 }
             }
             (visitor.form("/deletions", &html! {
-                button name="answer" value="restore" { "No, restore them" }
+                @if site.rpcs.is_send_only() {
+                    p {
+                        "A send-only folder downloads nothing. To restore them, first "
+                        a href=(visitor.at(super::sync_settings::EDIT)) { "change the direction" } "."
+                    }
+                } @else { button name="answer" value="restore" { "No, restore them" } }
                 button.quiet.danger name="answer" value="delete" { "Yes, delete them everywhere" }
             }))
         }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
@@ -50,7 +51,15 @@ impl Queries for Rpcs {
     }
 
     fn is_receive_only(&self) -> bool {
-        self.health_report().is_receive_only
+        self.health_report().mode == FolderMode::ReceiveOnly
+    }
+
+    fn is_send_only(&self) -> bool {
+        self.health_report().mode == FolderMode::SendOnly
+    }
+
+    fn held_deletions(&self) -> Vec<RelPath> {
+        self.health_report().held_deletions.clone()
     }
 
     fn keeps_deleted(&self) -> bool {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use libp2p::Multiaddr;
-use p2p_sync_core::engine::{RecoveryStatus, VoterStatus};
+use p2p_sync_core::engine::{FolderMode, RecoveryStatus, VoterStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::free_space::Reserve;
@@ -51,7 +51,9 @@ pub(crate) struct Report {
     pub(crate) listen_error: Option<String>,
     /// The configured ports, except 0.
     pub(crate) ports: Vec<u16>,
-    pub(crate) is_receive_only: bool,
+    pub(crate) mode: FolderMode,
+    /// The first of the deletions that await confirmation.
+    pub(crate) held_deletions: Vec<RelPath>,
     pub(crate) voters: Vec<VoterStatus>,
     pub(crate) recovery: Option<RecoveryStatus>,
     pub(crate) reverted_edits: Vec<RelPath>,

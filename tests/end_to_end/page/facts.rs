@@ -125,7 +125,7 @@ fn a_device_that_removed_one_folder_is_not_called_offline() -> Result<()> {
     wait_for(&["offers this folder"], || ben.get("/"))?;
     group[1].ctl_ok(["folder", "accept", "work", "--path", &bens])?;
     group[1].ctl_ok(["folder", "remove", "work"])?;
-    wait_for(&["ben is online, but", "Not syncing this folder"], || {
+    wait_for(&["ben is connected only in", "Not syncing this folder"], || {
         anna.get("/folder/work/")
     })?;
     group[1].stop()?;

@@ -179,3 +179,37 @@ fn adding_a_shared_folder_again_asks_first_and_suggests_its_direction() -> Resul
     ensure!(!anna.path("private").exists());
     Ok(())
 }
+
+#[test]
+fn a_send_only_folder_names_its_missing_files_and_the_way_to_restore_them() -> Result<()> {
+    let group = Group::of(2)?;
+    group[0].write("photo.raw", "text")?;
+    group.settle()?;
+    let anna = &group[0];
+    anna.ctl_ok(["folder", "remove", "folder"])?;
+    fs::remove_file(anna.path("photo.raw"))?;
+    anna.ctl_ok([
+        "folder",
+        "add",
+        &anna.folder().to_string_lossy(),
+        "--mode",
+        "send-only",
+    ])?;
+    let browser = Browser::open(anna)?;
+    wait_for(&["photo.raw", "change the direction"], || {
+        browser.get("/questions")
+    })?;
+    browser.answer(EDIT, "folder.mode=send-receive")?;
+    wait_for(&["photo.raw", "No, restore them"], || browser.get("/questions"))?;
+    browser.answer("/deletions", "answer=restore")?;
+    wait_for(&["text"], || Ok(fs::read_to_string(anna.path("photo.raw"))?)).map(drop)
+}
+
+#[test]
+fn a_rule_with_the_full_path_gets_a_warning() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let page =
+        Browser::open(&anna)?.answer("/ignore", &format!("pattern={}", anna.path("private").display()))?;
+    ensure!(page.contains("may match nothing"), "{page}");
+    Ok(())
+}

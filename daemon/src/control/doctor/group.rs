@@ -104,7 +104,7 @@ fn with_absence(peer: &v1::Peer, report: &Report) -> String {
         .iter()
         .any(|id| peer.device.iter().any(|device| device.id == id.to_hex()))
     {
-        return format!("{name} is online, but is not syncing this folder");
+        return format!("{name} is connected only in other folders");
     }
     match peer.health.as_ref().and_then(|health| health.last_seen) {
         Some(time) => format!("{name} has been offline since {time}"),

@@ -5,9 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::{
-    BatchNo, Cause, FolderMode, PeerStatus, StateView as _, Status, SyncEngine, WhyReport,
-};
+use p2p_sync_core::engine::{BatchNo, Cause, PeerStatus, StateView as _, Status, SyncEngine, WhyReport};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
@@ -28,6 +26,7 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(5);
 pub(super) const INTERVAL_ALONE: Duration = Duration::from_secs(30);
 /// The name of [`Presence`]'s file in the state directory.
 const FILE: &str = "last-seen";
+const NAMED_DELETIONS: usize = 20;
 
 pub(crate) struct Monitor {
     health: Health,
@@ -226,7 +225,14 @@ impl EventLoop {
             is_live: true,
             paused: paused.unwrap_or_default(),
             last_scan: monitor.last_scan,
-            is_receive_only: self.engine.mode() == FolderMode::ReceiveOnly,
+            mode: self.engine.mode(),
+            held_deletions: self
+                .engine
+                .held_deletions()
+                .iter()
+                .take(NAMED_DELETIONS)
+                .cloned()
+                .collect(),
             devices: monitor.observe(status, knows_members, &self.services.limits, &self.engine),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
