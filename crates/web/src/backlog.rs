@@ -51,6 +51,8 @@ pub(super) fn list(visitor: &Visitor, device: &str, folder: Option<&str>, backlo
                 summary id={ "backlog-" (device) (visitor.base) } {
                     "Changes" @if let Some(folder) = folder { " in " (folder) } " since it was up to date"
                 }
+                @let arrived = backlog.paths() - backlog.estimate().0;
+                @if arrived > 0 { p { "It already has about " (number(arrived)) " of these " (number(backlog.paths())) "." } }
                 (rows(visitor, backlog, 0))
                 @if has_more(backlog) { p { a href=(url(visitor, device, 0)) { "Show all" } } }
             }

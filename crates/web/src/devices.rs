@@ -12,7 +12,7 @@ use super::ui::{self, Mood};
 use super::{backlog, pausing, time};
 
 pub(super) const BLOCKED: &str = "Needs attention there";
-const PARTLY_CONNECTED: &str = "Connected in only some folders";
+pub(super) const PARTLY_CONNECTED: &str = "Connected in only some folders";
 const PAUSED_HERE: &str = "Folder paused here";
 
 /// What one folder knows about another member.

@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, device_text, role, size};
+use p2p_sync_proto::words::{counted, device_text, escape, role, size};
 
 use super::adding::MODES;
 use super::admin::SETTINGS;
 use super::folders::List;
+use super::frame::QUESTIONS;
 use super::now::Now;
 use super::sessions::Visitor;
-use super::{backlog, time};
+use super::{backlog, time, ui};
 
 /// Members that are named; the rest is counted.
 const MAX_NAMED: usize = 5;
@@ -32,12 +33,17 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
             dt { "Synced here" }
             dd {
                 (amount(facts.local.0, facts.local.1))
+                @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "entry is", "entries are")) " missing" }
                 @if !folder.left_out.is_empty() { " (" a href=(visitor.at("/directories")) { "selective sync" } ")" }
                 @else if facts.local.0 < facts.files && now.is_settled() && folder.files_needed == 0 {
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
                 }
             }
         }
+        @if folder.conflicts > 0 {
+            dt { "Also here" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
+        }
+        @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (ui::message(&escape(now.progress.local_only.as_bytes()))) } }
         dt { "To download" } dd { (size(now.bytes_to_download())) }
         @if let Some(unsent) = unsent(now) { dt { "Not delivered" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }

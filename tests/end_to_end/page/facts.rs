@@ -89,10 +89,13 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     wait_for(&["Needs 1 file"], || anna.get("/folders"))?;
     group[1].kill()?;
     wait_for(&["Offline since"], || anna.get("/folders"))?;
+    group[0].restart()?;
+    let anna = Browser::open(&group[0])?;
     group[0].write("later", "text")?;
-    wait_for(&["Waiting for it</dt><dd>about 2 changes"], || {
-        anna.get("/folders")
-    })
+    wait_for(
+        &["Waiting for it</dt><dd>about 2 changes", "about 210 of these"],
+        || anna.get("/folders"),
+    )
     .map(drop)
 }
 

@@ -1,7 +1,8 @@
 //! When each member was last connected, and which events it had confirmed by then.
 //!
-//! The file `last-seen` in the state directory is JSON: `version` (1), `group`, and `devices` by id, each with `known_since`
-//! and `last_seen` (seconds since 1970) and `confirmed` (the size of each log, by its id). It is replaced atomically.
+//! The file `last-seen` in the state directory is JSON: `version`, `group`, and `devices` by id, each with `known_since`
+//! and `last_seen` (seconds since 1970) and `confirmed` (the size of each log, by its id). After an unfinished sync, version 2 adds
+//! `reported`: the paths and bytes that the member lacked, and the log sizes at that time. The file is replaced atomically.
 //!
 //! An idle disk is written at most every [`IDLE_SAVE`], so a crash can make `last_seen` that much too old. A missing or damaged
 //! file only loses this history: no device then counts as having confirmed anything.
@@ -14,7 +15,8 @@ use p2p_sync_core::engine::Lacks;
 use p2p_sync_core::ids::{DeviceId, Dot, GroupId, ShortId};
 use serde::{Deserialize, Serialize};
 
-const VERSION: u32 = 1;
+/// Only a file with a report needs version 2, so that earlier releases can read the others.
+const VERSION: u32 = 2;
 /// The shortest time between two writes while no files are synced.
 const IDLE_SAVE: Duration = Duration::from_secs(6 * 3600);
 /// The shortest time between two writes while files are synced, which keeps the disk awake anyway.
@@ -55,7 +57,7 @@ struct Member {
     confirmed: Option<Arc<LogSizes>>,
     /// When it was last connected or added in this run, by a clock that cannot be set.
     present_at: Option<Instant>,
-    /// Not stored; `None` once it is up to date.
+    /// `None` once it is up to date.
     reported: Option<Reported>,
 }
 
@@ -71,6 +73,8 @@ struct StoredMember {
     known_since: u64,
     last_seen: Option<u64>,
     confirmed: Option<BTreeMap<String, u64>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reported: Option<(u64, u64, BTreeMap<String, u64>)>,
 }
 
 impl Presence {
@@ -87,7 +91,7 @@ impl Presence {
     /// Reads a file; `None` if it is damaged or of another version.
     pub(crate) fn decode(text: &str, now: Instant) -> Option<Self> {
         let file: StoredFile = serde_json::from_str(text).ok()?;
-        let mut presence = (file.version == VERSION).then(|| Self::new(now))?;
+        let mut presence = (1..=VERSION).contains(&file.version).then(|| Self::new(now))?;
         presence.group = file.group.and_then(|group| GroupId::from_hex(&group).ok());
         for (id, stored) in file.devices {
             let size = |(log, size): (String, u64)| Some((ShortId::from_hex(&log).ok()?, size));
@@ -99,7 +103,17 @@ impl Presence {
                     .and_then(|logs| logs.into_iter().map(size).collect())
                     .map(Arc::new),
                 present_at: None,
-                reported: None,
+                reported: stored.reported.and_then(|(paths, bytes, logs)| {
+                    let logs = logs.into_iter().map(size).collect::<Option<_>>()?;
+                    Some((
+                        Lacks {
+                            paths,
+                            bytes,
+                            here: 0,
+                        },
+                        Arc::new(logs),
+                    ))
+                }),
             };
             presence.members.insert(DeviceId::from_hex(&id).ok()?, member);
         }
@@ -117,11 +131,19 @@ impl Presence {
                 known_since: member.known_since,
                 last_seen: member.last_seen,
                 confirmed: member.confirmed.as_deref().map(hex),
+                reported: member
+                    .reported
+                    .as_ref()
+                    .map(|(lacks, logs)| (lacks.paths, lacks.bytes, hex(logs))),
             };
             (device.to_hex(), stored)
         });
         let file = StoredFile {
-            version: VERSION,
+            version: if self.members.values().any(|member| member.reported.is_some()) {
+                VERSION
+            } else {
+                1
+            },
             group: self.group.map(|group| group.to_hex()),
             devices: devices.collect(),
         };
@@ -163,6 +185,7 @@ impl Presence {
             && member.reported.as_ref().is_none_or(|(last, _)| *last != lacks)
         {
             member.reported = Some((lacks, Arc::new(logs.clone())));
+            save_after(BUSY_SAVE);
         }
         let is_first = member.last_seen.replace(seconds).is_none();
         save_after(if is_first { Duration::ZERO } else { IDLE_SAVE });
@@ -318,7 +341,7 @@ mod tests {
                 .events_behind(&BEN, &logs(4, 0)),
             Some(1)
         );
-        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":2"#)] {
+        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":3"#)] {
             assert!(Presence::decode(bad, now).is_none(), "{bad}");
         }
     }
