@@ -18,7 +18,7 @@ impl SyncEngine {
                 .peers
                 .take_summary(from, summary, &parts.global, cx.now.boot)
             {
-                parts.folder.work.sources_changed();
+                parts.folder.work.sources_changed(false);
             }
         });
     }

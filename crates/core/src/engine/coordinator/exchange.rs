@@ -36,7 +36,7 @@ impl Parts {
             Request::InSync { digest, leaves_out } => {
                 cx.respond(id, Response::Ack);
                 self.peers.note_in_sync(from, digest, leaves_out, &self.global);
-                self.folder.work.sources_changed();
+                self.folder.work.sources_changed(false);
             }
             Request::Lacking { lacks, .. } => {
                 cx.respond(id, Response::Ack);
@@ -166,7 +166,7 @@ impl Parts {
             self.folder.leasing.unbar_all();
             self.peers.wait_for(&device, cx.now.boot);
             self.peers.ask_heads(device, &self.global, cx);
-            self.folder.work.member_connected();
+            self.folder.work.sources_changed(true);
         } else {
             self.joining
                 .stranger_connected(device, &self.global, &mut self.peers, cx);

@@ -424,15 +424,6 @@ impl Work {
         parked.iter().for_each(|path| self.make_ready(path));
     }
 
-    /// Makes the paths ready that waited for a peer with their content.
-    pub(in crate::engine) fn sources_changed(&mut self) {
-        for path in std::mem::take(&mut self.unsourced) {
-            if self.stage(&path) == Some(NeedStage::Parked) {
-                self.make_ready(&path);
-            }
-        }
-    }
-
     /// Drops all needs, because the group was left.
     pub(super) fn forget(&mut self) {
         let busy = std::mem::take(&mut self.busy);

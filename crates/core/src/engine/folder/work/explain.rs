@@ -86,10 +86,14 @@ impl Work {
         self.reasons.insert(path.clone(), Cow::Borrowed(NO_SOURCE));
     }
 
-    /// Retries the paths without a source. They are not stuck unless the new member lacks their content too.
-    pub(in crate::engine) fn member_connected(&mut self) {
-        self.reasons.retain(|_, reason| reason != NO_SOURCE);
-        self.sources_changed();
+    /// Retries the paths without a source. After a new connection, they are not stuck unless that member lacks their content too.
+    pub(in crate::engine) fn sources_changed(&mut self, is_new_connection: bool) {
+        if is_new_connection {
+            self.reasons.retain(|_, reason| reason != NO_SOURCE);
+        }
+        for path in std::mem::take(&mut self.unsourced) {
+            self.resume(&path);
+        }
     }
 
     /// Notes that a file with this content was added to the folder, or removed from it.
