@@ -29,6 +29,7 @@ mod letting_go;
 mod meta;
 mod names;
 mod recover;
+mod replaced;
 mod restore;
 mod served;
 mod session;
@@ -343,19 +344,6 @@ impl Installer {
         Ok(())
     }
 
-    /// Returns the content of the replaced entry, if it is the entry that was expected at the path.
-    fn believed_content(
-        &self,
-        path: &RelPath,
-        expect: Option<&Fingerprint>,
-        displaced: Option<&Fingerprint>,
-    ) -> Option<ContentHash> {
-        let file = displaced.filter(|p| FileType::from_raw_mode(p.mode) == FileType::RegularFile);
-        let expect = expect?;
-        file.filter(|file| file.ino == expect.ino)
-            .and(self.believed.get()?.content(path, expect))
-    }
-
     /// Removes the temporary files that an earlier run left, except complete or partial contents, whose hashes are returned:
     /// these need not be fetched again, and [`drop_content`](Self::drop_content) removes those that are not needed.
     ///
@@ -422,11 +410,16 @@ impl Installer {
         session.served = self.watch_served(staged.iter().flatten());
         let mut effects = Vec::with_capacity(jobs.len());
         for (job, staged) in jobs.iter().zip(&staged) {
-            let effect = match staged {
-                Ok(intent) => self.change(intent, &mut session),
-                Err(outcome) => Effect::of(outcome.clone()),
+            let (effect, content) = match staged {
+                Ok(intent) => {
+                    let content = self.hold_slot(intent);
+                    let effect = self.change(intent, &mut session);
+                    let content = self.settle_slot(intent, content, effect.displaced);
+                    (effect, content)
+                }
+                Err(outcome) => (Effect::of(outcome.clone()), None),
             };
-            effects.push((effect, session.take_made()));
+            effects.push((effect, content, session.take_made()));
             self.at(Step::Changed, &job.path);
         }
         let _sealed = std::mem::take(&mut session.served);
@@ -434,7 +427,7 @@ impl Installer {
         let now_ns = times::now_ns(&self.root);
         let mut closed = Vec::new();
         let mut unused = Vec::new();
-        for ((job, staged), (mut effect, made)) in jobs.iter().zip(staged).zip(effects) {
+        for ((job, staged), (mut effect, content, made)) in jobs.iter().zip(staged).zip(effects) {
             self.at(Step::Synced, &job.path);
             let done = matches!(effect.outcome, InstallOutcome::Done(_));
             let undurable = if done {
@@ -445,18 +438,15 @@ impl Installer {
             if let Some(why) = undurable {
                 // The intent stays open: recovery will determine the actual state on disk.
                 effect.outcome = InstallOutcome::Failed(why);
+                if let (Ok(intent), Some(content)) = (&staged, content) {
+                    self.own.kept.release_slot(intent.tx, content);
+                }
             } else if let Ok(intent) = staged {
                 if done || effect.displaced.is_some() {
-                    let displaced = effect.displaced;
-                    let content =
-                        self.believed_content(&intent.path, intent.expect.as_ref(), displaced.as_ref());
-                    if let Some(content) = content {
-                        self.own.kept.hold_slot(intent.tx, content);
-                    }
                     batch.token.entries.push(Unfinished {
                         tx: intent.tx,
                         path: intent.path,
-                        displaced,
+                        displaced: effect.displaced,
                         content,
                         noted_on: None,
                     });

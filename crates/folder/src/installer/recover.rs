@@ -160,7 +160,7 @@ impl Installer {
             let (tx, path) = (intent.tx, intent.path.clone());
             recovery.token.entries.push(Unfinished {
                 tx,
-                content: self.believed_content(&path, intent.expect.as_ref(), effect.displaced.as_ref()),
+                content: self.settle_slot(intent, self.hold_slot(intent), effect.displaced),
                 path,
                 displaced: effect.displaced,
                 noted_on: None,

@@ -253,11 +253,6 @@ impl Kept {
         Ok(dir.read_link(&name)?)
     }
 
-    /// Records that a replaced file with this content is in the slot of an install.
-    pub(super) fn hold_slot(&self, tx: Tx, content: ContentHash) {
-        self.state().slots.insert((content, tx));
-    }
-
     /// Records that this version is no longer watched for writes.
     pub(super) fn unpin(&self, place: &RelPath) {
         if let Ok(key) = day_and_name(place) {

@@ -237,18 +237,63 @@ fn what_was_replaced_is_found_by_path_and_content_whenever_the_daemon_is_killed(
 
 #[test]
 fn what_waits_for_the_store_is_found_by_content() {
-    let rig = Rig::new();
-    fs::write(rig.path("p"), "old").unwrap();
-    let belief = rig
-        .fingerprint("p")
-        .map(|fingerprint| (fingerprint, ContentHash::of(b"old")));
-    rig.wt().set_believed(Box::new(Belief(belief)));
+    let rig = rig_with_known_file();
     let batch = rig.wt().install(&[rig.put_bytes("p", "new")]);
     let places = || rig.wt().kept().with_content(&ContentHash::of(b"old"), 8);
     assert_eq!(rig.read(&places()[0].to_string()), "old");
     rig.wt().finish(batch.token).unwrap();
     assert_eq!(places().len(), 1);
     assert_eq!(rig.read(&places()[0].to_string()), "old");
+}
+
+/// Returns a folder whose file `p` is known to contain "old".
+fn rig_with_known_file() -> Rig {
+    let rig = Rig::new();
+    fs::write(rig.path("p"), "old").unwrap();
+    let belief = rig.fingerprint("p").zip(Some(ContentHash::of(b"old")));
+    rig.wt().set_believed(Box::new(Belief(belief)));
+    rig
+}
+
+#[test]
+fn a_replaced_content_is_readable_at_every_step_of_its_install() {
+    for is_removal in [false, true] {
+        let rig = rig_with_known_file();
+        let job = if is_removal {
+            rig.remove("p")
+        } else {
+            rig.put_bytes("p", "new")
+        };
+        let (kept, root) = (rig.wt().kept(), rig.path(""));
+        rig.hook(move |step, path| {
+            let mut places = kept.with_content(&ContentHash::of(b"old"), 8);
+            places.push(path.clone());
+            let has_content =
+                |place: &RelPath| fs::read(root.join(place.to_string())).is_ok_and(|it| it == b"old");
+            assert!(places.iter().any(has_content), "{step:?}");
+        });
+        let batch = rig.wt().install(&[job]);
+        let slot = rig
+            .wt()
+            .kept()
+            .with_content(&ContentHash::of(b"old"), 8)
+            .remove(0);
+        rig.wt().finish(batch.token).unwrap();
+        let (file, _) = rig.wt().kept().open_version(&slot).unwrap();
+        let mut bytes = [0; 3];
+        file.read_exact_at(&mut bytes, 0).unwrap();
+        assert_eq!(&bytes, b"old");
+    }
+}
+
+#[test]
+fn a_refused_install_lists_no_old_version() {
+    let rig = rig_with_known_file();
+    let job = rig.put_bytes("p", "new");
+    fs::write(rig.path("p"), "edited").unwrap();
+    let batch = rig.wt().install(&[job]);
+    assert_eq!(batch.results[0].outcome, InstallOutcome::Changed);
+    assert_eq!(rig.wt().kept().with_content(&ContentHash::of(b"old"), 8), []);
 }
 
 fn restore(rig: &Rig, p: &str, entry: Entry) -> RestoreOutcome {

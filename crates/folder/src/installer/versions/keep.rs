@@ -8,7 +8,7 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::fs::FileType;
 
 use super::index::Record;
-use super::{Kept, day_number, day_text, millis, place, version_name};
+use super::{Kept, day_number, day_text, millis, named, place, version_name};
 use crate::installer::slots::make_dir;
 use crate::journal::Tx;
 use crate::vfs::Handle;
@@ -35,6 +35,25 @@ pub(in crate::installer) struct KeepOutcome {
 }
 
 impl Kept {
+    /// Lists the slot of an install as a place of this content.
+    pub(in crate::installer) fn hold_slot(&self, tx: Tx, content: ContentHash) {
+        self.state().slots.insert((content, tx));
+    }
+
+    pub(in crate::installer) fn release_slot(&self, tx: Tx, content: ContentHash) {
+        self.state().slots.remove(&(content, tx));
+    }
+
+    /// Returns the day and name of the version to which a slot was recently moved.
+    pub(super) fn follow_slot(&self, slot: &RelPath) -> Option<(u32, Vec<u8>)> {
+        let prefix = named(Tx::of_name(str::from_utf8(slot.file_name()).ok()?)?, b"");
+        self.state()
+            .pinned
+            .iter()
+            .rfind(|(_, name)| name.starts_with(&prefix))
+            .cloned()
+    }
+
     /// Moves files from their slots to today's versions. A failure does not stop the others.
     pub(in crate::installer) fn keep(&self, tmp: &Handle, items: &[Keep<'_>]) -> io::Result<KeepOutcome> {
         let now = self.dir.wall();
@@ -62,13 +81,14 @@ impl Kept {
 
     fn keep_one(&self, tmp: &Handle, item: &Keep<'_>, day: u32, dir: &Handle) -> io::Result<Option<RelPath>> {
         let name = version_name(item.tx, item.path);
+        // Locked first, so that a reader who finds the slot empty can follow it.
+        let mut state = self.state();
         let moved = match tmp.rename(item.slot, dir, &name) {
             Ok(()) => true,
             // The temporary directory was emptied.
             Err(p2p_sync_platform::Errno::NOENT) => false,
             Err(e) => return Err(e.into()),
         };
-        let mut state = self.state();
         if let Some(content) = item.content {
             state.slots.remove(&(content, item.tx));
         }

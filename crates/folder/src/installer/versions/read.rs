@@ -34,12 +34,13 @@ impl Kept {
             .collect())
     }
 
-    /// Opens the version at a [`place`](KeptFile::place) and returns it with its length.
+    /// Opens the version at a [`place`](KeptFile::place) and returns it with its length. A slot that
+    /// [`with_content`](Self::with_content) returned is followed to its version.
     ///
     /// # Errors
     /// `NotFound` if it was removed.
     pub fn open_version(&self, place: &RelPath) -> io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
-        let (day, name) = day_and_name(place)?;
+        let (day, name) = day_and_name(place).or_else(|error| self.follow_slot(place).ok_or(error))?;
         let dir = self.dir.open_dir(day_text(day))?;
         let relinking = lock(&self.relinking);
         let plain = dir.open_file(&name);
