@@ -16,6 +16,7 @@ mod events;
 mod evidence;
 mod former_paths;
 mod hints;
+mod new_dirs;
 mod open_files;
 mod polling;
 mod recent;
@@ -94,6 +95,7 @@ struct State {
     /// When files that were open for writing were last closed.
     closed: Recent<Duration>,
     evidence: evidence::Evidence,
+    new_dirs: new_dirs::NewDirs,
     /// The time of each path's last hint.
     hinted: Recent<SystemTime>,
     /// Watched directories, relative to the folder.

@@ -94,6 +94,11 @@ impl State {
                 self.former_paths.remove(&path);
                 self.note_new_entry(now);
             }
+            if event.kind == EventKind::Create(CreateKind::Folder) {
+                self.new_dirs.created.insert(path.clone(), ());
+            } else if matches!(kind, Kind::NewDir | Kind::Gone) {
+                self.new_dirs.created.remove(&path);
+            }
             if kind == Kind::Written {
                 self.evidence.written(&path, SystemTime::now());
             } else if kind == Kind::Closed {

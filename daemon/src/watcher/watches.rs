@@ -72,6 +72,7 @@ impl FileWatcher {
         let mut state = self.shared.lock();
         let Err(error) = result else {
             state.refused.remove(&ino);
+            state.new_dirs.watched(dir);
             return true;
         };
         state.watched.remove(dir);

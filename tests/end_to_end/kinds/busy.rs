@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Group, PATIENCE, fill_file};
 
+use crate::folders::until;
 use crate::settle_as_left;
 
 /// How long a writer goes on: the time that is under test, not a wait.
@@ -42,6 +43,33 @@ fn files_written_all_the_time_follow_and_keep_no_other_waiting() -> Result<()> {
     }
     let tree = settle_as_left(&group, 0)?;
     ensure!(tree.file_count() == 13, "{tree:?}");
+    Ok(())
+}
+
+#[test]
+fn a_file_that_was_opened_before_its_new_directory_was_watched_arrives_whole() -> Result<()> {
+    let group = Group::of(2)?;
+    settle_as_left(&group, 0)?;
+    group[0].hold()?;
+    group[0].write("new/below/whole", "whole")?;
+    let mut copy = File::create(group[0].path("new/below/copy"))?;
+    copy.write_all(b"part")?;
+    let _reader = File::open(group[0].path("new/below/whole"))?;
+    // The scanner postpones files that have only just changed.
+    thread::sleep(Duration::from_millis(200));
+    group[0].let_go()?;
+    let arrived = |name: &str| group[1].path(name).exists();
+    for name in ["new/below/whole", "later"] {
+        until(name, || {
+            thread::sleep(Duration::from_millis(300));
+            copy.write_all(b"part")?;
+            Ok(arrived(name))
+        })?;
+        ensure!(!arrived("new/below/copy"));
+        group[0].write("later", "later")?;
+    }
+    drop(copy);
+    ensure!(settle_as_left(&group, 0)?.file_count() == 3);
     Ok(())
 }
 

@@ -85,26 +85,40 @@ pub fn kill_group(leader: u32) -> Result<(), Errno> {
 /// only to root.
 #[must_use]
 pub fn is_open_elsewhere(name: &[u8], file: (u64, u64)) -> bool {
-    let is_other = |process: &fs::DirEntry| {
-        let id = process.file_name().to_str().and_then(|id| id.parse::<u32>().ok());
-        id.is_some_and(|id| id != std::process::id())
-    };
-    let processes = fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(is_other);
-    let descriptors = processes.flat_map(|process| {
-        fs::read_dir(process.path().join("fd"))
-            .into_iter()
-            .flatten()
-            .flatten()
-    });
-    descriptors.map(|descriptor| descriptor.path()).any(|link| {
+    other_descriptors().any(|link| {
         // The name is compared first, because `stat` can hang on an unrelated network file system.
         fs::read_link(&link).is_ok_and(|target| target.file_name() == Some(OsStr::from_bytes(name)))
             && fs::metadata(&link).is_ok_and(|found| (found.dev(), found.ino()) == file)
     })
+}
+
+/// Returns the entries below a directory that are open for writing, relative to it. Processes of other users are visible only to
+/// root.
+#[must_use]
+pub fn open_for_writing(dir: &Path) -> Vec<PathBuf> {
+    let Ok(dir) = dir.canonicalize() else {
+        return Vec::new();
+    };
+    let written = other_descriptors().filter_map(|link| {
+        let path = fs::read_link(&link).ok()?.strip_prefix(&dir).ok()?.to_owned();
+        // The link's own mode shows how the file was opened.
+        let mode = Mode::from_raw_mode(fs::symlink_metadata(&link).ok()?.mode());
+        mode.contains(Mode::WUSR).then_some(path)
+    });
+    written.collect()
+}
+
+/// Returns the links to the open files of the other visible processes.
+fn other_descriptors() -> impl Iterator<Item = PathBuf> {
+    let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
+    let is_other = |process: &fs::DirEntry| {
+        let id = process.file_name().to_str().and_then(|id| id.parse::<u32>().ok());
+        id.is_some_and(|id| id != std::process::id())
+    };
+    entries("/proc".into())
+        .filter(is_other)
+        .flat_map(move |process| entries(process.path().join("fd")))
+        .map(|descriptor| descriptor.path())
 }
 
 /// A running process.

@@ -47,6 +47,7 @@ impl<'s> Outlet<'s> {
             let is_new =
                 |change: &LocalChange| change.after.is_some() && !self.scanner.is_recorded(&change.path);
             if changes.iter().any(is_new) {
+                watcher.find_missed_writers(&changes);
                 watcher.wait_for_burst();
             }
         }
