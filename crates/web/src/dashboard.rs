@@ -76,12 +76,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     let mut problems: Vec<_> = rows.iter().flat_map(Row::problems).collect();
     problems.sort_by_key(|(_, finding)| findings::urgency(finding));
     // Devices that are merely switched off are named in the summary.
-    if problems
-        .iter()
-        .all(|(row, _)| row.now().is_some_and(|now| !now.needs_attention()))
-    {
-        problems.clear();
-    }
+    problems.retain(|(row, _)| row.now().is_none_or(Now::needs_attention));
     let mut items: Vec<Markup> = problems
         .iter()
         .map(|(row, it)| attention::finding(&row.visitor, Some(&row.label), it))
@@ -227,7 +222,7 @@ impl Row<'_> {
                     @if is_expanded { (table) }
                     @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(self.folder, now)) } (table) } }
                 }
-                @if let Some(own) = &now.downloads() { (devices::amount("Downloading", own)) }
+                @if let Some(own) = &now.downloads() { (devices::amount(now.download_verb(), own)) }
                 @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
             }
         };

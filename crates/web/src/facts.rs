@@ -8,14 +8,14 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, escape, role, size};
 
 use super::adding::MODES;
-use super::admin::SETTINGS;
+use super::admin::{LOCKS, SETTINGS};
 use super::folders::List;
 use super::frame::QUESTIONS;
 use super::now::Now;
 use super::sessions::Visitor;
 use super::{backlog, time, ui};
 
-/// Members that are named; the rest is counted.
+/// Items of a list that are named; the rest is counted.
 const MAX_NAMED: usize = 5;
 
 /// Returns the entries of a `dl`.
@@ -39,6 +39,14 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
                 }
             }
+        }
+        @if let Some(patterns) = now.facts.as_ref().and_then(|facts| abridged(facts.ignore_patterns.iter().map(|it| escape(it.as_bytes())))) {
+            dt { "Ignore rules" }
+            dd { a href=(visitor.at(SETTINGS)) { (patterns) } }
+        }
+        @if let Some(locks) = abridged(now.locks.iter().flat_map(locked_paths)) {
+            dt { "Locked" }
+            dd { a href=(visitor.at(LOCKS)) { (locks) } }
         }
         @if folder.conflicts > 0 {
             dt { "Also here" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
@@ -65,7 +73,11 @@ pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
         .iter()
         .find(|(mode, ..)| *mode == listed.mode() && *mode != v1::FolderMode::SendReceive);
     html! {
-        @if let Some(facts) = &now.facts { (amount(facts.files, facts.bytes)) " \u{b7} " }
+        @if let Some(facts) = &now.facts {
+            @if facts.local == (facts.files, facts.bytes) { (amount(facts.files, facts.bytes)) }
+            @else { (amount(facts.local.0, facts.local.1)) " here, of " (size(facts.bytes)) }
+            " \u{b7} "
+        }
         @if let Some((_, mode, _)) = one_way { (mode) " \u{b7} " }
         (members(now))
     }
@@ -144,10 +156,24 @@ fn members(now: &Now) -> String {
     };
     let mut names: Vec<_> = now.progress.devices.iter().map(name).collect();
     names.sort();
-    let shown: Vec<&str> = names.iter().take(MAX_NAMED).map(|(_, name)| &**name).collect();
-    match names.len() - shown.len() {
-        _ if names.is_empty() => "No other devices".to_owned(),
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
+    abridged(names.into_iter().map(|(_, name)| name)).unwrap_or_else(|| "No other devices".to_owned())
+}
+
+/// Returns the paths of a manual lock, each with the holder. Automatic locks come and go with every save.
+fn locked_paths(lock: &v1::Lock) -> impl Iterator<Item = String> {
+    let holder = lock.holder.as_ref().map(device_text).unwrap_or_default();
+    let paths = lock.paths.iter().filter(|_| !lock.is_automatic());
+    paths.map(move |it| format!("{} by {holder}", escape(&it.path)))
+}
+
+/// Names the first items and counts the rest; `None` if there are none.
+fn abridged(mut items: impl Iterator<Item = String>) -> Option<String> {
+    let named = items
+        .by_ref()
+        .take(MAX_NAMED)
+        .reduce(|all, item| format!("{all}, {item}"))?;
+    Some(match items.count() {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    })
 }

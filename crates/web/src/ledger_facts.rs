@@ -28,6 +28,8 @@ pub(super) struct LedgerFacts {
     pub(super) backlogs: Option<Backlogs>,
     /// The first few.
     pub(super) conflicts: v1::ListConflictsResponse,
+    /// Without the built-in ones.
+    pub(super) ignore_patterns: Vec<String>,
     pub(super) basis: Basis,
 }
 
@@ -96,7 +98,17 @@ async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
         page_size: NAMED_CONFLICTS,
         ..Default::default()
     }));
+    let patterns = rpcs
+        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
+        .await;
+    let patterns = patterns
+        .into_iter()
+        .flat_map(|listed| listed.into_inner().patterns);
     Some(LedgerFacts {
+        ignore_patterns: patterns
+            .filter(|it| it.source() != v1::IgnoreSource::BuiltIn)
+            .map(|it| it.text)
+            .collect(),
         files: listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>(),
         bytes: sizes.fold(listed.loose_bytes, u64::saturating_add),
         local: rpcs.local_size().await.ok()?,

@@ -27,6 +27,7 @@ pub(super) struct Now {
     /// `None` until they are measured.
     pub(super) facts: Option<Arc<LedgerFacts>>,
     has_current_facts: bool,
+    pub(super) locks: Vec<v1::Lock>,
     /// Bytes received and sent per second, by device id.
     pub(super) peer_rates: BTreeMap<String, (u64, u64)>,
     pub(super) graph: Option<Graph>,
@@ -85,6 +86,7 @@ impl Now {
             .get_overview(Request::new(v1::GetOverviewRequest {}))
             .await?
             .into_inner();
+        let locks = rpcs.list_locks(Request::new(v1::ListLocksRequest {})).await;
         let facts = site.facts.get(rpcs, Basis::of(&status, &peers, &overview)).await;
         let current = facts
             .as_ref()
@@ -92,7 +94,11 @@ impl Now {
         if let Some(facts) = current {
             name_conflicts(&mut overview.findings, &facts.conflicts);
         }
-        let idle = progress.files.is_empty().then_some((0, 0));
+        // Small files are transferred without being listed.
+        let is_idle = progress.files.is_empty()
+            && progress.folder.is_none_or(|own| own.bytes_to_go == 0)
+            && progress.devices.iter().all(|it| it.holds() != v1::Holds::Lacks);
+        let idle = is_idle.then_some((0, 0));
         let peer_rates = overview.peers.iter().filter_map(|peer| {
             let mut all = locked(&site.peer_samples);
             let samples = all.entry(peer.device_id.clone()).or_default();
@@ -111,6 +117,7 @@ impl Now {
             peers,
             progress,
             has_current_facts: current.is_some(),
+            locks: locks.map(|listed| listed.into_inner().locks).unwrap_or_default(),
             peer_rates: peer_rates.collect(),
             overview,
             facts,
@@ -151,7 +158,11 @@ impl Now {
         let backlog = pick(self.facts.as_ref()?.backlogs.as_ref()?)
             .cloned()
             .unwrap_or_default();
-        (backlog.paths() > 0 || self.is_settled()).then_some(backlog)
+        let only_downloads = self.has_current_facts
+            && self.folder().state() == FolderState::Syncing
+            && self.folder().files_needed > 0
+            && self.progress.unpublished == 0;
+        (backlog.paths() > 0 || self.is_settled() || only_downloads).then_some(backlog)
     }
 
     pub(super) fn has_connection(&self) -> bool {
@@ -265,6 +276,15 @@ impl Now {
         self.progress
             .folder
             .filter(|own| own.files_to_go > 0 && !differs && self.progress.state() != FolderState::Paused)
+    }
+
+    /// Returns the words that precede the amount of the downloads.
+    pub(super) fn download_verb(&self) -> &'static str {
+        if self.is_waiting() {
+            "Waiting to download"
+        } else {
+            "Downloading"
+        }
     }
 
     pub(super) fn bytes_to_download(&self) -> u64 {

@@ -203,7 +203,7 @@ fn transfers(now: &Now) -> Markup {
         @if own.is_some() || !files.is_empty() {
             section {
                 h2 { "Transfers" }
-                @if let Some(own) = &own { (devices::amount("Downloading", own)) }
+                @if let Some(own) = &own { (devices::amount(now.download_verb(), own)) }
                 @if !files.is_empty() { ul.rows { @for file in files.iter().take(MAX_ROWS) { (row(file)) } } }
                 @if files.len() > MAX_ROWS { p { "and " (files.len() - MAX_ROWS) " more" } }
             }

@@ -111,6 +111,10 @@ fn an_ignored_file_counts_as_no_copy() -> Result<()> {
         &["group</dt><dd>2 files, 8 B", "here</dt><dd>1 file, 3 B (see"],
         || ben.get("/"),
     )?;
+    group[0].ctl_ok(["lock", "dir/b"])?;
+    wait_for(&["Ignore rules</dt>", ">*.pdf<", ">dir/b by anna<"], || {
+        ben.get("/folders")
+    })?;
     wait_for(&["ben: no copy"], || anna.get("/file?path=a.pdf&copies=1"))?;
     wait_for(&["ben: has a verified copy"], || {
         anna.get("/file?path=dir/b&copies=1")
@@ -133,6 +137,20 @@ fn a_device_that_removed_one_folder_is_not_called_offline() -> Result<()> {
     })?;
     group[1].stop()?;
     wait_for(&["ben (offline)"], || anna.get("/folder/work/")).map(drop)
+}
+
+#[test]
+fn an_interrupted_download_waits_and_the_offline_device_is_counted() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].ctl_ok(["limit", "--down", "50kB/s"])?;
+    group[0].write("large", incompressible(20 << 20))?;
+    let ben = Browser::open(&group[1])?;
+    wait_for(&["Downloading 1 file"], || ben.get("/folders"))?;
+    group[0].kill()?;
+    wait_for(&["Waiting to download 1 file", "No file changes"], || {
+        ben.get("/folders")
+    })
+    .map(drop)
 }
 
 fn incompressible(size: usize) -> Vec<u8> {

@@ -73,7 +73,10 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
             .iter()
             .any(|it| it.standing.state == crate::devices::PARTLY_CONNECTED) =>
         {
-            (Mood::Look, "A device is not syncing all its folders".to_owned())
+            (
+                Mood::Look,
+                "A device is connected in only some folders".to_owned(),
+            )
         }
         0 if all(|mood| mood == Mood::Well) && notes.iter().all(|(_, names)| names.is_none()) => {
             (Mood::Well, "Everything is up to date".to_owned())
