@@ -9,6 +9,7 @@ mod defaults;
 mod error;
 mod folder;
 mod hosts;
+mod initial_rules;
 pub(crate) mod last_failure;
 pub(crate) mod overrides;
 pub(crate) mod owner;

@@ -18,7 +18,7 @@ use super::frame::{self, Reply};
 use super::guard::Refusal;
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{sync_settings, ui};
+use super::{ignoring, sync_settings, ui};
 
 pub(super) const ADD: &str = "/add";
 pub(super) const JOIN: &str = "/join";
@@ -115,6 +115,7 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
         input id="name" name="name" type="text" value=(entered.text("name")) autocomplete="off" autocapitalize="none"
             spellcheck="false";
         (direction(chosen))
+        (ignoring::initial_field(entered))
     }
 }
 
@@ -147,7 +148,7 @@ fn confirm_resuming(
             "including the changes made since."
             @if let Some((_, label, _)) = MODES.iter().find(|(mode, ..)| *mode == last) { " Its direction was " strong { (label) } "." }
         }
-        @for name in ["path", "name"] { input type="hidden" name=(name) value=(form.text(name)); }
+        @for name in ["path", "name", "ignore"] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
         (direction(suggested.into()))
@@ -274,11 +275,17 @@ pub(super) async fn add(
         for_join: ticket.is_some(),
         ticket: ticket.unwrap_or_default(),
     };
+    let patterns = ignoring::initial_patterns(form, Path::new(OsStr::from_bytes(&request.path)))?;
     let is_meant = |folder: &&v1::Folder| {
         Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
     };
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
         let name = list.label(folder);
+        if !patterns.is_empty() {
+            return Err(Status::failed_precondition(format!(
+                "This directory is already synced as {name}. Add the ignore rules in its settings, then join without them."
+            )));
+        }
         if request.mode != folder.mode
             || !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
         {
@@ -302,7 +309,13 @@ pub(super) async fn add(
         return Ok(confirm_resuming(visitor, &request, form, last));
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
-    let task = tokio::spawn(add_and_join(folders.clone(), visitor.clone(), request, label));
+    let task = tokio::spawn(add_and_join(
+        folders.clone(),
+        visitor.clone(),
+        request,
+        label,
+        patterns,
+    ));
     let folder = task
         .await
         .map_err(|error| Status::internal(error.to_string()))??;
@@ -315,11 +328,11 @@ async fn add_and_join(
     visitor: Visitor,
     request: v1::AddFolderRequest,
     label: String,
+    patterns: Vec<String>,
 ) -> Result<v1::Folder, Status> {
     let service = folders.service()?;
     let (ticket, has_label) = (request.ticket.clone(), label != request.name);
-    let added = service.add_folder(as_user(&visitor, request)).await?;
-    let folder = added.into_inner().folder.unwrap_or_default();
+    let folder = service.add_ignoring(as_user(&visitor, request), patterns).await?;
     let finish = async {
         if has_label {
             let change = [(sync_settings::LABEL.to_owned(), label)].into();

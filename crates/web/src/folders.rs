@@ -48,6 +48,13 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Changes some of them.
     async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
 
+    /// Adds a folder with ignore rules for this device that apply from its first scan.
+    async fn add_ignoring(
+        &self,
+        request: Request<v1::AddFolderRequest>,
+        patterns: Vec<String>,
+    ) -> Result<v1::Folder, Status>;
+
     /// Returns the last mode of the shared or one-way folder that a request would resume, if any; `Unspecified` if unknown.
     fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<v1::FolderMode>, Status>;
 

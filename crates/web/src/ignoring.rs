@@ -1,5 +1,7 @@
 //! Lists, adds and removes ignore rules, and releases withheld entries.
 
+use std::path::Path;
+
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, IgnoreSource};
 use p2p_sync_proto::words::{counted, escape, escape_line};
@@ -105,16 +107,51 @@ fn row(visitor: &Visitor, pattern: &v1::IgnorePattern) -> Markup {
     }
 }
 
+/// Returns the field for the rules of a new folder.
+pub(super) fn initial_field(entered: &Query) -> Markup {
+    html! {
+        label for="ignore" { "Ignore rules (optional)" }
+        textarea id="ignore" name="ignore" rows="2" autocapitalize="none" spellcheck="false" aria-describedby="ignore-hint" {
+            (entered.text("ignore"))
+        }
+        p.hint id="ignore-hint" {
+            "One per line, such as /Private/ or *.iso. Name private files now: a later rule does not withdraw them."
+        }
+    }
+}
+
+/// Returns the rules of [`initial_field`]. A likely mistake is refused, because a warning would come after the files are published.
+pub(super) fn initial_patterns(form: &Query, folder: &Path) -> Result<Vec<String>, Status> {
+    let text = form.text("ignore");
+    let lines = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines
+        .map(|pattern| match doubt(pattern, folder) {
+            None => Ok(pattern.to_owned()),
+            Some(why) => Err(Status::invalid_argument(format!(
+                "The rule {} may match nothing: {why}.",
+                escape_line(pattern.as_bytes())
+            ))),
+        })
+        .collect()
+}
+
+/// Returns why a pattern is probably a mistake.
+fn doubt(pattern: &str, folder: &Path) -> Option<&'static str> {
+    if pattern.starts_with("~/") || pattern.starts_with("./") || Path::new(pattern).starts_with(folder) {
+        return Some("paths start at the folder, as in /private/");
+    }
+    pattern
+        .contains(", ")
+        .then_some("a comma does not separate rules; write [,] for one in a name")
+}
+
 pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     let pattern = form.text("pattern");
     let text = escape_line(pattern.as_bytes());
-    let doubt = if pattern.starts_with("~/") || std::path::Path::new(&pattern).starts_with(site.rpcs.root()) {
-        Some("paths start at the folder, as in /private/")
-    } else {
-        pattern
-            .contains(", ")
-            .then_some("a comma does not separate rules")
-    };
+    let doubt = doubt(&pattern, &site.rpcs.root());
     Ok(match change(site, form, vec![pattern], Vec::new()).await? {
         true if doubt.is_some() => ui::warning(&format!(
             "Added the rule {text}, but it may match nothing: {}.",

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::GroupId;
+use p2p_sync_folder::ignore_rules;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::words::shell_word;
 use tokio::sync::MutexGuard;
@@ -18,7 +19,7 @@ use tokio::time::timeout;
 
 use super::plan::{self, Origin, Plan};
 use super::registry::{Contents, Entry, Removed};
-use super::{Device, Folder, FolderError, START_PATIENCE, last_failure, locked};
+use super::{Device, Folder, FolderError, START_PATIENCE, initial_rules, last_failure, locked};
 use crate::config::Settings;
 use crate::config::folders::{check_name, name_of_path};
 use crate::config::paths::states;
@@ -43,6 +44,8 @@ pub(crate) struct Addition {
     pub(crate) is_for_join: bool,
     /// That group, if it is known.
     pub(crate) group: Option<GroupId>,
+    /// Patterns for this device that apply from the first scan.
+    pub(crate) ignore: Vec<String>,
 }
 
 fn refused<T>(why: String) -> Result<T, FolderError> {
@@ -107,10 +110,17 @@ impl Device {
     /// Returns the new folder, and whether it continues an earlier state.
     pub(crate) async fn add(
         self: &Arc<Self>,
-        addition: Addition,
+        mut addition: Addition,
     ) -> Result<(Arc<Folder>, bool), FolderError> {
         let _changing = self.begin_change().await?;
+        let patterns = std::mem::take(&mut addition.ignore);
+        for pattern in &patterns {
+            ignore_rules::check(pattern).or_else(|why| refused(format!("Invalid ignore rule: {why}")))?;
+        }
         let (plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
+        if !patterns.is_empty() {
+            block_in_place(|| initial_rules::write(&plan, &patterns))?;
+        }
         let (entry, is_resumed) = (plan.entry(), states::id_of_state(plan.state_dir()).is_some());
         // Another daemon or an earlier release may have stopped syncing it.
         block_in_place(|| plan::mark_unsynced(plan.state_dir()))?;

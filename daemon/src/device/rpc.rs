@@ -67,7 +67,12 @@ impl FolderRpcs {
             .ok_or_else(|| from_error(&ControlError::Stopping))
     }
 
-    fn describe(&self, device: &Device, folder: &Folder, status: Option<&StatusSnapshot>) -> v1::Folder {
+    pub(super) fn describe(
+        &self,
+        device: &Device,
+        folder: &Folder,
+        status: Option<&StatusSnapshot>,
+    ) -> v1::Folder {
         let plan = &folder.plan;
         let default = self
             .bound
@@ -101,6 +106,7 @@ pub(super) fn addition(request: v1::AddFolderRequest) -> Result<Addition, Status
     let ticket = (!request.ticket.is_empty()).then(|| Ticket::parse(&request.ticket));
     let bad_ticket = |error| with_reason(Code::InvalidArgument, reason::BAD_TICKET, format!("{error}"));
     Ok(Addition {
+        ignore: Vec::new(),
         path: path_of(request.path),
         name: Some(request.name).filter(|name| !name.is_empty()),
         mode,

@@ -61,6 +61,19 @@ impl FolderSource for FolderRpcs {
         Ok(self.device()?.edit_defaults(changes.into_inner()).await?)
     }
 
+    async fn add_ignoring(
+        &self,
+        request: tonic::Request<v1::AddFolderRequest>,
+        patterns: Vec<String>,
+    ) -> Result<v1::Folder, tonic::Status> {
+        crate::control::require_own_user(&request, "add folders")?;
+        let mut addition = addition(request.into_inner())?;
+        addition.ignore = patterns;
+        let (device, adding) = (self.device()?, self.device()?);
+        let (folder, _) = super::rpc::detached(async move { adding.add(addition).await }).await?;
+        Ok(self.describe(&device, &folder, Some(&*folder.status().await)))
+    }
+
     fn resumed_mode(
         &self,
         request: tonic::Request<v1::AddFolderRequest>,

@@ -181,6 +181,48 @@ fn adding_a_shared_folder_again_asks_first_and_suggests_its_direction() -> Resul
 }
 
 #[test]
+fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let browser = Browser::open(&ben)?;
+    for name in ["add", "join"] {
+        let dir = ben.folder().with_file_name(name);
+        fs::create_dir_all(dir.join("Private"))?;
+        for file in ["Private/diary", "secret.key", "public"] {
+            fs::write(dir.join(file), file)?;
+        }
+        let form = format!("path={}&mode=1&ticket={}", dir.display(), anna.invite()?);
+        let send = |rules: &str| browser.send(&format!("/{name}"), &format!("{form}&ignore={rules}"));
+        for (rules, error) in [
+            ("[a", "Invalid ignore rule"),
+            ("Private,+*.key", "may match nothing"),
+            ("./Private", "may match nothing"),
+        ] {
+            let page = send(rules)?;
+            ensure!(page.contains(error) && !dir.join(".p2p-sync").exists(), "{page}");
+        }
+        send("/Private/%0D%0A%0D%0A+*.key")?;
+        let log = wait_for(&["public"], || ben.ctl_ok(["--folder", name, "log", "--all"]))?;
+        ensure!(!log.contains("Private") && !log.contains("secret"), "{log}");
+
+        ben.ctl_ok(["folder", "remove", name])?;
+        fs::remove_file(dir.join(".p2p-sync/ignore"))?;
+        let again = format!("path={}&mode=1&ignore=*.iso", dir.display());
+        if name == "join" {
+            ensure!(
+                browser
+                    .send("/add", &again)?
+                    .contains(r#"name="ignore" value="*.iso""#)
+            );
+        }
+        browser.send("/add", &format!("{again}&resume=1"))?;
+        wait_for(&["/Private/", "*.key", "*.iso"], || {
+            ben.ctl_ok(["--folder", name, "ignore", "list"])
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_send_only_folder_names_its_missing_files_and_the_way_to_restore_them() -> Result<()> {
     let group = Group::of(2)?;
     group[0].write("photo.raw", "text")?;
