@@ -206,7 +206,10 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
             "waiting for the group's file list".to_owned(),
             "check which devices are online: syncctl peers",
         ),
-        v1::PathCause::Publishing => ("a local change is about to be sent".to_owned(), look),
+        v1::PathCause::Publishing => (
+            "a local change is about to be sent; a new file waits while a program writes it".to_owned(),
+            look,
+        ),
         v1::PathCause::Leased => (
             "another device is editing this file; your change will sync afterwards".to_owned(),
             "",
