@@ -148,7 +148,7 @@ fn confirm_resuming(
             "including the changes made since."
             @if let Some((_, label, _)) = MODES.iter().find(|(mode, ..)| *mode == last) { " Its direction was " strong { (label) } "." }
         }
-        @for name in ["path", "name", "ignore"] { input type="hidden" name=(name) value=(form.text(name)); }
+        @for name in ["path", "name", "ignore", "unmatched"] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
         (direction(suggested.into()))
@@ -234,7 +234,11 @@ pub(super) async fn join_here(
 ) -> Reply {
     let mut error = None;
     if let Some(form) = form {
-        match async { join(folders, &folder.name, ticket_of(form)?).await }.await {
+        let joined = async {
+            let patterns = ignoring::initial_patterns(folders, visitor, form, &folder.path)?;
+            join(folders, &folder.name, ticket_of(form)?, patterns).await
+        };
+        match joined.await {
             Ok(()) => return added(folder),
             Err(status) => error = Some(status),
         }
@@ -246,6 +250,7 @@ pub(super) async fn join_here(
             @else { " will be shared with the members of the folder that you join." }
         }
         (ticket_field(form.unwrap_or(&Query::default())))
+        (ignoring::initial_field(form.unwrap_or(&Query::default())))
         (ui::submit("Join", &visitor.at("/")))
     };
     let view = ui::dialog("Join a folder", error.as_ref(), &visitor.form(JOIN_HERE, &fields));
@@ -275,17 +280,12 @@ pub(super) async fn add(
         for_join: ticket.is_some(),
         ticket: ticket.unwrap_or_default(),
     };
-    let patterns = ignoring::initial_patterns(form, Path::new(OsStr::from_bytes(&request.path)))?;
+    let patterns = ignoring::initial_patterns(folders, visitor, form, &request.path)?;
     let is_meant = |folder: &&v1::Folder| {
         Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
     };
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
         let name = list.label(folder);
-        if !patterns.is_empty() {
-            return Err(Status::failed_precondition(format!(
-                "This directory is already synced as {name}. Add the ignore rules in its settings, then join without them."
-            )));
-        }
         if request.mode != folder.mode
             || !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
         {
@@ -297,7 +297,7 @@ pub(super) async fn add(
                 "This directory is already synced as {name}. To join with it, choose \"{mode}\" and leave the name empty."
             )));
         }
-        join(folders, &folder.name, request.ticket).await?;
+        join(folders, &folder.name, request.ticket, patterns).await?;
         return Ok(added(folder));
     }
     if form.get("resume").is_none()
@@ -343,7 +343,7 @@ async fn add_and_join(
         if ticket.is_empty() {
             return Ok(());
         }
-        join(&folders, &folder.name, ticket).await
+        join(&folders, &folder.name, ticket, Vec::new()).await
     };
     if let Err(error) = finish.await {
         let request = v1::RemoveFolderRequest { name: folder.name };
@@ -353,7 +353,8 @@ async fn add_and_join(
     Ok(folder)
 }
 
-async fn join(folders: &Folders, name: &str, ticket: String) -> Result<(), Status> {
+/// Adds the ignore rules first, so that the new group never learns of their files.
+async fn join(folders: &Folders, name: &str, ticket: String, patterns: Vec<String>) -> Result<(), Status> {
     let slow = || Status::unavailable(format!("The folder {name} did not start in time; try again"));
     let site = folders.site(name).ok_or_else(slow)?;
     let request = Request::new(v1::JoinRequest {
@@ -361,8 +362,17 @@ async fn join(folders: &Folders, name: &str, ticket: String) -> Result<(), Statu
         ..v1::JoinRequest::default()
     });
     let own = Arc::clone(&site);
-    site.run(async move { own.rpcs.join(request).await.map(drop) })
-        .await?
+    site.run(async move {
+        if !patterns.is_empty() {
+            let rules = v1::ChangeIgnorePatternsRequest {
+                add: patterns,
+                ..Default::default()
+            };
+            own.rpcs.change_ignore_patterns(Request::new(rules)).await?;
+        }
+        own.rpcs.join(request).await.map(drop)
+    })
+    .await?
 }
 
 /// Returns the options that complete a path, for those who may add folders.

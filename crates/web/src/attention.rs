@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::findings::{Kind, is_about_absence, sentence};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, escape};
+use p2p_sync_proto::words::{counted, escape_line};
 
 use super::admin::{LOCKS, MEMBERS, SETTINGS};
 use super::device::DEVICE;
@@ -76,7 +76,12 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
             a.button.quiet href=(help::link(visitor, "troubleshooting.md#status-warnings")) { "Help" }
         }
     };
-    row(title, mood, &time::localize(&escape(text.as_bytes())), &button)
+    row(
+        title,
+        mood,
+        &time::localize(&escape_line(text.as_bytes())),
+        &button,
+    )
 }
 
 /// Returns a banner about undone edits. Sync works, but the user may still think that they were saved.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, device_text, escape, role, size};
+use p2p_sync_proto::words::{counted, device_text, escape, escape_line, role, size};
 
 use super::adding::MODES;
 use super::admin::{LOCKS, SETTINGS};
@@ -40,7 +40,7 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
                 }
             }
         }
-        @if let Some(patterns) = now.facts.as_ref().and_then(|facts| abridged(facts.ignore_patterns.iter().map(|it| escape(it.as_bytes())))) {
+        @if let Some(patterns) = now.facts.as_ref().and_then(|facts| abridged(facts.ignore_patterns.iter().map(|it| escape_line(it.as_bytes())))) {
             dt { "Ignore rules" }
             dd { a href=(visitor.at(SETTINGS)) { (patterns) } }
         }
@@ -111,7 +111,7 @@ pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
             h2 { "This device" }
             dl.facts {
                 dt { "Name" } dd { (status.device.as_ref().map(device_text).unwrap_or_default()) }
-                @if let Some(all) = measured.filter(|all| all.len() > 1) {
+                @if let Some(all) = measured.filter(|all| all.len() > 1 && all.len() == list.folders.len()) {
                     dt { "All folders" } dd { (amount(all.iter().map(|it| it.0).sum(), all.iter().map(|it| it.1).sum())) }
                 }
                 dt { "Received" } dd { (traffic(|peer| peer.bytes_in)) }

@@ -55,6 +55,13 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         patterns: Vec<String>,
     ) -> Result<v1::Folder, Status>;
 
+    /// Returns the ignore rules that match nothing in a directory with entries. Fails if one is invalid.
+    fn unmatched_rules(
+        &self,
+        dir: Request<&std::path::Path>,
+        patterns: &[String],
+    ) -> Result<Vec<String>, Status>;
+
     /// Returns the last mode of the shared or one-way folder that a request would resume, if any; `Unspecified` if unknown.
     fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<v1::FolderMode>, Status>;
 

@@ -1,12 +1,16 @@
 //! Lists, adds and removes ignore rules, and releases withheld entries.
 
+use std::ffi::OsStr;
 use std::path::Path;
 
 use maud::{Markup, html};
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::{counted, escape, escape_line};
+use p2p_sync_proto::words::{counted, escape, escape_line, listed};
 use tonic::{Request, Status};
 
+use super::adding::as_user;
+use super::folders::Folders;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, ui};
@@ -117,25 +121,41 @@ pub(super) fn initial_field(entered: &Query) -> Markup {
         p.hint id="ignore-hint" {
             "One per line, such as /Private/ or *.iso. Name private files now: a later rule does not withdraw them."
         }
+        @if !entered.text("ignore").is_empty() {
+            label.check { input type="checkbox" name="unmatched" value="1"; "Allow rules that match nothing yet" }
+        }
     }
 }
 
 /// Returns the rules of [`initial_field`]. A likely mistake is refused, because a warning would come after the files are published.
-pub(super) fn initial_patterns(form: &Query, folder: &Path) -> Result<Vec<String>, Status> {
-    let text = form.text("ignore");
+pub(super) fn initial_patterns(
+    folders: &Folders,
+    visitor: &Visitor,
+    form: &Query,
+    folder: &[u8],
+) -> Result<Vec<String>, Status> {
+    let (text, folder) = (form.text("ignore"), Path::new(OsStr::from_bytes(folder)));
     let lines = text
         .lines()
         .map(str::trim)
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines
-        .map(|pattern| match doubt(pattern, folder) {
-            None => Ok(pattern.to_owned()),
-            Some(why) => Err(Status::invalid_argument(format!(
-                "The rule {} may match nothing: {why}.",
-                escape_line(pattern.as_bytes())
-            ))),
-        })
-        .collect()
+        .filter(|line| !line.is_empty() && !line.starts_with("# "));
+    let patterns: Vec<String> = lines.map(str::to_owned).collect();
+    if patterns.is_empty() || form.number("unmatched") == 1 {
+        return Ok(patterns);
+    }
+    let unmatched = folders
+        .service()?
+        .unmatched_rules(as_user(visitor, folder), &patterns)?;
+    let hint = unmatched
+        .iter()
+        .find_map(|pattern| doubt(pattern, folder))
+        .unwrap_or("letter case matters, and a [ in a name is written \\[");
+    match listed(unmatched) {
+        None => Ok(patterns),
+        Some(rules) => Err(Status::invalid_argument(format!(
+            "Found nothing that matches {rules} ({hint}). Correct the rules, or allow them below."
+        ))),
+    }
 }
 
 /// Returns why a pattern is probably a mistake.
@@ -145,7 +165,7 @@ fn doubt(pattern: &str, folder: &Path) -> Option<&'static str> {
     }
     pattern
         .contains(", ")
-        .then_some("a comma does not separate rules; write [,] for one in a name")
+        .then_some("a comma does not separate rules")
 }
 
 pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {

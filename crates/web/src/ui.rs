@@ -1,7 +1,7 @@
 //! The components that views are built from. `style.css` has their styles.
 
 use maud::{Markup, html};
-use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::escape_line;
 use tonic::Status;
 
 pub(super) use super::icons::icon;
@@ -122,7 +122,7 @@ pub(super) fn failure(status: &Status) -> String {
     let lines: Vec<String> = status
         .message()
         .lines()
-        .map(|line| escape(line.as_bytes()))
+        .map(|line| escape_line(line.as_bytes()))
         .collect();
     format!("{FAILURE}{}", lines.join("\n"))
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::GroupId;
-use p2p_sync_folder::ignore_rules;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::words::shell_word;
 use tokio::sync::MutexGuard;
@@ -114,9 +113,7 @@ impl Device {
     ) -> Result<(Arc<Folder>, bool), FolderError> {
         let _changing = self.begin_change().await?;
         let patterns = std::mem::take(&mut addition.ignore);
-        for pattern in &patterns {
-            ignore_rules::check(pattern).or_else(|why| refused(format!("Invalid ignore rule: {why}")))?;
-        }
+        initial_rules::check(&patterns)?;
         let (plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
         if !patterns.is_empty() {
             block_in_place(|| initial_rules::write(&plan, &patterns))?;

@@ -1,13 +1,14 @@
 //! The calls to the device that only the web UI makes.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
 use p2p_sync_daemon_web::{DeviceInfo, FolderSource, Site};
 use p2p_sync_proto::v1;
 
 use super::rpc::{FolderRpcs, MODES, addition};
-use super::{locked, plan};
+use super::{initial_rules, locked, plan};
 use crate::config::folders::{check_name, name_for};
 
 #[tonic::async_trait]
@@ -72,6 +73,18 @@ impl FolderSource for FolderRpcs {
         let (device, adding) = (self.device()?, self.device()?);
         let (folder, _) = super::rpc::detached(async move { adding.add(addition).await }).await?;
         Ok(self.describe(&device, &folder, Some(&*folder.status().await)))
+    }
+
+    fn unmatched_rules(
+        &self,
+        dir: tonic::Request<&Path>,
+        patterns: &[String],
+    ) -> Result<Vec<String>, tonic::Status> {
+        crate::control::require_own_user(&dir, "search directories")?;
+        initial_rules::check(patterns)?;
+        Ok(tokio::task::block_in_place(|| {
+            initial_rules::unmatched(dir.get_ref(), patterns)
+        }))
     }
 
     fn resumed_mode(

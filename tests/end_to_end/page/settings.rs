@@ -194,8 +194,10 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         let send = |rules: &str| browser.send(&format!("/{name}"), &format!("{form}&ignore={rules}"));
         for (rules, error) in [
             ("[a", "Invalid ignore rule"),
-            ("Private,+*.key", "may match nothing"),
-            ("./Private", "may match nothing"),
+            ("Private,+*.key", "a comma does not"),
+            ("*.key%0A/private/", "nothing that matches /private/ ("),
+            ("[x]", r"written \["),
+            ("./Private", "paths start at"),
         ] {
             let page = send(rules)?;
             ensure!(page.contains(error) && !dir.join(".p2p-sync").exists(), "{page}");
@@ -206,7 +208,7 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
 
         ben.ctl_ok(["folder", "remove", name])?;
         fs::remove_file(dir.join(".p2p-sync/ignore"))?;
-        let again = format!("path={}&mode=1&ignore=*.iso", dir.display());
+        let again = format!("path={}&mode=1&ignore=*.iso&unmatched=1", dir.display());
         if name == "join" {
             ensure!(
                 browser
@@ -219,6 +221,22 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
             ben.ctl_ok(["--folder", name, "ignore", "list"])
         })?;
     }
+    Ok(())
+}
+
+#[test]
+fn rules_that_come_with_an_invite_hide_files_that_were_already_scanned() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    for file in ["Private/diary", "public"] {
+        ben.write(file, file)?;
+    }
+    wait_for(&["diary", "public"], || ben.ctl_ok(["log", "--all"]))?;
+    Browser::open(&ben)?.send("/join-here", &format!("ignore=Private&ticket={}", anna.invite()?))?;
+    let log = wait_for(&["public"], || anna.ctl_ok(["log", "--all"]))?;
+    ensure!(
+        !log.contains("Private") && ben.path("Private/diary").exists(),
+        "{log}"
+    );
     Ok(())
 }
 
