@@ -55,21 +55,24 @@ fn a_file_that_was_opened_before_its_new_directory_was_watched_arrives_whole() -
     let mut copy = File::create(group[0].path("new/below/copy"))?;
     copy.write_all(b"part")?;
     let _reader = File::open(group[0].path("new/below/whole"))?;
-    // The scanner postpones files that have only just changed.
-    thread::sleep(Duration::from_millis(200));
     group[0].let_go()?;
     let arrived = |name: &str| group[1].path(name).exists();
-    for name in ["new/below/whole", "later"] {
-        until(name, || {
-            thread::sleep(Duration::from_millis(300));
-            copy.write_all(b"part")?;
-            Ok(arrived(name))
+    let mut written = Instant::now();
+    for round in 0..3 {
+        let later = format!("later-{round}");
+        group[0].write(&later, "later")?;
+        until(&later, || {
+            // Rarely enough for the scanner to read it, and often enough not to count as finished.
+            if written.elapsed() > WRITING {
+                copy.write_all(b"part")?;
+                written = Instant::now();
+            }
+            Ok(arrived("new/below/whole") && arrived(&later))
         })?;
         ensure!(!arrived("new/below/copy"));
-        group[0].write("later", "later")?;
     }
     drop(copy);
-    ensure!(settle_as_left(&group, 0)?.file_count() == 3);
+    ensure!(settle_as_left(&group, 0)?.file_count() == 5);
     Ok(())
 }
 
