@@ -33,7 +33,7 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
             return Ok(Reply::view(
                 "Device settings",
                 DEVICE,
-                view(server, &sites, visitor).await,
+                view(server, &sites, call).await,
             ));
         }
         (network::SAVE, Some(form)) => network::save(server.folders.service()?, visitor, form).await,
@@ -62,9 +62,15 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
         }
         _ => return Err(Refusal::not_found()),
     };
-    Ok(Reply::Done {
-        back: DEVICE.to_owned(),
-        notice: outcome.unwrap_or_else(|status| ui::failure(&status)),
+    Ok(match outcome {
+        Ok(notice) => Reply::Done {
+            back: DEVICE.to_owned(),
+            notice,
+        },
+        Err(status) => {
+            let page = html! { (ui::notice(&ui::failure(&status))) (view(server, &sites, call).await) };
+            Reply::view("Device settings", DEVICE, page)
+        }
     })
 }
 
@@ -84,20 +90,29 @@ pub(super) fn members(site: &Site) -> Vec<v1::Device> {
         .collect()
 }
 
-async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup {
+/// A refused form is shown again with what was entered, except passwords.
+async fn view(server: &Server, sites: &[Arc<Site>], call: &Call) -> Markup {
+    let visitor = &call.visitor;
+    let entered = |action: &str| call.form.as_ref().filter(|_| call.path == action);
     let mut others: Vec<_> = sites.iter().flat_map(|site| members(site)).collect();
     others.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
     others.dedup_by(|a, b| a.id == b.id);
     let request = || tonic::Request::new(v1::GetStatusRequest {});
     let (bandwidth, status) = futures::join!(
-        ask(sites.first().map(|site| limits::section(site, &others, visitor))),
+        ask(sites.first().map(|site| limits::section(
+            site,
+            &others,
+            visitor,
+            entered(limits::SAVE),
+            entered(limits::SAVE_ONE)
+        ))),
         ask(sites.first().map(|site| site.rpcs.get_status(request()))),
     );
     let status = status.map(|it| it.into_inner().status.unwrap_or_default());
     let current = async { server.folders.service()?.device_settings().await }.await;
     let network = current
         .clone()
-        .map(|(values, _)| network::section(visitor, &values, status.as_ref().ok()));
+        .map(|(values, _)| network::section(visitor, &values, status.as_ref().ok(), entered(network::SAVE)));
     let info = server.folders.info();
     let defaults = html! {
         p.faint { "Old versions, locks, notifications and the other options that a new folder starts with." }
@@ -117,7 +132,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor) -> Markup
             }
             div {
                 (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
-                (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(visitor, &access))))
+                (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(visitor, &access, entered(REMOTE)))))
             }
         }
     }

@@ -30,13 +30,16 @@ pub(super) async fn section(
     site: &Site,
     members: &[v1::Device],
     visitor: &Visitor,
+    entered: Option<&Query>,
+    entered_for_one: Option<&Query>,
 ) -> Result<Markup, Status> {
     let limits = current(site).await?;
     let all = limits.all.unwrap_or_default();
     let field = |name: &str, label: &str, limit: &Option<v1::SpeedLimit>| {
+        let value = entered.map_or_else(|| rule(limit.as_ref()).to_owned(), |form| form.text(name));
         html! {
             label for=(name) { (label) }
-            input id=(name) name=(name) type="text" value=[Some(rule(limit.as_ref())).filter(|rule| *rule != NONE)]
+            input id=(name) name=(name) type="text" value=[Some(value).filter(|rule| rule != NONE)]
                 placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
         }
     };
@@ -47,7 +50,7 @@ pub(super) async fn section(
             "A rate such as " code { "5MB/s" } ", or a schedule such as " code { "1MB/s mon-fri 8-18, 5MB/s" } "."
         }
         label.check {
-            input type="checkbox" name="exempt" value="1" checked[limits.exempt_lan];
+            input type="checkbox" name="exempt" value="1" checked[entered.map_or(limits.exempt_lan, |form| form.get("exempt").is_some())];
             "Do not limit devices on the local network"
         }
         button { "Save limits" }
@@ -55,12 +58,15 @@ pub(super) async fn section(
     let others = limits.each.iter().chain(&limits.devices);
     let name =
         |device: &v1::Device| device_text(members.iter().find(|it| it.id == device.id).unwrap_or(device));
+    let typed = |name| entered_for_one.map(|form| form.text(name));
     let of_device = html! {
         label for="limited" { "Device" }
-        select #limited name="device" { @for device in members { option value=(device.id) { (device_text(device)) } } }
+        select #limited name="device" {
+            @for device in members { option value=(device.id) selected[typed("device").as_ref() == Some(&device.id)] { (device_text(device)) } }
+        }
         @for (name, label) in [("from", "Download from it"), ("to", "Upload to it")] {
             label for=(name) { (label) }
-            input id=(name) name=(name) type="text" placeholder="Unchanged" autocomplete="off" autocapitalize="none";
+            input id=(name) name=(name) type="text" value=[typed(name)] placeholder="Unchanged" autocomplete="off" autocapitalize="none";
         }
         p.hint { "Enter " code { (NONE) } " to remove a limit." }
         button.quiet { "Limit device" }
@@ -68,7 +74,7 @@ pub(super) async fn section(
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
         (visitor.form(SAVE, &fields))
-        @if !members.is_empty() { details { summary { "Limit one device" } (visitor.form(SAVE_ONE, &of_device)) } }
+        @if !members.is_empty() { details open[entered_for_one.is_some()] { summary { "Limit one device" } (visitor.form(SAVE_ONE, &of_device)) } }
         @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
             p.hint {
                 "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), name))

@@ -8,11 +8,16 @@ use p2p_sync_tests::harness::{Device, DeviceOptions, Group, free_port};
 use super::Browser;
 use crate::monitoring::wait_for;
 
+/// Returns the page with the result: the refused form, or the one after the redirect.
+fn submit(browser: &Browser, action: &str, fields: &str) -> Result<String> {
+    Ok(browser.send(action, fields)? + &browser.get("/questions")?)
+}
+
 #[test]
 fn a_new_port_applies_at_once_and_keeps_the_configured_interface() -> Result<()> {
     let mut group = Group::of(2)?;
     let (browser, taken) = (Browser::open(&group[0])?, TcpListener::bind("127.0.0.1:0")?);
-    let set = |port: &str| browser.answer("/this-device/network", &format!("network.port={port}"));
+    let set = |port: &str| submit(&browser, "/this-device/network", &format!("network.port={port}"));
     ensure!(set(&taken.local_addr()?.port().to_string())?.contains("in use"));
     ensure!(set("70000")?.contains("not a port"));
     let port = free_port()?;
@@ -43,12 +48,16 @@ fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()
         ("password=long+enough&again=other", "differ"),
     ] {
         ensure!(
-            browser.answer(SAVE, &format!("{on}&{password}"))?.contains(why),
+            submit(&browser, SAVE, &format!("{on}&{password}"))?.contains(why),
             "{why}"
         );
         ensure!(!is_open());
     }
-    browser.answer(SAVE, &format!("{on}&password=long+enough&again=long+enough"))?;
+    submit(
+        &browser,
+        SAVE,
+        &format!("{on}&password=long+enough&again=long+enough"),
+    )?;
     ensure!(is_open());
 
     // This session is at the fixed address, so its request replaces its own server.
@@ -69,7 +78,7 @@ fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()
     anna.reload()?;
     wait_for(&[&other], || anna.ctl_ok(["web"]))?;
     ensure!(!is_open());
-    browser.answer(SAVE, &format!("was.web.listen={other}"))?;
+    submit(&browser, SAVE, &format!("was.web.listen={other}"))?;
     ensure!(TcpStream::connect(other).is_err());
     Ok(())
 }
@@ -108,6 +117,33 @@ fn a_damaged_record_of_the_device_is_named_and_never_ignored() -> Result<()> {
         let mut anna = Device::new("anna")?;
         std::fs::write(anna.state().join(name), "{")?;
         ensure!(anna.start().is_err() && anna.log_tail().contains(name), "{name}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_refused_form_keeps_its_input_except_passwords() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let browser = Browser::open(&anna)?;
+    for (form, fields, kept) in [
+        (
+            "remote",
+            "enabled=1&web.listen=127.0.0.1:9&password=swordfish&again=x",
+            r#"name="enabled" value="1" checked"#,
+        ),
+        (
+            "remote",
+            "web.listen=127.0.0.1:9&password=swordfish",
+            r#"value="127.0.0.1:9""#,
+        ),
+        ("limits", "download=3MB/s&upload=fast", r#"value="3MB/s""#),
+        ("network", "network.port=70000", r#"value="70000""#),
+    ] {
+        let page = browser.send(&format!("/this-device/{form}"), fields)?;
+        ensure!(
+            page.contains(kept) && page.contains("alert") && !page.contains("swordfish"),
+            "{page}"
+        );
     }
     Ok(())
 }

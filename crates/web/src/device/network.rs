@@ -32,17 +32,20 @@ pub(super) fn section(
     visitor: &Visitor,
     values: &BTreeMap<String, String>,
     status: Option<&v1::Status>,
+    entered: Option<&Query>,
 ) -> Markup {
     let value = |key: &str| values.get(key).map_or("", String::as_str);
+    let field = |name: &str, key: &str| entered.map_or_else(|| value(key).to_owned(), |form| form.text(name));
+    let (shown, before) = (|key| field(key, key), |key| field(&original(key), key));
     let fields = html! {
         @if let Some(addresses) = status.and_then(crate::facts::listen_addresses) { p.faint { "Listening on " (addresses) } }
-        input type="hidden" name=(original(PORT)) value=(value(PORT));
+        input type="hidden" name=(original(PORT)) value=(before(PORT));
         label for=(PORT) { "Port" }
-        input id=(PORT) name=(PORT) type="number" min="1" max="65535" value=(value(PORT)) placeholder="Default";
+        input id=(PORT) name=(PORT) type="number" min="1" max="65535" value=(shown(PORT)) placeholder="Default";
         p.hint { "Leave it empty for the configured port, normally 22010. After a change, update your firewall and router rules." }
         @for (key, label, hint) in SWITCHES {
-            input type="hidden" name=(original(key)) value=(value(key));
-            label.check { input type="checkbox" name=(key) value="true" checked[value(key) == "true"]; (label) }
+            input type="hidden" name=(original(key)) value=(before(key));
+            label.check { input type="checkbox" name=(key) value="true" checked[shown(key) == "true"]; (label) }
             p.hint { (hint) }
         }
         button { "Save network settings" }

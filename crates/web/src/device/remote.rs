@@ -18,13 +18,17 @@ pub(crate) const REMOTE: &str = "/this-device/remote";
 const LISTEN: &str = "web.listen";
 const SUGGESTED: &str = "0.0.0.0:22080";
 
-pub(super) fn section(visitor: &Visitor, access: &v1::WebAccess) -> Markup {
-    let is_on = !access.listen.is_empty();
+pub(super) fn section(visitor: &Visitor, access: &v1::WebAccess, entered: Option<&Query>) -> Markup {
+    let (is_on, address) = match entered {
+        Some(form) => (form.get("enabled").is_some(), form.text(LISTEN)),
+        None if access.listen.is_empty() => (false, SUGGESTED.to_owned()),
+        None => (true, access.listen.clone()),
+    };
     let fields = html! {
         input type="hidden" name=(original(LISTEN)) value=(access.listen);
         label.check { input type="checkbox" name="enabled" value="1" checked[is_on]; "Allow signing in with a password" }
         label for=(LISTEN) { "Address" }
-        input id=(LISTEN) name=(LISTEN) type="text" value=(if is_on { &access.listen } else { SUGGESTED }) required autocomplete="off";
+        input id=(LISTEN) name=(LISTEN) type="text" value=(address) required autocomplete="off";
         p.hint { code { "0.0.0.0" } " means every network of this device, and " code { "127.0.0.1" } " only the device itself." }
         @for (name, label) in [("password", "New password"), ("again", "Repeat the password")] {
             label for=(name) { (label) }
