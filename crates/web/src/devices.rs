@@ -71,7 +71,7 @@ impl Standing {
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
             Holds::All => (Mood::Well, "Up to date"),
-            Holds::Chosen => (Mood::Well, "Up to date (selective sync)"),
+            Holds::Chosen => (Mood::Well, "Up to date, with exclusions"),
             Holds::Lacks | Holds::NotKnown if details.is_some_and(|it| it.folder_blocked) => {
                 (Mood::Look, BLOCKED)
             }

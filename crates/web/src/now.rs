@@ -194,6 +194,16 @@ impl Now {
             .filter(|it| matches!(it.holds(), v1::Holds::Lacks | v1::Holds::NotKnown))
     }
 
+    /// Returns whether every connected member excludes something, and has the rest.
+    fn lacks_only_exclusions(&self) -> bool {
+        self.progress.unpublished + self.progress.held == 0
+            && self
+                .progress
+                .devices
+                .iter()
+                .all(|it| matches!(it.holds(), v1::Holds::Chosen | v1::Holds::Away))
+    }
+
     fn waits_only_for_paused(&self) -> bool {
         self.has_pause()
             && self
@@ -260,6 +270,9 @@ impl Now {
                     if !self.progress.local_only.is_empty() && self.behind().next().is_none() =>
                 {
                     (Mood::Idle, "Some files are only here".to_owned())
+                }
+                Elsewhere::NotYet if self.lacks_only_exclusions() => {
+                    (Mood::Idle, "Up to date, except what others exclude".to_owned())
                 }
                 Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
