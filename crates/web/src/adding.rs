@@ -148,6 +148,10 @@ fn confirm_resuming(
             "including the changes made since."
             @if let Some((_, label, _)) = MODES.iter().find(|(mode, ..)| *mode == last) { " Its direction was " strong { (label) } "." }
         }
+        @if !form.text("ignore").is_empty() {
+            (ui::notice(&ui::warning(ignoring::NOT_WITHDRAWN)))
+            p { "To start without that history, move the files to a new directory, leave out " code { ".p2p-sync" } ", and add that." }
+        }
         @for name in ["path", "name", "ignore", "unmatched"] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
@@ -304,9 +308,26 @@ pub(super) async fn add(
         && let Some(last) = folders
             .service()?
             .resumed_mode(as_user(visitor, request.clone()))?
-        && !(request.for_join && request.mode() == last)
+        && !(request.for_join && request.mode() == last && patterns.is_empty())
     {
         return Ok(confirm_resuming(visitor, &request, form, last));
+    }
+    // A folder that was never shared resumes too, with all that it has scanned.
+    let own_dir = Path::new(OsStr::from_bytes(&request.path)).join(".p2p-sync/versions");
+    if form.get("resume").is_none()
+        && !patterns.is_empty()
+        && !request.for_join
+        && !list.folders.iter().any(|it| is_meant(&it))
+        && tokio::task::spawn_blocking(move || own_dir.exists())
+            .await
+            .unwrap_or(true)
+    {
+        return Ok(confirm_resuming(
+            visitor,
+            &request,
+            form,
+            v1::FolderMode::SendReceive,
+        ));
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
     let task = tokio::spawn(add_and_join(

@@ -6,7 +6,7 @@ use std::path::Path;
 use maud::{Markup, html};
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::{counted, escape, escape_line, listed};
+use p2p_sync_proto::words::{counted, escape, escape_line};
 use tonic::{Request, Status};
 
 use super::adding::as_user;
@@ -14,6 +14,8 @@ use super::folders::Folders;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, ui};
+
+pub(super) const NOT_WITHDRAWN: &str = "A new rule does not hide files that were already scanned: members still get them, even if they join later.";
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = site
@@ -39,7 +41,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         }
     };
     Ok(html! {
-        p.faint { "Matching files are neither sent nor received, and are not deleted. Rules use .gitignore syntax." }
+        p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " strong { (NOT_WITHDRAWN) } }
         @if !own.is_empty() {
             table {
                 thead { tr { th { "Rule" } th { "Applies to" } th { span.unseen { "Action" } } } }
@@ -143,19 +145,49 @@ pub(super) fn initial_patterns(
     if patterns.is_empty() || form.number("unmatched") == 1 {
         return Ok(patterns);
     }
-    let unmatched = folders
+    let mut unmatched = folders
         .service()?
         .unmatched_rules(as_user(visitor, folder), &patterns)?;
+    if unmatched.is_empty() {
+        // An empty directory has nothing to compare with.
+        unmatched.extend(patterns.iter().filter(|it| doubt(it, folder).is_some()).cloned());
+    }
     let hint = unmatched
         .iter()
         .find_map(|pattern| doubt(pattern, folder))
         .unwrap_or("letter case matters, and a [ in a name is written \\[");
-    match listed(unmatched) {
+    match unmatched
+        .into_iter()
+        .reduce(|all, rule| format!("{all} or {rule}"))
+    {
         None => Ok(patterns),
         Some(rules) => Err(Status::invalid_argument(format!(
-            "Found nothing that matches {rules} ({hint}). Correct the rules, or allow them below."
+            "Perhaps nothing matches {rules} ({hint}). Correct the rules, or allow them below."
         ))),
     }
+}
+
+/// Refuses to include a directory whose local files a rule keeps private, because that would remove the rule.
+pub(super) async fn check_inclusion(site: &Site, dir: &[u8]) -> Result<(), Status> {
+    let listed = site
+        .rpcs
+        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
+        .await?;
+    for rule in listed.into_inner().patterns {
+        let ignored = rule.text.trim_end().trim_matches('/').replace('\\', "");
+        let local = site.rpcs.root().join(&ignored);
+        let has_entries = move || local.read_dir().is_ok_and(|mut entries| entries.next().is_some());
+        if rule.source() == IgnoreSource::Device
+            && Path::new(&ignored).starts_with(OsStr::from_bytes(dir))
+            && tokio::task::spawn_blocking(has_entries).await.unwrap_or(true)
+        {
+            return Err(Status::failed_precondition(format!(
+                "Including it would share this device's files in {ignored}. To do that, remove the ignore rule {} in Settings.",
+                rule.text
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns why a pattern is probably a mistake.

@@ -93,6 +93,7 @@ pub(super) fn back(query: &Query) -> String {
 pub(super) async fn take_in(site: &Site, query: &Query) -> Result<String, Status> {
     let path = query.get("path").unwrap_or_default().to_vec();
     let name = escape(&path);
+    super::ignoring::check_inclusion(site, &path).await?;
     let request = v1::TakeInRequest { paths: vec![path] };
     let taken = site.rpcs.take_in(Request::new(request)).await?.into_inner();
     Ok(format!("Included {name}; downloading {}.", size(taken.bytes)))

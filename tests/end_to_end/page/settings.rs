@@ -195,7 +195,7 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         for (rules, error) in [
             ("[a", "Invalid ignore rule"),
             ("Private,+*.key", "a comma does not"),
-            ("*.key%0A/private/", "nothing that matches /private/ ("),
+            ("*.key%0A/private/", "nothing matches /private/ ("),
             ("[x]", r"written \["),
             ("./Private", "paths start at"),
         ] {
@@ -209,13 +209,11 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         ben.ctl_ok(["folder", "remove", name])?;
         fs::remove_file(dir.join(".p2p-sync/ignore"))?;
         let again = format!("path={}&mode=1&ignore=*.iso&unmatched=1", dir.display());
-        if name == "join" {
-            ensure!(
-                browser
-                    .send("/add", &again)?
-                    .contains(r#"name="ignore" value="*.iso""#)
-            );
-        }
+        let page = browser.send("/add", &again)?;
+        ensure!(
+            page.contains(r#"name="ignore" value="*.iso""#) && page.contains("already scanned"),
+            "{page}"
+        );
         browser.send("/add", &format!("{again}&resume=1"))?;
         wait_for(&["/Private/", "*.key", "*.iso"], || {
             ben.ctl_ok(["--folder", name, "ignore", "list"])
@@ -231,12 +229,26 @@ fn rules_that_come_with_an_invite_hide_files_that_were_already_scanned() -> Resu
         ben.write(file, file)?;
     }
     wait_for(&["diary", "public"], || ben.ctl_ok(["log", "--all"]))?;
-    Browser::open(&ben)?.send("/join-here", &format!("ignore=Private&ticket={}", anna.invite()?))?;
+    let browser = Browser::open(&ben)?;
+    browser.send(
+        "/join-here",
+        &format!("ignore=/Private/&ticket={}", anna.invite()?),
+    )?;
     let log = wait_for(&["public"], || anna.ctl_ok(["log", "--all"]))?;
     ensure!(
         !log.contains("Private") && ben.path("Private/diary").exists(),
         "{log}"
     );
+
+    anna.write("Private/annas", "text")?;
+    wait_for(&["excluded"], || browser.get("/directories"))?;
+    let page = browser.answer("/take-in?path=Private", "")?;
+    ensure!(page.contains("would share"), "{page}");
+    ensure!(ben.ctl_ok(["ignore", "list"])?.contains("/Private/"));
+    let annas = Browser::open(&anna)?;
+    wait_for(&["except what others exclude", "No problems found"], || {
+        annas.get("/folders")
+    })?;
     Ok(())
 }
 
