@@ -94,9 +94,16 @@ pub(super) async fn take_in(site: &Site, query: &Query) -> Result<String, Status
     let path = query.get("path").unwrap_or_default().to_vec();
     let name = escape(&path);
     super::ignoring::check_inclusion(site, &path).await?;
-    let request = v1::TakeInRequest { paths: vec![path] };
+    let request = v1::TakeInRequest {
+        paths: vec![path.clone()],
+    };
     let taken = site.rpcs.take_in(Request::new(request)).await?.into_inner();
-    Ok(format!("Included {name}; downloading {}.", size(taken.bytes)))
+    Ok(match super::ignoring::lasting_rule(site, &path).await {
+        Some(rule) => ui::warning(&format!(
+            "The rule {rule} still ignores files in {name}; see Settings."
+        )),
+        None => format!("Included {name}; downloading {}.", size(taken.bytes)),
+    })
 }
 
 /// Removes a directory from this device, and says what came of it.

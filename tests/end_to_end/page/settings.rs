@@ -253,6 +253,25 @@ fn rules_that_come_with_an_invite_hide_files_that_were_already_scanned() -> Resu
 }
 
 #[test]
+fn including_a_directory_keeps_other_rules_and_names_one_that_is_in_the_way() -> Result<()> {
+    let group = Group::of(2)?;
+    group[1].ctl_ok(["ignore", "add", "/Notes/Private/", "Video/"])?;
+    group[1].write("Notes/Private/diary", "text")?;
+    for file in ["Notes/plan", "Video/clip"] {
+        group[0].write(file, file)?;
+    }
+    wait_for(&["plan", "clip"], || group[1].ctl_ok(["log", "--all"]))?;
+    let browser = Browser::open(&group[1])?;
+    wait_for(&["Notes/", "Video/"], || browser.get("/directories"))?;
+    for (dir, notice) in [("Notes", "Included Notes"), ("Video", "The rule Video/ still")] {
+        let page = browser.answer(&format!("/take-in?path={dir}"), "")?;
+        ensure!(page.contains(notice), "{page}");
+    }
+    ensure!(group[1].ctl_ok(["ignore", "list"])?.contains("/Notes/Private/"));
+    Ok(())
+}
+
+#[test]
 fn a_send_only_folder_names_its_missing_files_and_the_way_to_restore_them() -> Result<()> {
     let group = Group::of(2)?;
     group[0].write("photo.raw", "text")?;
