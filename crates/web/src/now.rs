@@ -201,6 +201,11 @@ impl Now {
                 .progress
                 .devices
                 .iter()
+                .any(|it| it.holds() == v1::Holds::Chosen)
+            && self
+                .progress
+                .devices
+                .iter()
                 .all(|it| matches!(it.holds(), v1::Holds::Chosen | v1::Holds::Away))
     }
 
