@@ -60,6 +60,10 @@ fn restore_keeps_unrelated_work() -> Result<()> {
     }
     nas.restart()?;
     wait_for_question(&mut nas)?;
+    // Only anna has the photos, and a dry run asks only connected members.
+    wait_status(&mut nas, "the connection", |status| {
+        status["peers"]["connected"] == 1
+    })?;
     let preview = nas.ctl_ok(["confirm-deletes", "--restore", "--dry-run"])?;
     ensure!(
         preview.matches("undelete  photos/").count() == 150 && !preview.contains(".txt"),
