@@ -281,3 +281,30 @@ fn a_pattern_applies_when_the_command_returns() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn including_an_ignored_directory_publishes_no_private_file_or_edit() -> Result<()> {
+    let group = Group::of(2)?;
+    let (nas, laptop) = (&group[0], &group[1]);
+    for file in ["new/a", "edited/a", "clean/a"] {
+        nas.write(file, "public")?;
+    }
+    group.settle()?;
+    laptop.ctl_ok(["ignore", "add", "/new/", "/edited/", "/clean/", "cache/"])?;
+    for file in ["new/deep/diary", "edited/a", "clean/.DS_Store", "clean/cache/b"] {
+        laptop.write(file, "secret")?;
+    }
+    flush(laptop, nas, "first")?;
+    for (dir, file) in [("new", "new/deep/diary"), ("edited", "edited/a")] {
+        let refusal = laptop.ctl(["include", "clean", dir])?.stderr;
+        ensure!(refusal.contains(&format!("would share {file}")), "{refusal}");
+    }
+    ensure!(laptop.ctl_ok(["ignore", "list"])?.contains("/clean/"));
+    nas.write("clean/later", "public")?;
+    laptop.ctl_ok(["include", "clean"])?;
+    wait_for(laptop, "clean/later")?;
+    flush(laptop, nas, "second")?;
+    ensure!(!nas.path("new/deep").exists() && !nas.path("clean/cache").exists());
+    ensure!(fs::read(nas.path("edited/a"))? == b"public");
+    Ok(())
+}

@@ -310,7 +310,9 @@ async fn read(session: &mut Session<'_>, typed: &[OsString]) -> Result<Vec<Vec<u
 fn advise(failure: Failure) -> Failure {
     match failure.reason.as_str() {
         reason::NO_SUCH_DIRECTORY => failure.hint("list directories: syncctl choose"),
-        reason::PATH_IGNORED => failure.hint("include the parent directory: syncctl include DIRECTORY"),
+        reason::PATH_IGNORED => failure
+            .hint("see what is excluded: syncctl choose")
+            .hint("see what is ignored: syncctl ignore list"),
         _ => failure,
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
             dd {
                 (amount(facts.local.0, facts.local.1))
                 @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "entry is", "entries are")) " missing" }
-                @if !folder.left_out.is_empty() { " (" a href=(visitor.at("/directories")) { "selective sync" } ")" }
+                @if !folder.left_out.is_empty() { " (" a href=(visitor.at("/directories")) { "not all directories" } ")" }
                 @else if facts.local.0 < facts.files && now.is_settled() && folder.files_needed == 0 {
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
                 }

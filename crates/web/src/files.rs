@@ -121,7 +121,7 @@ async fn directories(site: &Site, visitor: &Visitor, query: &Query) -> Result<Ma
     Ok(html! {
         div.heading { (steps(visitor, bytes(dir.as_ref()))) }
         (tabs(visitor, bytes(dir.as_ref()), "/directories"))
-        (parts::view(visitor, &listed))
+        (parts::view(site, visitor, &listed).await)
         @if listed.parts.is_empty() {
             section { (ui::empty("folder", "No subdirectories", "Only directories can be excluded from this device.")) }
         }

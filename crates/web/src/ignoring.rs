@@ -167,49 +167,20 @@ pub(super) fn initial_patterns(
     }
 }
 
-/// Refuses to include a directory whose local files a rule keeps private, because that would remove the rule.
-pub(super) async fn check_inclusion(site: &Site, dir: &[u8]) -> Result<(), Status> {
-    let listed = site
-        .rpcs
-        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
-        .await?;
-    let local = site.rpcs.root().join(OsStr::from_bytes(dir));
-    let has_entries = move || local.read_dir().is_ok_and(|mut entries| entries.next().is_some());
-    if let Some(rule) = listed
-        .get_ref()
-        .patterns
-        .iter()
-        .find(|rule| is_removed_by_including(rule, dir))
-        && tokio::task::spawn_blocking(has_entries).await.unwrap_or(true)
-    {
-        return Err(Status::failed_precondition(format!(
-            "Including {} would share this device's files in it. To share them, remove the ignore rule {} in Settings.",
-            escape(dir),
-            rule.text
-        )));
-    }
-    Ok(())
-}
-
-fn is_removed_by_including(rule: &v1::IgnorePattern, dir: &[u8]) -> bool {
-    let plain = |text: &str| text.trim_end().replace('\\', "");
-    rule.source() == IgnoreSource::Device
-        && plain(&rule.text) == plain(&format!("/{}/", String::from_utf8_lossy(dir)))
-}
-
-/// Returns the rule that ignores a directory's files even if it is included.
-pub(super) async fn lasting_rule(site: &Site, dir: &[u8]) -> Option<String> {
-    // A missing path counts as a file, so the question is about an entry in it.
-    let paths = vec![[dir, b"/file"].concat()];
+/// Returns the rule that ignores a file, or the files in a directory.
+pub(super) async fn rule_of(site: &Site, path: &[u8], is_dir: bool) -> Option<String> {
+    // A missing path counts as a file, so the question is about an entry in the directory.
+    let paths = vec![if is_dir {
+        [path, b"/any file"].concat()
+    } else {
+        path.to_vec()
+    }];
     let tested = site
         .rpcs
         .test_ignored(Request::new(v1::TestIgnoredRequest { paths }))
         .await;
     let verdict = tested.ok()?.into_inner().verdicts.pop().filter(|it| it.ignored)?;
-    verdict
-        .pattern
-        .filter(|rule| !is_removed_by_including(rule, dir))
-        .map(|rule| escape_line(rule.text.as_bytes()))
+    Some(escape_line(verdict.pattern?.text.as_bytes()))
 }
 
 /// Returns why a pattern is probably a mistake.

@@ -3,10 +3,12 @@
 use futures::StreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, escape, size};
+use p2p_sync_proto::words::{counted, escape, listed, size};
 use tonic::{Request, Status};
 
 use super::Site;
+use super::admin::SETTINGS;
+use super::ignoring::rule_of;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
@@ -22,7 +24,15 @@ pub(super) async fn list(site: &Site, path: &[u8]) -> v1::ListPartsResponse {
 }
 
 /// Returns directories, each with a button that has it come or go; nothing if there are none.
-pub(super) fn view(visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup {
+pub(super) async fn view(site: &Site, visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup {
+    let mut rows = Vec::new();
+    for part in &listed.parts {
+        let rule = match part.held() {
+            v1::PartHeld::No => rule_of(site, &part.path, true).await,
+            _ => None,
+        };
+        rows.push(row(visitor, part, rule.as_deref()));
+    }
     html! {
         @if !listed.parts.is_empty() {
             section {
@@ -33,29 +43,39 @@ pub(super) fn view(visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup 
                 }
                 table {
                     thead { tr { th { "Directory" } th.right { "Size" } th { "Status" } th { span.unseen { "Action" } } } }
-                    tbody { @for part in &listed.parts { (row(visitor, part)) } }
+                    tbody { @for row in &rows { (row) } }
                 }
             }
         }
     }
 }
 
-fn row(visitor: &Visitor, part: &v1::FolderPart) -> Markup {
+/// `rule` is the pattern that ignores the directory.
+fn row(visitor: &Visitor, part: &v1::FolderPart, rule: Option<&str>) -> Markup {
     let name = part.path.rsplit(|b| *b == b'/').next().unwrap_or_default();
     let (mood, state) = match part.held() {
+        _ if rule.is_some() => (Mood::Idle, "ignored"),
         v1::PartHeld::No => (Mood::Idle, "excluded"),
         v1::PartHeld::Partly => (Mood::Busy, "partly included"),
         v1::PartHeld::Yes | v1::PartHeld::Unspecified => (Mood::Well, "included"),
     };
     html! {
         tr {
-            td { (escape(name)) "/" }
+            td {
+                @if part.held() == v1::PartHeld::No { (escape(name)) "/" }
+                @else { a href=(link(&visitor.at("/directories"), "path", &part.path)) { (escape(name)) "/" } }
+            }
             td.right { (size(part.bytes)) }
-            td { (ui::badge(mood, state)) }
+            td { (ui::badge(mood, state)) @if let Some(rule) = rule { " by the rule " code { (rule) } } }
             td.right {
-                @if part.held() == v1::PartHeld::No {
+                @if rule.is_some() {
+                    a.button.quiet href=(visitor.at(SETTINGS)) { "Ignore rules" }
+                } @else if part.held() == v1::PartHeld::No {
                     (visitor.form(&link("/take-in", "path", &part.path), &html! { button.quiet { "Include" } }))
                 } @else {
+                    @if part.held() == v1::PartHeld::Partly {
+                        (visitor.form(&link("/take-in", "path", &part.path), &html! { button.quiet { "Include" } }))
+                    }
                     a.button.quiet href=(link(&visitor.at("/leave-out"), "path", &part.path)) { "Exclude\u{2026}" }
                 }
             }
@@ -93,15 +113,21 @@ pub(super) fn back(query: &Query) -> String {
 pub(super) async fn take_in(site: &Site, query: &Query) -> Result<String, Status> {
     let path = query.get("path").unwrap_or_default().to_vec();
     let name = escape(&path);
-    super::ignoring::check_inclusion(site, &path).await?;
+
     let request = v1::TakeInRequest {
         paths: vec![path.clone()],
     };
     let taken = site.rpcs.take_in(Request::new(request)).await?.into_inner();
-    Ok(match super::ignoring::lasting_rule(site, &path).await {
+    let is_ignored = taken.still_out.contains(&path);
+    Ok(match rule_of(site, &path, true).await.filter(|_| is_ignored) {
         Some(rule) => ui::warning(&format!(
             "The rule {rule} still ignores files in {name}; see Settings."
         )),
+        None if !taken.still_out.is_empty() => {
+            let others =
+                listed(taken.still_out.iter().map(|path| escape(path)).collect()).unwrap_or_default();
+            format!("Included {name}, except {others}. Open {name} to change that.")
+        }
         None => format!("Included {name}; downloading {}.", size(taken.bytes)),
     })
 }

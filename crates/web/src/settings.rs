@@ -50,7 +50,7 @@ fn selection(visitor: &Visitor, status: &v1::Status) -> Markup {
     let excluded: Vec<String> = excluded.map(|path| escape(path)).collect();
     html! {
         p.faint { "Save space by keeping only some directories on this device." }
-        p { @if excluded.is_empty() { "All directories are included." } @else { "Excluded: " (excluded.join(", ")) } }
+        p { @if excluded.is_empty() { "No directories are excluded." } @else { "Excluded or ignored: " (excluded.join(", ")) } }
         div.acts { a.button.quiet href=(visitor.at("/directories")) { "Choose directories" } }
     }
 }

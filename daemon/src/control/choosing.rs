@@ -13,7 +13,7 @@ use super::service::Rpcs;
 use super::status::invalid;
 use super::{convert, history};
 use crate::sync::api::selection::{Held, LeaveStep, Part};
-use crate::sync::api::{ChoiceCommand, ControlCommand, LoopRequest};
+use crate::sync::api::{ChoiceCommand, ControlCommand, ControlError, LoopRequest};
 
 /// Directories that one call may name.
 const MAX_DIRS: usize = 100;
@@ -54,9 +54,16 @@ impl ChooseService for Rpcs {
         request: Request<v1::TakeInRequest>,
     ) -> Result<Response<v1::TakeInResponse>, Status> {
         let dirs = dirs(request.into_inner().paths)?;
-        let taken = self
-            .ask(|reply| ControlCommand::Choice(ChoiceCommand::TakeIn(dirs, reply)))
-            .await?;
+        let command = |reply| ControlCommand::Choice(ChoiceCommand::TakeIn(dirs, reply));
+        let explain = |error: &ControlError| match error {
+            ControlError::Ignored { path } => Some(format!(
+                "Including the directory would share {path}, which an ignore rule keeps private. Move such files away, \
+                 or remove the rule to share them"
+            )),
+            ControlError::LeftOutAbove { above, .. } => Some(format!("{error}; include {above} instead")),
+            _ => None,
+        };
+        let taken = self.ask_explaining(command, explain).await?;
         Ok(Response::new(v1::TakeInResponse {
             files: taken.amount.files,
             bytes: taken.amount.bytes,

@@ -425,6 +425,15 @@ impl Rpcs {
     where
         T: Send,
     {
+        self.ask_explaining(command, |_| None).await
+    }
+
+    /// Like [`ask`](Self::ask); `explain` can replace the message of an error.
+    pub(super) async fn ask_explaining<T: Send>(
+        &self,
+        command: impl FnOnce(ReplyTo<T>) -> ControlCommand + Send,
+        explain: fn(&ControlError) -> Option<String>,
+    ) -> Result<T, Status> {
         let (reply, answer) = oneshot::channel();
         let command = command(reply);
         let requirement = Requirement::of(&command, &self.backend.status.borrow());
@@ -437,7 +446,10 @@ impl Rpcs {
             answer.await.map_err(|_| self.no_answer())?
         };
         match tokio::time::timeout(REPLY_TIMEOUT, exchange).await {
-            Ok(result) => result.map_err(|e| requirement.status(&e, self.own_role())),
+            Ok(result) => result.map_err(|error| match explain(&error) {
+                Some(message) => super::status::with_message(&error, message),
+                None => requirement.status(&error, self.own_role()),
+            }),
             Err(_) => Err(from_error(&ControlError::TimedOut)),
         }
     }

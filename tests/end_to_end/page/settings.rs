@@ -241,7 +241,10 @@ fn rules_that_come_with_an_invite_hide_files_that_were_already_scanned() -> Resu
     );
 
     anna.write("Private/annas", "text")?;
-    wait_for(&["excluded"], || browser.get("/directories"))?;
+    wait_for(&["ignored", "by the rule <code>/Private/"], || {
+        browser.get("/directories")
+    })?;
+    wait_for(&[">Ignored<"], || browser.get("/files"))?;
     let page = browser.answer("/take-in?path=Private", "")?;
     ensure!(page.contains("would share"), "{page}");
     ensure!(ben.ctl_ok(["ignore", "list"])?.contains("/Private/"));

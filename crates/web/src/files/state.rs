@@ -27,6 +27,16 @@ pub(super) struct State {
 pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<State> {
     let why = site.rpcs.path_state(path.clone());
     let why = tokio::time::timeout(PATIENCE, why).await.ok()?.ok()?;
+    if why.cause() == PathCause::Ignored
+        && why.failure.is_empty()
+        && let Some(rule) = crate::ignoring::rule_of(site, path.as_bytes(), is_dir).await
+    {
+        return Some(State {
+            label: "Ignored",
+            detail: format!("The ignore rule {rule} matches it."),
+            ..describe(why)
+        });
+    }
     let is_plain = matches!(why.cause(), PathCause::InSync | PathCause::Unknown) && why.copies.is_empty();
     (!(is_dir && is_plain)).then(|| describe(why))
 }
@@ -73,9 +83,6 @@ fn describe(why: v1::WhyResponse) -> State {
                 "Devices that ignore or exclude it have no copy.",
             ),
         },
-        PathCause::Ignored if why.reason.is_empty() => {
-            (Mood::Idle, "Ignored", "An ignore pattern matches it.")
-        }
         PathCause::Ignored => (Mood::Idle, "Excluded", ""),
         PathCause::LocalOnly => (Mood::Look, "Only here", ""),
         PathCause::Unreadable => (Mood::Bad, "Unreadable", ""),

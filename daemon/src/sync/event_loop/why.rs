@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use p2p_sync_core::engine::{Cause, CommandError, Reply};
+use p2p_sync_core::engine::{Cause, CommandError, Reply, StateView as _};
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::vfs::Root;
@@ -39,10 +39,18 @@ impl EventLoop {
         let is_excluded =
             report.cause == Cause::InSync && !report.present && self.engine.is_excluded(&report.path);
         let rules = self.rules.clone();
+        let is_absent_dir = !report.present
+            && self
+                .services
+                .view
+                .next_live_below(Some(&report.path), None)
+                .is_some();
         let folder = self.services.status.borrow().folder.clone();
         tokio::task::spawn_blocking(move || {
             let obstacle = match rules {
-                Some(rules) if rules.is_ignored(&report.path, is_dir(&folder, &report.path)) => {
+                Some(rules)
+                    if rules.is_ignored(&report.path, is_absent_dir || is_dir(&folder, &report.path)) =>
+                {
                     Some(Obstacle::Ignored)
                 }
                 _ if is_excluded => Some(Obstacle::Ignored),

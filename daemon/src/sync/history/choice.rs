@@ -11,7 +11,7 @@ use p2p_sync_core::engine::{EvictionReport, ExcludeRequest};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
-use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE};
+use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
 use p2p_sync_folder::installer::{KnownFile, Survey};
 use p2p_sync_folder::own_dir;
 use tokio::sync::{mpsc, oneshot};
@@ -201,18 +201,24 @@ impl History {
             // The engine decides whether part of an excluded directory can be included.
             out.retain(|dir| dirs.contains(dir) || selection.rules.is_ignored(dir, true));
         }
-        let mut taken = self
-            .blocking(move |this| this.measure_included(&named, &out))
-            .await?;
+        let (rules, source) = (Arc::clone(&selection.rules), selection.source.clone());
+        let check = move |this: &Self| {
+            // The file may have a pattern that is not loaded yet, and lacks those that follow a rename.
+            let written = read_rules(&source)?;
+            let ignored: BTreeSet<RelPath> = rules.whole_dirs().chain(written.whole_dirs()).collect();
+            let taken = this.measure_included(&named, &out)?;
+            for dir in named.iter().filter(|dir| ignored.contains(dir)) {
+                this.check_nothing_private(dir, &written)?;
+            }
+            Ok(taken)
+        };
+        let mut taken = self.blocking(check).await?;
         let (reply, stored) = oneshot::channel();
         self.ask(Ask::Selection(SelectionAsk::Include(dirs.clone(), reply)))?;
         stored.await.map_err(|_| ControlError::Stopping)??;
         self.blocking(move |this| {
             this.remove_patterns(&dirs)?;
-            let rules = selection
-                .source
-                .read()
-                .map_err(|e| ControlError::Read(p2p_sync_folder::error_chain(&e)))?;
+            let rules = read_rules(&selection.source)?;
             let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true));
             let is_below = |out: &&RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
             taken.still_out = ignored
@@ -223,6 +229,31 @@ impl History {
             Ok(taken)
         })
         .await
+    }
+
+    /// Fails if removing a directory's ignore pattern would publish a file or an edit. Earlier releases stored exclusions as
+    /// such patterns, so including removes them; but a hand-written one looks the same.
+    fn check_nothing_private(&self, dir: &RelPath, rules: &Rules) -> Result<(), ControlError> {
+        let rows = self.read(|view| Ok(view.installed_in(dir, MAX_PATHS)))?;
+        let survey = self.survey(
+            dir,
+            rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?,
+        )?;
+        let stays_ignored = |path: &RelPath| {
+            rules.matches(path, false)
+                || path
+                    .ancestors()
+                    .any(|above| above.is_below(dir) && rules.matches(&above, true))
+        };
+        match survey
+            .strange
+            .into_iter()
+            .chain(survey.changed)
+            .find(|path| !stays_ignored(path))
+        {
+            Some(path) => Err(ControlError::Ignored { path }),
+            None => Ok(()),
+        }
     }
 
     /// Checks the directories to include and adds up their sizes.
@@ -261,4 +292,10 @@ impl History {
         })?;
         self.ask(Ask::Selection(SelectionAsk::ReloadRules))
     }
+}
+
+fn read_rules(source: &RuleSource) -> Result<Rules, ControlError> {
+    source
+        .read()
+        .map_err(|e| ControlError::Read(p2p_sync_folder::error_chain(&e)))
 }
