@@ -112,8 +112,8 @@ pub enum ScanError {
     Io(#[from] PathError),
     /// The folder is not the one that was opened, or has moved, so nothing found in it is valid.
     #[error(
-        "The folder was moved, replaced or unmounted; put it back and run: syncctl rescan. To keep it at \
-         its new path, use: syncctl folder move. If it was remounted, restart the daemon"
+        "The folder was moved, replaced or unmounted. Sync resumes when it is put back or its disk is mounted. \
+         To use a new path or a restored copy, run: syncctl folder move NAME PATH"
     )]
     RootChanged,
     /// The folder is in its place, but the daemon's own directory is missing.

@@ -261,11 +261,12 @@ impl Device {
         let folder = self.folder(name)?;
         let old = folder.plan.clone();
         // This changes no path, so it also works for a declared folder.
-        let is_replaced = states::is_read_only(old.state_dir()) && to == old.path();
+        let has_failed = folder.last_status().failure.is_some();
+        let is_replaced = (has_failed || states::is_read_only(old.state_dir())) && to == old.path();
         if !is_replaced {
             self.changeable_folder(name)?;
         }
-        let (to, is_there) = block_in_place(|| self.check_move(&old, to))?;
+        let (to, is_there) = block_in_place(|| self.check_move(&old, to, is_replaced))?;
         self.stop_folder(&folder).await?;
         let entry = Entry {
             path: to.clone(),
@@ -300,7 +301,7 @@ impl Device {
     }
 
     /// Returns the real target, and whether the folder is there already.
-    fn check_move(&self, plan: &Plan, to: &Path) -> Result<(PathBuf, bool), FolderError> {
+    fn check_move(&self, plan: &Plan, to: &Path, is_replaced: bool) -> Result<(PathBuf, bool), FolderError> {
         let (to, folders) = (resolve(to)?, self.folders());
         let others = folders.iter().map(|folder| &folder.plan);
         let others: Vec<&Plan> = others.filter(|other| other.name != plan.name).collect();
@@ -312,7 +313,7 @@ impl Device {
         }
         let is_at = |path: &Path| states::belongs_to(plan.state_dir(), path);
         let (name, from, place) = (&plan.name, plan.path().display(), to.display());
-        if to.starts_with(plan.path()) && is_at(plan.path()) {
+        if !is_replaced && to.starts_with(plan.path()) && is_at(plan.path()) {
             return refused(format!("Cannot move {name} into itself; it is at {from}"));
         }
         if is_at(&to) {

@@ -4,6 +4,7 @@
 //! from the disk as after a crash.
 
 mod ejected;
+mod remount;
 
 use std::io;
 use std::sync::Arc;
@@ -214,6 +215,7 @@ impl Supervisor {
         drop(keep_alive);
         self.logged = None;
         let (began, failed, status) = (Instant::now(), daemon.storage_failed(), daemon.status());
+        let remounted = remount::wait(self.options.clone(), daemon.status());
         let recovered = async {
             failed.await;
             if began.elapsed() > HEALTHY_AFTER {
@@ -227,6 +229,7 @@ impl Supervisor {
                 () = stopped(&self.folder) => {}
                 () = ejected::requested(&self.folder) => {}
                 waited = recovered => was_unwritable = Some(waited),
+                () = remounted => was_unwritable = Some(true),
             }
             self.folder.stage.send_replace(Stage::Starting);
         };
@@ -349,8 +352,8 @@ impl Supervisor {
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
                 let why = format!(
-                    "{} is missing or was replaced. Sync resumes when its disk is mounted. If it was moved, run: \
-                     syncctl folder move {name} NEW_PATH",
+                    "{} is missing or was replaced. Sync resumes when it is put back or its disk is mounted. If it was moved, \
+                     run: syncctl folder move {name} NEW_PATH",
                     folder.display()
                 );
                 (why, None)
