@@ -60,9 +60,20 @@ impl Kind {
         }
     }
 
+    /// Classifies one of a folder's findings. A missing disk and the failure that it causes are one problem.
+    #[must_use]
+    pub fn among(finding: &Finding, all: &[Finding]) -> Self {
+        if finding.code == "DISK_UNAVAILABLE" && all.iter().any(|it| it.code == "FOLDER_FAILED") {
+            return Self::Information;
+        }
+        Self::of(finding)
+    }
+
     /// Returns the findings of this kind.
     pub fn select(self, findings: &[Finding]) -> impl Iterator<Item = &Finding> {
-        findings.iter().filter(move |finding| Self::of(finding) == self)
+        findings
+            .iter()
+            .filter(move |finding| Self::among(finding, findings) == self)
     }
 
     /// Counts the findings of this kind.

@@ -96,7 +96,14 @@ fn an_offline_member_keeps_its_last_seen_time_and_backlog_across_a_restart() -> 
     let shown = ["ffline since ", " behind", "Connection refused"];
     wait_for(&shown, || group[0].ctl_ok(["peers"]))?;
     let browser = Browser::open(&group[0])?;
-    wait_for(&shown, || browser.get("/members"))?;
+    wait_for(
+        &[
+            "ffline since ",
+            "Waiting for it</dt><dd>up to ",
+            "Connection refused",
+        ],
+        || browser.get("/members"),
+    )?;
 
     group[1].start()?;
     group.settle()?;

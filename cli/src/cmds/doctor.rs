@@ -85,7 +85,7 @@ fn json(findings: &[Finding], healthy: bool) -> Json<'_> {
     let findings = findings.iter().map(|finding| FindingJson {
         check: &finding.check,
         severity: finding.severity().label(),
-        kind: Kind::of(finding).label(),
+        kind: Kind::among(finding, findings).label(),
         code: &finding.code,
         message: &finding.message,
         fix: &finding.fix,
@@ -103,9 +103,9 @@ fn render(findings: &[Finding]) -> String {
     let mut findings = findings.to_vec();
     sort(&mut findings);
     for finding in &findings {
-        let severity = match Kind::of(finding) {
+        let severity = match Kind::among(finding, &findings) {
             Kind::Recommendation => "advice",
-            Kind::Information if finding.severity() == Severity::Warning => "note",
+            Kind::Information if finding.severity() >= Severity::Warning => "note",
             _ => finding.severity().label(),
         };
         let check = prose(&finding.check);

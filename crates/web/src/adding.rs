@@ -264,7 +264,7 @@ pub(super) async fn join_here(
 fn added(folder: &v1::Folder) -> Reply {
     Reply::Done {
         back: format!("{}/", base_of(&folder.name)),
-        notice: format!("Syncing {} as {}.", escape(&folder.path), folder.name),
+        notice: format!("Syncing {}.", escape(&folder.path)),
     }
 }
 

@@ -8,6 +8,7 @@ use p2p_sync_proto::words::{counted, escape_line};
 use super::admin::{LOCKS, MEMBERS, SETTINGS};
 use super::device::DEVICE;
 use super::frame::QUESTIONS;
+use super::lifecycle::MOVE;
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
@@ -64,7 +65,12 @@ pub(super) fn is_question(code: &str) -> bool {
 
 /// Returns a finding's row. A button replaces the commands of its fix.
 pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Finding) -> Markup {
-    let (mood, remedy) = (mood(finding), remedy(&finding.code));
+    let remedy = match finding.fix.contains("syncctl folder move") {
+        true => Some((MOVE, "Locate folder")),
+        // A row without a title is on the overview already.
+        false => remedy(&finding.code).filter(|(to, _)| *to != "/" || title.is_some()),
+    };
+    let mood = mood(finding);
     let text = match remedy {
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         _ => sentence(finding),

@@ -6,7 +6,7 @@ use p2p_sync_proto::v1::FolderState;
 use tonic::{Request, Status};
 
 use super::adding::JOIN_HERE;
-use super::lifecycle::{MOVE, REMOVE};
+use super::lifecycle::REMOVE;
 use super::sessions::Visitor;
 use super::ui::icon;
 use super::{Site, pausing};
@@ -34,7 +34,6 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
                 (button("/rescan", "Rescan", "sync"))
             },
             FolderState::Failed if listed.is_none() => {
-                a.button.quiet href=(visitor.at(MOVE)) { "Locate folder" }
                 a.button.quiet href=(visitor.at(REMOVE)) { "Remove folder" }
             },
             FolderState::Removed if listed.is_none() => {

@@ -108,7 +108,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     html! {
         (ui::heading("Dashboard", "", &actions))
-        @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64)) }
+        @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64, list.offers.len() as u64)) }
         (attention::section(&items))
         @for row in rows {
             @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.label), now)) }
@@ -240,12 +240,9 @@ impl Row<'_> {
     }
 }
 
-/// Returns why the folder stopped, else why a path is stuck.
+/// Returns why a path is stuck.
 fn last_error(now: &Now) -> Option<String> {
     let folder = now.folder();
-    if !folder.failure.is_empty() {
-        return Some(escape(folder.failure.as_bytes()));
-    }
     let stuck = folder.stuck.first()?;
     Some(format!(
         "{}: {}",

@@ -70,11 +70,9 @@ impl Standing {
             }
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
+            _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
             Holds::All => (Mood::Well, "Up to date"),
-            Holds::Chosen => (Mood::Well, "Up to date, with exclusions"),
-            Holds::Lacks | Holds::NotKnown if details.is_some_and(|it| it.folder_blocked) => {
-                (Mood::Look, BLOCKED)
-            }
+            Holds::Chosen => (Mood::Well, "Up to date, without some directories"),
             Holds::Lacks => (Mood::Busy, "Syncing"),
             Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
             Holds::Away if details.is_some_and(|it| it.online_elsewhere) => {
@@ -201,13 +199,12 @@ impl Standing {
                 dt { "ID" } dd { (words::short(&self.device.id)) }
             }
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
-            @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why it cannot apply all changes." } }
+            @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why some changes do not sync." } }
             @for list in &self.lists { (list) }
-            @if self.way.is_none() && !self.details.paused && (self.health.backlog().is_some() || self.health.last_error.is_some()) {
+            @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                 details {
                     summary id={ "details-" (self.device.id) } { "Details" }
-                    @if let Some(backlog) = self.health.backlog() { p { "Backlog: " (backlog) } }
-                    @if let Some(error) = &self.health.last_error { p { "Last attempt: " (escape(error.message.as_bytes())) } }
+                    p { "If it is switched on, check its network and firewall. Last attempt: " (escape(error.message.as_bytes())) }
                 }
             }
         };

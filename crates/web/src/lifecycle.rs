@@ -52,7 +52,7 @@ impl Subject<'_> {
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
             MOVE => (
-                "Move",
+                if self.has_failed() { "Locate" } else { "Move" },
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
@@ -127,7 +127,22 @@ impl Subject<'_> {
         })
     }
 
+    fn has_failed(&self) -> bool {
+        let status = self
+            .folders
+            .site(&self.folder.name)
+            .and_then(|site| site.rpcs.last_status().folder);
+        status.is_some_and(|it| it.state() == v1::FolderState::Failed)
+    }
+
     fn move_fields(&self, entered: &Query) -> Markup {
+        if self.has_failed() {
+            return html! {
+                p { "The folder was last at " strong { (escape(&self.folder.path)) } "." }
+                (adding::path_field("Where it is now", entered, "If you restored it from a backup to the same place, enter that path."))
+                (ui::submit("Use this directory", &self.visitor.at("/")))
+            };
+        }
         let hint = "A new or empty directory on the same disk. If you have already moved the folder, enter where it is now.";
         html! {
             p { "The folder's path is " strong { (escape(&self.folder.path)) } ". Other devices are not affected." }

@@ -220,7 +220,7 @@ fn sentence(change: &Change) -> Sentence<'_> {
         Some(What::Revoke(it)) => format!("revoked the access of {}{}", of(&it.device), because(&it.reason)),
         Some(What::Invite(invite)) => format!("created an invite: {}", role(invite.role())),
         Some(What::Cancel(_)) => "revoked an invite".to_owned(),
-        Some(What::Name(name)) => format!("was renamed to {}", escape(name.name.as_bytes())),
+        Some(What::Name(name)) => format!("set its name to {}", escape(name.name.as_bytes())),
         Some(What::Person(person)) => format!("set the person for {}", of(&person.device)),
         Some(What::LockGrant(_)) => format!("locked {locked}"),
         Some(What::LockEnd(_)) => format!("unlocked {locked}"),

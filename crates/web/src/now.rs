@@ -248,6 +248,9 @@ impl Now {
             FolderState::Syncing if self.is_waiting() => (Mood::Idle, "Waiting".to_owned()),
             FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
             FolderState::InSync => match self.progress.elsewhere() {
+                _ if self.overview.peers.iter().any(|it| it.folder_blocked) => {
+                    (Mood::Look, "Another device needs attention".to_owned())
+                }
                 Elsewhere::Everywhere if self.has_pause() => {
                     (Mood::Idle, "Another device is paused".to_owned())
                 }
@@ -260,14 +263,6 @@ impl Now {
                     (Mood::Idle, "No other device is syncing it".to_owned())
                 }
                 Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
-                Elsewhere::NotYet
-                    if self
-                        .behind()
-                        .filter_map(|it| self.details(it))
-                        .any(|it| it.folder_blocked) =>
-                {
-                    (Mood::Look, "Another device needs attention".to_owned())
-                }
                 Elsewhere::NotYet if self.waits_only_for_paused() => {
                     (Mood::Idle, "Waiting for a paused device".to_owned())
                 }
@@ -276,9 +271,10 @@ impl Now {
                 {
                     (Mood::Idle, "Some files are only here".to_owned())
                 }
-                Elsewhere::NotYet if self.lacks_only_exclusions() => {
-                    (Mood::Idle, "Up to date, except what others exclude".to_owned())
-                }
+                Elsewhere::NotYet if self.lacks_only_exclusions() => (
+                    Mood::Idle,
+                    "Up to date, except what others exclude or ignore".to_owned(),
+                ),
                 Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
             },

@@ -99,7 +99,7 @@ fn explanation(now: &Now) -> String {
     let folder = now.folder();
     let text = match (folder.state(), now.progress.elsewhere()) {
         (FolderState::Removed, _) => "This device is no longer a member. Its files were kept.",
-        _ if !folder.failure.is_empty() => return escape(folder.failure.as_bytes()),
+        _ if !folder.failure.is_empty() => "No changes are sent or received. Other devices keep their files.",
         (FolderState::Paused, _) => "No changes are sent or received.",
         _ if !folder.mass_changes.is_empty() => {
             return format!(

@@ -107,7 +107,12 @@ impl Plan {
     /// Returns what the web UI calls the folder.
     pub(super) fn label(&self) -> &str {
         match &*self.settings.folders.label {
-            "" => &self.name,
+            "" => {
+                let directory = self.path().file_name().and_then(|name| name.to_str());
+                directory
+                    .filter(|_| name_of_path(self.path()) == self.name)
+                    .unwrap_or(&self.name)
+            }
             label => label,
         }
     }
@@ -222,6 +227,7 @@ pub(super) fn check_place(
 /// Creates a directory if it is missing, and checks that the daemon can write to it.
 pub(super) fn prepare(path: &Path) -> Result<(), FolderError> {
     let made = match make_folder_dir(path) {
+        Err(_) if path.is_file() => Err(std::io::Error::other("it is a file, not a directory")),
         Err(DaemonError::MakeDir { source, .. }) => Err(source),
         _ => tempfile::tempfile_in(path).map(drop),
     };

@@ -115,3 +115,36 @@ fn a_refused_join_leaves_no_folder_and_a_failed_folder_can_be_located() -> Resul
     fs::write(moved.join("found.txt"), "found")?;
     until("the file", || Ok(dir(&ben, "work").join("found.txt").exists()))
 }
+
+#[test]
+fn a_folder_that_vanishes_is_one_problem_and_a_restored_copy_can_be_located() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let (work, backup) = (dir(&anna, "work"), dir(&anna, "backup"));
+    anna.ctl_ok(["folder", "add", text(&work)])?;
+    share(&anna, &ben, "work")?;
+    let browser = Browser::open(&anna)?;
+    fs::rename(&work, &backup)?;
+    for view in ["/folders", "/folder/work/"] {
+        let page = browser.wait_for(view, "Locate folder")?;
+        ensure!(
+            !page.contains("syncctl") && !page.contains("os error") && page.matches("unmounted").count() == 1,
+            "{page}"
+        );
+    }
+    let doctor = anna.ctl(["--folder", "work", "doctor", "--json"])?.stdout;
+    ensure!(
+        doctor.contains(r#""problems":1"#) && doctor.contains("DISK_UNAVAILABLE"),
+        "{doctor}"
+    );
+    Browser::open(&ben)?.wait_for("/folders", "Needs attention on anna")?;
+
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([&backup, &work])
+        .status()?;
+    ensure!(copied.success());
+    let form = browser.get("/folder/work/move")?;
+    browser.submit(&form, "/folder/work/move", &format!("path={}", text(&work)))?;
+    fs::write(work.join("found.txt"), "found")?;
+    until("the file", || Ok(dir(&ben, "work").join("found.txt").exists()))
+}

@@ -162,7 +162,7 @@ fn a_folder_that_cannot_start_is_listed_first_and_returns_in_the_same_session() 
     let browser = Browser::open(&anna)?;
     let overview = browser.wait_for("/", "is missing or was replaced")?;
     let attention = between(&overview, "Needs attention", "2 folders")?;
-    ensure!(attention.contains(r#"href="/folder/work/""#), "{overview}");
+    ensure!(attention.contains(r#"href="/folder/work/move""#), "{overview}");
     let page = browser.wait_for("/folder/work/", "Sync stopped")?;
     ensure!(
         !page.contains("up to date") && !page.contains("not a member"),

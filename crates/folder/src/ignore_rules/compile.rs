@@ -28,7 +28,7 @@ pub fn check(pattern: &str) -> Result<(), String> {
     }
     if pattern.starts_with('#') {
         return Err(format!(
-            "{pattern:?} is a comment; write \"\\\\#\" for a name that begins with #"
+            "{pattern:?} is a comment; write \\# for a name that begins with #"
         ));
     }
     if pattern.contains(['\n', '\0']) {

@@ -3,14 +3,14 @@
 use maud::{Markup, html};
 use p2p_sync_proto::findings::Kind;
 use p2p_sync_proto::v1::{Elsewhere, FolderState};
-use p2p_sync_proto::words::{device_text, listed};
+use p2p_sync_proto::words::{counted, device_text, listed};
 
 use super::{Row, Shared};
 use crate::now::Now;
 use crate::ui::{self, Mood};
 use crate::{attention, facts};
 
-pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Markup {
+pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: u64) -> Markup {
     let folders = |test: fn(&Now) -> bool| {
         listed(
             rows.iter()
@@ -60,6 +60,10 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64) -> Marku
     let all = |test: fn(Mood) -> bool| rows.iter().all(|row| test(row.report.verdict().0));
     let (mood, headline) = match problems {
         1.. => (Mood::Look, attention::headline(problems)),
+        0 if offers > 0 => (
+            Mood::Look,
+            counted(offers, "folder is offered to you", "folders are offered to you"),
+        ),
         0 if !blocked.is_empty() => (Mood::Look, format!("Needs attention on {blocked}")),
         0 if !all(|mood| mood != Mood::Busy) => (Mood::Busy, "Syncing".to_owned()),
         0 if rows.iter().filter_map(Row::now).any(Now::has_pause) => (

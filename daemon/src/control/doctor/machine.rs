@@ -2,6 +2,7 @@
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use p2p_sync_proto::findings::of_warning;
 use p2p_sync_proto::v1::{self, Finding, FolderState};
 use p2p_sync_proto::words::{escape, size};
 
@@ -17,11 +18,7 @@ pub(super) fn daemon(status: &v1::Status) -> Finding {
     let folder = status.folder.clone().unwrap_or_default();
     let path = escape(&folder.path);
     match folder.state() {
-        FolderState::Failed => check.error(
-            "FOLDER_FAILED",
-            format!("Cannot sync {path}: {}", folder.failure),
-            "check that the disk is mounted, writable and not full; the log has details",
-        ),
+        FolderState::Failed => failed(&path, folder.failure),
         FolderState::Removed => check.error(
             "DEVICE_REMOVED",
             "This device was removed from the group",
@@ -39,6 +36,21 @@ pub(super) fn daemon(status: &v1::Status) -> Finding {
         ),
         _ => check.ok(format!("Version {} is syncing {path}", status.version)),
     }
+}
+
+fn failed(path: &str, mut message: String) -> Finding {
+    let code = "FOLDER_FAILED";
+    let mut fix = "check that the disk is mounted, writable and not full; the log has details".to_owned();
+    if message.contains(": syncctl ") {
+        Finding { message, fix, .. } = of_warning(&v1::Warning {
+            code: code.to_owned(),
+            message,
+        });
+    }
+    if !message.starts_with(path) {
+        message = format!("Cannot sync {path}: {message}");
+    }
+    Check("daemon").error(code, message, fix)
 }
 
 /// `needed` is the size of the pending downloads.

@@ -94,7 +94,7 @@ impl Series {
         for finding in findings.iter().filter(|finding| !finding.code.is_empty()) {
             let labels = vec![
                 ("code", finding.code.clone()),
-                ("kind", Kind::of(finding).label().to_owned()),
+                ("kind", Kind::among(finding, findings).label().to_owned()),
             ];
             *counts.entry(labels).or_default() += 1;
         }
