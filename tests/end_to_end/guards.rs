@@ -149,7 +149,7 @@ fn a_folder_that_goes_away_deletes_nothing_and_goes_on_when_it_is_back() -> Resu
     group[1].ctl_ok(["rescan"])?;
     wait_status(&mut group[1], "the folder to be missed", |status| {
         let failure = status["folder"]["failure"].as_str().unwrap_or_default();
-        status["folder"]["state"] == "failed" && failure.contains("syncctl rescan")
+        status["folder"]["state"] == "failed" && failure.contains("Sync resumes when it is put back")
     })?;
     // Another one in its place is not the folder, and nothing is put into it.
     fs::create_dir(group[1].folder())?;
@@ -167,7 +167,9 @@ fn a_folder_that_goes_away_deletes_nothing_and_goes_on_when_it_is_back() -> Resu
     let own = group[0].tree()?;
     fs::remove_dir(group[1].folder())?;
     fs::rename(&away, group[1].folder())?;
-    group[1].ctl_ok(["rescan"])?;
+    wait_status(&mut group[1], "sync to resume", |status| {
+        status["folder"]["state"] != "failed"
+    })?;
     group.settle_as(&own)?;
     settle_without_conflict(&group)?;
     Ok(())

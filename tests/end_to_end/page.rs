@@ -8,6 +8,7 @@ mod folders;
 mod pausing;
 mod selection;
 mod settings;
+mod wording;
 
 use std::fs;
 use std::io::{Read as _, Write as _};

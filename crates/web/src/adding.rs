@@ -111,7 +111,7 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
     let chosen = mode_of(entered).max(1);
     html! {
         (path_field("Directory on this device", entered, hint))
-        label for="name" { "Name (optional)" }
+        label for="name" { "Label (optional)" }
         input id="name" name="name" type="text" value=(entered.text("name")) autocomplete="off" autocapitalize="none"
             spellcheck="false";
         (direction(chosen))
@@ -257,7 +257,11 @@ pub(super) async fn join_here(
         (ignoring::initial_field(form.unwrap_or(&Query::default())))
         (ui::submit("Join", &visitor.at("/")))
     };
-    let view = ui::dialog("Join a folder", error.as_ref(), &visitor.form(JOIN_HERE, &fields));
+    let view = ui::dialog(
+        "Sync this folder with another device",
+        error.as_ref(),
+        &visitor.form(JOIN_HERE, &fields),
+    );
     Reply::view("Join a folder", "/", view)
 }
 
@@ -298,7 +302,7 @@ pub(super) async fn add(
                 .find(|(mode, ..)| *mode == folder.mode())
                 .map_or("", |(_, label, _)| label);
             return Err(Status::failed_precondition(format!(
-                "This directory is already synced as {name}. To join with it, choose \"{mode}\" and leave the name empty."
+                "This directory is already synced as {name}. To join with it, choose \"{mode}\" and leave the label empty."
             )));
         }
         join(folders, &folder.name, request.ticket, patterns).await?;

@@ -8,11 +8,11 @@ use p2p_sync_proto::words::{counted, escape_line};
 use super::admin::{LOCKS, MEMBERS, SETTINGS};
 use super::device::DEVICE;
 use super::frame::QUESTIONS;
+use super::help;
 use super::lifecycle::MOVE;
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
-use super::{help, time};
 
 pub(super) const REVERTED: &str = "/reverted";
 
@@ -32,10 +32,10 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         }
         "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
         "DEVICE_PAUSED" => (MEMBERS, "Resume\u{2026}"),
-        "FILES_WITHHELD" => (SETTINGS, "Review"),
+        "FILES_WITHHELD" => ("/settings#withheld", "Review"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
-        "PATH_STUCK" => ("/#stuck", "Show paths"),
+        "PATH_STUCK" => ("/#stuck", "Show why"),
         "FOLDER_FAILED" | "DEVICE_REMOVED" | "FOLDER_PAUSED" => ("/", "Overview"),
         "DISK_FULL" | "DISK_LOW" => (SETTINGS, "Free space"),
         "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
@@ -82,12 +82,7 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
             a.button.quiet href=(help::link(visitor, "troubleshooting.md#status-warnings")) { "Help" }
         }
     };
-    row(
-        title,
-        mood,
-        &time::localize(&escape_line(text.as_bytes())),
-        &button,
-    )
+    row(title, mood, &escape_line(text.as_bytes()), &button)
 }
 
 /// Returns a banner about undone edits. Sync works, but the user may still think that they were saved.

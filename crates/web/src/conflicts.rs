@@ -27,11 +27,17 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         page_size: SHOWN,
         ..Default::default()
     };
-    let page = site
+    let mut page = site
         .rpcs
         .list_conflicts(Request::new(request))
         .await?
         .into_inner();
+    let versions = page
+        .conflicts
+        .iter_mut()
+        .flat_map(|it| &mut it.versions)
+        .flat_map(|it| &mut it.version);
+    super::members::name_former(site, versions.flat_map(|it| &mut it.author).collect()).await;
     let questions = page.conflicts.iter().map(|conflict| async move {
         let texts = Texts::of(site, conflict).await;
         let choices = Choices {
@@ -69,7 +75,7 @@ fn question(visitor: &Visitor, conflict: &v1::Conflict, choices: Choices, compar
                 div {
                     h2 { "Conflict in " (escape(&conflict.path)) }
                     p {
-                        "This file was changed on several devices at once. "
+                        "This file was changed on several devices at once, or while another device had locked it. "
                         @if choices.may_write { "The versions that you do not keep can be restored later." }
                         @else { "A device with write access must resolve it." }
                     }

@@ -223,7 +223,7 @@ impl Row<'_> {
                     @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(self.folder, now)) } (table) } }
                 }
                 @if let Some(own) = &now.downloads() { (devices::amount(now.download_verb(), own)) }
-                @if let Some(error) = last_error(now) { p.error { "Last error: " (ui::message(&error)) } }
+                @if let Some(error) = last_error(now) { p.error { "Not synced: " (ui::message(&error)) } }
             }
         };
         let settings = html! {

@@ -188,7 +188,7 @@ fn change(visitor: &Visitor, path: &[u8], comparison: &Comparison, hunks: &[Hunk
     html! {
         div.change {
             h3 { "Changes by " (to.author.as_ref().map(device_text).unwrap_or_default()) }
-            p.faint { "Compared with the version by " (who(from)) ", the common ancestor." }
+            p.faint { "Compared with the version by " (who(from)) ", which both started from." }
             (lines(hunks, FEW, Some(&visitor.at(&address(path, &from.id, &to.id)))))
         }
     }

@@ -22,6 +22,7 @@ const MAX_NAMED: usize = 5;
 pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Markup {
     let folder = now.folder();
     let mode = MODES.iter().find(|(mode, ..)| *mode == listed.mode());
+    let is_removed = folder.state() == v1::FolderState::Removed;
     let is_watched = now
         .overview
         .findings
@@ -29,11 +30,11 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
         .any(|it| it.check == "watches" && it.severity() == v1::Severity::Ok);
     html! {
         @if let Some(facts) = &now.facts {
-            dt { "In the group" } dd { (amount(facts.files, facts.bytes)) }
+            dt { "All files" } dd { (amount(facts.files, facts.bytes)) }
             dt { "Synced here" }
             dd {
                 (amount(facts.local.0, facts.local.1))
-                @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "entry is", "entries are")) " missing" }
+                @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "item is", "items are")) " missing" }
                 @if !folder.left_out.is_empty() { " (" a href=(visitor.at("/directories")) { "not all directories" } ")" }
                 @else if facts.local.0 < facts.files && now.is_settled() && folder.files_needed == 0 {
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
@@ -53,10 +54,10 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
         }
         @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (ui::message(&escape(now.progress.local_only.as_bytes()))) } }
         dt { "To download" } dd { (size(now.bytes_to_download())) }
-        @if let Some(unsent) = unsent(now) { dt { "Not delivered" } dd { (unsent) } }
+        @if let Some(unsent) = unsent(now) { dt { "Not confirmed" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
-        @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
-        dt { "Role" } dd { (role(now.status.role()).unwrap_or("not a member")) }
+        @if let Some((_, mode, _)) = mode.filter(|_| !is_removed) { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
+        dt { "Role" } dd { (role(now.status.role()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
         dt { "Shared with" } dd { (members(now)) }
         @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
             dt { "Last change" } dd { (change.markup(visitor)) }
@@ -141,6 +142,9 @@ fn amount(files: u64, bytes: u64) -> String {
 }
 
 fn members(now: &Now) -> String {
+    if now.folder().state() == v1::FolderState::Removed {
+        return "No longer shared".to_owned();
+    }
     let name = |it: &v1::DeviceProgress| {
         let is_away = it.holds() == v1::Holds::Away;
         let note = match now.details(it) {

@@ -35,7 +35,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
                 autocapitalize="none" spellcheck="false";
             select name="group" aria-label="Applies to" {
                 option value="0" { "This device" }
-                option value="1" { "All devices" }
+                @if super::files::may_write(site) { option value="1" { "All devices" } }
             }
             button.quiet { "Add rule" }
         }
@@ -63,13 +63,13 @@ fn withheld_table(visitor: &Visitor, withheld: &v1::ListWithheldResponse) -> Mar
     let more = withheld.total.saturating_sub(withheld.paths.len() as u64);
     html! {
         @if withheld.total > 0 {
-            h3 { "Withheld" }
-            p.faint { "A rule applied to these entries earlier, so they stay on this device. Publish them, or add a rule to keep them private." }
+            h3 #withheld { "Not shared yet" }
+            p.faint { "A rule applied to these items earlier, so they are withheld. Share them, or add a rule to keep them private." }
             table {
-                thead { tr { th { "Entry" } th { span.unseen { "Action" } } } }
+                thead { tr { th { "Item" } th { span.unseen { "Action" } } } }
                 tbody {
                     @for path in &withheld.paths {
-                        @let button = html! { button.quiet aria-label={ "Publish " (escape(path)) } { "Publish" } };
+                        @let button = html! { button.quiet aria-label={ "Share " (escape(path)) } { "Share" } };
                         tr { td { code { (escape(path)) } } td.right { (visitor.form(&link("/ignore/release", "path", path), &button)) } }
                     }
                 }
@@ -89,7 +89,7 @@ pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status
     let name = escape(path.unwrap_or_default());
     Ok(match released.get_ref().total {
         0 => format!("{name} is no longer withheld."),
-        _ => format!("Publishing {name}"),
+        _ => format!("Sharing {name}"),
     })
 }
 
@@ -228,6 +228,11 @@ pub(super) async fn remove(site: &Site, query: &Query) -> Result<String, Status>
 /// Returns whether anything changed.
 async fn change(site: &Site, fields: &Query, add: Vec<String>, remove: Vec<String>) -> Result<bool, Status> {
     let of_group = fields.number("group") == 1;
+    if of_group && !super::files::may_write(site) {
+        return Err(Status::permission_denied(
+            "This device sends no changes, so it cannot change the rules of all devices.",
+        ));
+    }
     let request = Request::new(v1::ChangeIgnorePatternsRequest {
         of_group,
         add,

@@ -137,8 +137,7 @@ pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
             }
         }
         p {
-            "On the other device, choose " strong { "Join a folder" } " and paste the invite, or pass it to "
-            code { "syncctl join" } "."
+            "On the other device, choose " strong { "Join a folder" } " and paste the invite."
         }
         @if invite.private_only {
             p.faint { "The invite has only private addresses. A device on another network needs a forwarded port or a relay." }
@@ -169,7 +168,7 @@ fn code(text: &str) -> Result<Markup, Status> {
     }
     let side = width + 2 * EDGE;
     Ok(html! {
-        svg.code viewBox={ "0 0 " (side) " " (side) } role="img" aria-label="The ticket as a QR code" shape-rendering="crispEdges" {
+        svg.code viewBox={ "0 0 " (side) " " (side) } role="img" aria-label="The invite as a QR code" shape-rendering="crispEdges" {
             path fill="#fff" d={ "M0 0h" (side) "v" (side) "h-" (side) "z" } {}
             path fill="#000" d=(dark) {}
         }

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, escape, short};
+use p2p_sync_proto::words::{device_text, escape, role, short};
 use tonic::{Request, Status};
 
 use super::admin::SETTINGS;
@@ -17,6 +17,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
     let is_only_owner =
         status.role() == v1::Role::Owner && others.iter().all(|it| it.role() != v1::Role::Owner);
     let fields = html! {
+        p { "The group is the devices that share this folder. Your other folders are not affected." }
         ul.effects {
             li { "This device first sends its remaining changes to another member, and releases its locks." }
             li { "It then stops being a member. Its files are kept, but no longer sync." }
@@ -30,11 +31,16 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         }
         @if is_only_owner && !others.is_empty() {
             label for="successor" { "Next owner" }
-            select id="successor" name="successor" {
-                @for device in others.iter().flat_map(|member| &member.device) {
-                    option value=(device.id) { (device_text(device)) " (" (short(&device.id)) ")" }
+            select id="successor" name="successor" required aria-describedby="successor-hint" {
+                option value="" { "Choose a device" }
+                @for member in &others {
+                    @let device = member.device.clone().unwrap_or_default();
+                    option value=(device.id) {
+                        (device_text(&device)) " (" (role(member.role()).unwrap_or_default()) ", " (short(&device.id)) ")"
+                    }
                 }
             }
+            p.hint id="successor-hint" { "It gets full control of this folder. A viewer also starts to share its own files in it." }
         }
         (ui::confirm("Leave group", &visitor.at(SETTINGS)))
     };

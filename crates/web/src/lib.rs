@@ -48,6 +48,7 @@ mod login;
 mod mass_change;
 mod members;
 mod merges;
+mod messages;
 mod now;
 mod offers;
 mod origin;

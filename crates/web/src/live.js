@@ -89,7 +89,7 @@
           warn("The folder is not available. This page may be out of date.");
         }
       } catch {
-        warn("The daemon is not responding, so this page may be out of date. After a restart, open p2p-sync again.");
+        warn("p2p-sync is not responding, so this page may be out of date. After a restart, open p2p-sync again.");
       }
     }
     setTimeout(renew, PAUSE);

@@ -73,6 +73,7 @@ fn terms(lock: &v1::Lock) -> Markup {
 
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = list(site).await?;
+    let role = site.rpcs.last_status().role();
     let options = suggestions::options(site, "").await;
     let fields = html! {
         label for="path" { "File or directory" }
@@ -81,7 +82,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         datalist #paths { (options) }
         label for="note" { "Note (optional)" }
         input id="note" name="note" type="text" autocomplete="off";
-        label for="hours" { "Release" }
+        label for="hours" { "The lock ends" }
         select id="hours" name="hours" { @for (hours, label) in DURATIONS { option value=(hours) { (label) } } }
         button { (icon("lock")) "Lock" }
     };
@@ -93,14 +94,18 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
                 @if listed.locks.is_empty() {
                     (ui::empty("unlock", "Nothing is locked", "Lock a file before you edit it to avoid conflicts."))
                 } @else {
-                    ul.rows { @for lock in &listed.locks { (row(visitor, lock)) } }
+                    ul.rows { @for lock in &listed.locks { (row(visitor, lock, role)) } }
                 }
             }
             div {
-                section { h2 { "New lock" } (visitor.form(LOCKS, &fields)) }
                 section {
-                    h2 { "Lock voters" }
-                    p.faint { "A majority of these devices must be online to grant a lock." }
+                    h2 { "New lock" }
+                    @if role >= v1::Role::Editor { (visitor.form(LOCKS, &fields)) }
+                    @else { p.faint { "Only editors, admins and owners can lock files." } }
+                }
+                section {
+                    h2 { "Devices that grant locks" }
+                    p.faint { "To lock a file, more than half of these lock voters must be online." }
                     ul.devices { @for voter in &listed.voters { (voter_row(voter)) } }
                 }
             }
@@ -108,10 +113,18 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     })
 }
 
-fn row(visitor: &Visitor, lock: &v1::Lock) -> Markup {
+fn row(visitor: &Visitor, lock: &v1::Lock, role: v1::Role) -> Markup {
     let content = html! {
         div.title { strong { (paths(lock)) } @if lock.is_automatic() { (ui::badge(Mood::Idle, "Automatic")) } }
         (terms(lock))
+    };
+    let is_expired = lock
+        .until
+        .is_some_and(|end| end.seconds <= jiff::Timestamp::now().as_second());
+    let breaker = if is_expired {
+        v1::Role::Editor
+    } else {
+        v1::Role::Admin
     };
     let (mood, button) = if lock.note == v1::Lock::SAVE_NOTE {
         (Mood::Idle, html! {})
@@ -122,6 +135,11 @@ fn row(visitor: &Visitor, lock: &v1::Lock) -> Markup {
                 &address("/locks/release", lock),
                 &html! { button.quiet { "Unlock" } },
             ),
+        )
+    } else if role < breaker {
+        (
+            Mood::Look,
+            html! { span.faint { "Ask " (holder(lock)) " or an admin to unlock it." } },
         )
     } else {
         let to = visitor.at(&address("/locks/break", lock));
@@ -140,7 +158,8 @@ fn voter_row(voter: &v1::Voter) -> Markup {
 }
 
 pub(super) async fn acquire(site: &Site, form: &Query) -> Result<String, Status> {
-    let typed = form.text("path");
+    let (typed, root) = (form.text("path"), site.rpcs.root().join(""));
+    let typed = typed.strip_prefix(&*root.to_string_lossy()).unwrap_or(&typed);
     let path = typed.trim_matches('/').as_bytes().to_vec();
     let is_missing = is_missing(site, &path).await;
     let listing = Request::new(v1::ListPartsRequest { path: path.clone() });

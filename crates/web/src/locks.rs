@@ -1,6 +1,7 @@
 //! Shows locks, and locks and unlocks a file.
 
 use maud::{Markup, html};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape};
 use tonic::{Request, Status};
@@ -126,6 +127,13 @@ pub(super) fn back(query: &Query) -> String {
 /// Returns the view to go back to, and the result. `AcquireLock` answers only once the latest version is in the folder.
 pub(super) async fn lock(site: &Site, query: &Query, form: &Query) -> (String, Result<String, Status>) {
     let path = query.get("path").unwrap_or_default();
+    if form.get("download").is_some() && is_left_out(site, path).await {
+        let why = format!(
+            "{} is excluded or ignored on this device, and was not locked. See Settings.",
+            escape(path)
+        );
+        return (back(query), Err(Status::failed_precondition(why)));
+    }
     let request = v1::AcquireLockRequest {
         path: Some(target(query)),
         note: form.text("note"),
@@ -137,6 +145,14 @@ pub(super) async fn lock(site: &Site, query: &Query, form: &Query) -> (String, R
         _ => back(query),
     };
     (back, granted.map(|_| format!("Locked {}.", escape(path))))
+}
+
+async fn is_left_out(site: &Site, path: &[u8]) -> bool {
+    let Ok(path) = RelPath::parse(path) else {
+        return false;
+    };
+    let why = site.rpcs.path_state(path).await;
+    why.is_ok_and(|why| why.cause() == v1::PathCause::Ignored)
 }
 
 pub(super) async fn unlock(site: &Site, query: &Query) -> Result<String, Status> {

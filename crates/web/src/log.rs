@@ -20,7 +20,7 @@ pub(super) use self::last_change::LastChange;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};
-use super::{Site, files, merges, time};
+use super::{Site, files, members, merges, time};
 
 pub(super) const EXPORT: &str = "/log.csv";
 
@@ -35,12 +35,13 @@ const MAX_LISTED: usize = 500;
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
-    let (found, next, problem) = match search(site, query).await {
+    let (mut found, next, problem) = match search(site, query).await {
         Ok((found, next)) => (found, next, None),
         Err(status) if !query.text("from").is_empty() => return Err(status),
         // The form stays, so that a typo can be corrected.
         Err(status) => (Vec::new(), String::new(), Some(status)),
     };
+    members::name_former(site, devices_in(&mut found)).await;
     let filtered = |view: &str| {
         let fields = FIELDS.iter().filter_map(|name| Some((name, query.get(name)?)));
         fields.fold(visitor.at(view), |url, (name, value)| link(&url, name, value))
@@ -63,6 +64,20 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             }
         }
     })
+}
+
+/// Returns the authors of events, and the devices that they remove.
+fn devices_in(found: &mut Found) -> Vec<&mut v1::Device> {
+    let mut devices = Vec::new();
+    for (event, changes) in found {
+        devices.extend(&mut event.author);
+        for change in changes {
+            if let Some(What::Revoke(revoke)) = &mut change.item.what {
+                devices.extend(&mut revoke.device);
+            }
+        }
+    }
+    devices
 }
 
 async fn search(site: &Site, query: &Query) -> Result<(Found, String), Status> {

@@ -53,7 +53,7 @@ impl Login {
 /// Returns the answer to a request without a session. `next` is the page to show after signing in.
 pub(super) fn required(server: &Server, next: &str) -> Response<Body> {
     let mut why =
-        "You are not signed in, or your session has expired. To sign in, run: syncctl open".to_owned();
+        "You are not signed in, or your session has expired. To sign in, choose p2p-sync in the application menu, or run: syncctl open".to_owned();
     match &server.fixed {
         Some(fixed) if fixed.login.is_some() => return page(StatusCode::UNAUTHORIZED, next, None),
         Some(_) => why += ". To sign in with a password instead, set one: syncctl web password",
@@ -121,7 +121,7 @@ pub(super) fn signed_out(
     } else {
         frame::plain(
             "Signed out",
-            &html! { p { "To sign in again, run: " code { "syncctl open" } } },
+            &html! { p { "To sign in again, choose p2p-sync in the application menu, or run:  " code { "syncctl open" } } },
         )
     };
     let cookie = guard::set_cookie(server.address, headers, origin, "", Some(Duration::ZERO));

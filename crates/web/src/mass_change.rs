@@ -14,7 +14,7 @@ use super::{Site, time, ui};
 /// The number of failed files that are named.
 const MAX_NAMED: usize = 20;
 
-pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
+pub(super) fn question(site: &Site, visitor: &Visitor, change: &v1::MassChange) -> Markup {
     let device = change.device.clone().unwrap_or_default();
     let more = change.count.saturating_sub(change.examples.len() as u64);
     html! {
@@ -22,6 +22,7 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
             h2 { (mass_change(change)) }
             p {
                 "Waiting for your decision: " (held_changes(std::slice::from_ref(change))) ". "
+                "Held files stay as they are until then. "
                 "Restoring brings back all of the files. Your answer applies only to these files; all other work keeps syncing."
             }
             ul.effects {
@@ -31,9 +32,12 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
             (visitor.form("/mass", &html! {
                 input type="hidden" name="device" value=(device.id);
                 input type="hidden" name="count" value=(change.count);
-                button name="answer" value="restore" { "Restore the files" }
-                button.quiet.danger name="answer" value="delete" {
-                    @if change.rewrites == 0 { "Delete on all devices" } @else { "Apply the changes everywhere" }
+                @if super::files::may_write(site) { button name="answer" value="restore" { "Restore the files" } }
+                @else { p { "This device sends no changes. To restore the files, open Pending on a device that does." } }
+                @if site.rpcs.role().is_some_and(|role| role.may_write()) {
+                    button.quiet.danger name="answer" value="delete" {
+                        @if change.rewrites == 0 { "Delete on all devices" } @else { "Apply the changes everywhere" }
+                    }
                 }
             }))
         }
@@ -41,11 +45,16 @@ pub(super) fn question(visitor: &Visitor, change: &v1::MassChange) -> Markup {
 }
 
 /// Returns the applied mass changes. `may_accept`: whether to offer an end to the warning about them.
-pub(super) fn applied(visitor: &Visitor, changes: &[v1::MassChange], may_accept: bool) -> Markup {
+pub(super) fn applied(
+    visitor: &Visitor,
+    changes: &[v1::MassChange],
+    may_accept: bool,
+    may_write: bool,
+) -> Markup {
     html! {
         @for change in changes {
             section {
-                h2 { (mass_change(change)) }
+                h2 { "Earlier: " (mass_change(change)) }
                 p {
                     (change.time.map(time::local).unwrap_or_default())
                     ". These changes were applied, and can be undone for a week. " (all_files(visitor, change))
@@ -53,7 +62,8 @@ pub(super) fn applied(visitor: &Visitor, changes: &[v1::MassChange], may_accept:
                 (visitor.form("/mass", &html! {
                     input type="hidden" name="device" value=(change.device.clone().unwrap_or_default().id);
                     input type="hidden" name="change" value=(change.change());
-                    button.quiet name="answer" value="restore" { "Undo" }
+                    @if may_write { button.quiet name="answer" value="restore" { "Undo" } }
+                    @else { p.faint { "A device with write access can undo them." } }
                     @if may_accept { button.quiet name="answer" value="delete" { "Accept" } }
                 }))
             }

@@ -26,6 +26,24 @@ pub(super) async fn all(site: &Site) -> Result<Vec<v1::Member>, Status> {
     Ok(listed.into_inner().members)
 }
 
+/// Names former members, whom the history knows only by a short id.
+pub(super) async fn name_former(site: &Site, mut devices: Vec<&mut v1::Device>) {
+    devices.retain(|device| device.name.is_empty() && !device.id.is_empty());
+    if devices.is_empty() {
+        return;
+    }
+    let members = all(site).await.unwrap_or_default();
+    for device in devices {
+        if let Some(known) = members
+            .iter()
+            .flat_map(|it| &it.device)
+            .find(|it| it.id.starts_with(&device.id))
+        {
+            device.name.clone_from(&known.name);
+        }
+    }
+}
+
 /// Returns the member whose full id is in the query.
 async fn find(site: &Site, query: &Query) -> Result<(v1::Member, v1::Device), Status> {
     let id = query.text("device");
@@ -81,6 +99,11 @@ pub(super) async fn list(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let (mut members, former): (Vec<_>, Vec<_>) = all(site).await?.into_iter().partition(is_member);
     members.sort_by_cached_key(|it| (!it.this_device, it.device.as_ref().map(device_text)));
     let now = Now::of(site).await?;
+    if now.folder().state() == v1::FolderState::Removed {
+        return Ok(
+            html! { section { (ui::empty("offline", "This device was removed", "To sync again, enter a new invite on the overview.")) } },
+        );
+    }
     let (standings, relays) = (Standing::all(&now, visitor, None), site.rpcs.last_peers().relays);
     Ok(html! {
         section {
@@ -131,7 +154,7 @@ fn former_row(member: &v1::Member) -> Markup {
         strong { (device_text(&device)) }
         p {
             (short(&device.id)) ", no longer syncing"
-            @if let Some(by) = &member.removed_by { ", removed by " (device_text(by)) }
+            @if let Some(by) = member.removed_by.as_ref().filter(|by| by.id != device.id) { ", removed by " (device_text(by)) }
             @if !member.removal_reason.is_empty() { ": " (escape(member.removal_reason.as_bytes())) }
         }
     };

@@ -100,7 +100,7 @@ fn explanation(now: &Now) -> String {
     let text = match (folder.state(), now.progress.elsewhere()) {
         (FolderState::Removed, _) => "This device is no longer a member. Its files were kept.",
         _ if !folder.failure.is_empty() => "No changes are sent or received. Other devices keep their files.",
-        (FolderState::Paused, _) => "No changes are sent or received.",
+        (FolderState::Paused, _) => "No files are sent or received.",
         _ if !folder.mass_changes.is_empty() => {
             return format!(
                 "{}. Other files keep syncing.",
@@ -212,11 +212,7 @@ fn transfers(now: &Now) -> Markup {
 }
 
 fn stuck_paths(folder: &v1::FolderStatus) -> String {
-    counted(
-        folder.stuck_total,
-        "path cannot be synced",
-        "paths cannot be synced",
-    )
+    counted(folder.stuck_total, "item is not synced", "items are not synced")
 }
 
 fn stuck(folder: &v1::FolderStatus) -> Markup {

@@ -77,6 +77,7 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
     let (folder, has_applied) = status(site).await?;
     let request = Request::new(v1::ListJoinRequestsRequest {});
     let requests = rpcs.list_join_requests(request).await?.into_inner().requests;
+    let may_write = super::files::may_write(site);
     let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
     // Accepting would also confirm the device's held changes.
     let may_accept = folder.mass_changes.is_empty() && has_applied;
@@ -85,14 +86,14 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
         span hidden data-state=(state) {}
         (ui::heading("Pending", "", &html! {}))
         @if is_nothing {
-            section { (ui::empty("inbox", "Nothing pending", "Join requests, paused deletions and conflicts appear here.")) }
+            section { (ui::empty("inbox", "Nothing pending", "Join requests, large deletions and conflicts appear here when they need your decision.")) }
         }
         @for request in &requests { (newcomer(visitor, request)) }
-        @for change in &folder.mass_changes { (mass_change::question(visitor, change)) }
+        @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
-        (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept))
+        (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept, may_write))
     })
 }
 
@@ -122,7 +123,7 @@ fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
     let more = held.saturating_sub(missing.len() as u64);
     html! {
         section {
-            h2 { "Did you mean to delete " (counted(held, "entry", "entries")) "?" }
+            h2 { "Did you mean to delete " (counted(held, "item", "items")) "?" }
             p { "These files are unexpectedly missing here. The other devices keep their copies until you \
                 confirm." }
             @if !missing.is_empty() {

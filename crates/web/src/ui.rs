@@ -148,6 +148,10 @@ pub(super) fn notice(text: &str) -> Markup {
 
 /// Returns a message of the daemon with its commands set as code.
 pub(super) fn message(text: &str) -> Markup {
+    with_commands(&super::messages::adapt(text))
+}
+
+fn with_commands(text: &str) -> Markup {
     let Some(start) = text.find("syncctl ") else {
         return html! { (text) };
     };
@@ -156,7 +160,7 @@ pub(super) fn message(text: &str) -> Markup {
         .iter()
         .filter_map(|end| rest.find(end));
     let (command, after) = rest.split_at(ends.min().unwrap_or(rest.len()));
-    html! { (before) code { (command) } (message(after)) }
+    html! { (before) code { (command) } (with_commands(after)) }
 }
 
 #[cfg(test)]

@@ -108,7 +108,7 @@ fn an_ignored_file_counts_as_no_copy() -> Result<()> {
     group[0].write("dir/b", "123")?;
     let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     wait_for(
-        &["group</dt><dd>2 files, 8 B", "here</dt><dd>1 file, 3 B (see"],
+        &["All files</dt><dd>2 files, 8 B", "here</dt><dd>1 file, 3 B (see"],
         || ben.get("/"),
     )?;
     group[0].ctl_ok(["lock", "dir/b"])?;

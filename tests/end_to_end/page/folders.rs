@@ -210,7 +210,7 @@ fn offers_are_accepted_and_declined_in_the_browser() -> Result<()> {
     let form = browser.get(&format!("/folders/accept?offer=photos&{from}"))?;
     let refused = browser.submit(&form, "/folders/accept", "path=photos")?;
     ensure!(
-        refused.contains("not an absolute path") && names(&nas)? == ["folder"],
+        refused.contains("not a full path") && names(&nas)? == ["folder"],
         "{refused}"
     );
     let fields = format!("path={}&mode=3", text(&dir(&nas, "photos")));

@@ -48,7 +48,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
             "Not shared yet",
             folders(|now| now.progress.elsewhere() == Elsewhere::Alone),
         ),
-        ("Not yet delivered to any device", listed(unsent.collect())),
+        ("Not yet confirmed by any device", listed(unsent.collect())),
         (
             "Files cannot be locked in",
             folders(|now| {

@@ -13,6 +13,8 @@ use crate::ui::Mood;
 /// A busy folder's files are shown without a state after this time.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+pub(super) const UNREADABLE: &str = "Unreadable";
+
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) mood: Mood,
@@ -85,8 +87,8 @@ fn describe(why: v1::WhyResponse) -> State {
         },
         PathCause::Ignored => (Mood::Idle, "Excluded", ""),
         PathCause::LocalOnly => (Mood::Look, "Only here", ""),
-        PathCause::Unreadable => (Mood::Bad, "Unreadable", ""),
-        PathCause::NeedsLock => (Mood::Look, "Needs a lock", "Lock it to publish the change."),
+        PathCause::Unreadable => (Mood::Bad, UNREADABLE, ""),
+        PathCause::NeedsLock => (Mood::Look, "Needs a lock", "Lock it to send the change."),
         PathCause::DeletionHeld => (Mood::Look, "Deletion paused", "Confirm or undo it under Pending."),
         PathCause::JoinHeld => (Mood::Look, "Differs", "Choose a version under Pending."),
         PathCause::Deleted => (Mood::Idle, "Deleted", ""),
@@ -94,8 +96,8 @@ fn describe(why: v1::WhyResponse) -> State {
         PathCause::Parked if why.reason.is_empty() => (Mood::Busy, "Retrying", ""),
         PathCause::Parked => (Mood::Look, "Not synced", ""),
         PathCause::NoSource => (Mood::Look, "Unavailable", "No connected device has this version."),
-        PathCause::Unknown | PathCause::Starting | PathCause::Unspecified => (Mood::Idle, "Not scanned", ""),
-        PathCause::Publishing | PathCause::Leased => (Mood::Busy, "Publishing", ""),
+        PathCause::Unknown | PathCause::Starting | PathCause::Unspecified => (Mood::Idle, "Not synced", ""),
+        PathCause::Publishing | PathCause::Leased => (Mood::Busy, "Sending", ""),
         _ if why.removal => (Mood::Busy, "Deleting", ""),
         PathCause::Waiting => (Mood::Busy, "Queued", ""),
         PathCause::Fetching | PathCause::Queued | PathCause::Installing => (Mood::Busy, "Downloading", ""),

@@ -84,7 +84,7 @@ pub(super) async fn unlock_form(site: &Site, visitor: &Visitor, query: &Query) -
     let fields = html! {
         ul.effects {
             li { "The file that you choose replaces " strong { (path) } ", which is kept as an old version." }
-            li { "The lock ends once the new version is published. If the upload fails, you keep the lock." }
+            li { "The lock ends once the new version is saved. If the upload fails, you keep the lock." }
         }
         div.acts {
             label.button.chooser { (icon("upload")) "Choose the edited file" input.unseen #upload type="file"; }
@@ -127,7 +127,7 @@ async fn unlock(site: &Site, path: RelPath, node: Node, uploaded: Uploaded) -> R
     }
     if !site.rpcs.wait_until_published(path.clone(), node).await? {
         return Err(Status::aborted(format!(
-            "The upload is stored but not published yet, so {path} stays locked."
+            "The upload is stored but not synced yet, so {path} stays locked."
         )));
     }
     locks::release(site, locks::file(path.as_bytes())).await

@@ -18,7 +18,7 @@ use crate::locks::Locks;
 use crate::query::{Query, link};
 use crate::sessions::Visitor;
 use crate::ui::{self, Mood, icon};
-use crate::{Site, differences, merges, time};
+use crate::{Site, differences, members, merges, time};
 
 /// Versions on one page.
 const VERSIONS: u32 = 50;
@@ -41,9 +41,12 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     let content = tokio::time::timeout(PATIENCE, Content::of(site, query, thumbnails::MAX_FILE)).await;
     let content =
         content.unwrap_or_else(|_| Err(Status::unavailable("This version is still being retrieved.")));
+    let (locks, state) = (Locks::held(site).await, state::of(site, &path, false).await);
     let found = match versions(site, &path, skip).await {
-        // Ignored files and conflict copies have no versions.
-        Err(_) if content.is_ok() => v1::GetHistoryResponse::default(),
+        // Ignored and unreadable files and conflict copies have no versions.
+        Err(_) if content.is_ok() || state.as_ref().is_some_and(|it| it.label == state::UNREADABLE) => {
+            v1::GetHistoryResponse::default()
+        }
         found => found?,
     };
     let newest = if skip == 0 {
@@ -56,7 +59,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         .versions
         .into_iter()
         .find(|version| version.current);
-    let (locks, state) = (Locks::held(site).await, state::of(site, &path, false).await);
+
     let copies = match query.get("copies") {
         Some(_) => Some(state::copies(site, bytes).await?),
         None => None,
@@ -98,7 +101,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 section {
                     h2 { "Status" }
                     @if let Some(state) = &state {
-                        p { (ui::badge(state.mood, state.label)) " " span.faint { (ui::message(&state.detail)) } }
+                        p { (ui::badge(state.mood, state.label)) @if copies.is_none() || state.mood != Mood::Idle { " " span.faint { (ui::message(&state.detail)) } } }
                         @if state.conflict.is_some() { p { a href=(visitor.at(QUESTIONS)) { "Resolve the conflict" } } }
                     }
                     @if let Some(copies) = copies { (copies) }
@@ -132,7 +135,17 @@ async fn versions(site: &Site, path: &RelPath, skip: u32) -> Result<v1::GetHisto
         // Versions are numbered from the oldest.
         limit: u32::MAX,
     };
-    Ok(site.rpcs.get_history(Request::new(request)).await?.into_inner())
+    let mut history = site.rpcs.get_history(Request::new(request)).await?.into_inner();
+    members::name_former(
+        site,
+        history
+            .versions
+            .iter_mut()
+            .flat_map(|it| &mut it.author)
+            .collect(),
+    )
+    .await;
+    Ok(history)
 }
 
 /// The error is the reason why there is no preview.
@@ -207,6 +220,9 @@ fn row(
         (Some(author), None) => format!("by {}", device_text(author)),
     };
     let badge = match version {
+        v1::PathVersion { current: true, .. } if version.at_hand() == v1::AtHand::No => {
+            Some((Mood::Idle, "Latest"))
+        }
         v1::PathVersion { current: true, .. } => Some((Mood::Well, "Current")),
         v1::PathVersion { void: true, .. } => Some((Mood::Bad, "Rejected: no permission")),
         v1::PathVersion { conflict: true, .. } => Some((Mood::Look, "Conflict copy")),

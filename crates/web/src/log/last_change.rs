@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_daemon_api::folder::FolderApi;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::words::device_text;
 use tonic::Request;
 
@@ -32,7 +33,10 @@ impl LastChange {
             let page = rpcs.list_events(Request::new(request)).await.ok()?.into_inner();
             for mut event in page.events.into_iter().filter(|event| !event.void) {
                 let is_wanted = |item: &v1::EventItem| {
-                    !item.void && matches!(kind(item), ("write" | "delete", _) | (_, "move"))
+                    let is_directory_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory);
+                    !item.void
+                        && !is_directory_date
+                        && matches!(kind(item), ("write" | "delete", _) | (_, "move"))
                 };
                 if let Some(item) = std::mem::take(&mut event.items).into_iter().rfind(is_wanted) {
                     return Some(Self(

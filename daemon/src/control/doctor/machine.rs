@@ -114,7 +114,7 @@ pub(super) fn disk(disk: &Disk, needed: u64) -> Finding {
 pub(super) fn watches(degraded: Option<&str>) -> Finding {
     let check = Check("watches");
     let Some(why) = degraded else {
-        return check.ok("No inotify limit is reached");
+        return check.ok("Changes are detected automatically");
     };
     let (problem, fix) = why.rsplit_once("; ").unwrap_or((why, "raise the inotify limits"));
     check.warning(

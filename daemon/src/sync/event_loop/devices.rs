@@ -79,7 +79,7 @@ impl EventLoop {
             list.push(Warning {
                 code: "LOCKS_UNAVAILABLE",
                 message: format!(
-                    "No lock can be granted: {}. Files still sync. If a voter is gone for good, an owner can run: \
+                    "Files cannot be locked now: {}. Existing locks still hold. If a voter is gone for good, an owner can run: \
                      syncctl voters auto --force",
                     missing_voters(&locks)
                 ),
