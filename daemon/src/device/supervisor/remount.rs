@@ -21,7 +21,7 @@ pub(super) async fn wait(options: Options, mut status: watch::Receiver<Arc<Statu
             .map(|table| table.above(&options.folder))
             .unwrap_or_default()
     };
-    let known = mounts();
+    let mut known = mounts();
     while status.wait_for(|it| it.failure.is_some()).await.is_ok() {
         if mounts().iter().any(|mount| !known.contains(mount)) {
             let options = options.clone();
@@ -33,6 +33,10 @@ pub(super) async fn wait(options: Options, mut status: watch::Receiver<Arc<Statu
             }
         }
         sleep(POLL).await;
+        if status.borrow().failure.is_none() {
+            // The same file system came back, and the run has recovered by itself.
+            known = mounts();
+        }
     }
     std::future::pending::<()>().await;
 }
