@@ -145,6 +145,31 @@ fn patterns_and_withheld_files_outlast_the_loss_of_either_copy() -> Result<()> {
 }
 
 #[test]
+fn restoring_a_backup_ends_no_later_pattern() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let (folder, backup) = (group[0].folder(), group[0].folder().with_extension("backup"));
+    let copy = |from, to| {
+        std::process::Command::new("cp")
+            .arg("-aT")
+            .args([from, to])
+            .status()
+    };
+    group[0].ctl_ok(["ignore", "add", "*.iso"])?;
+    group[0].stop()?;
+    ensure!(copy(&folder, &backup)?.success());
+    group[0].start()?;
+    group[0].wait_in_sync()?;
+    group[0].ctl_ok(["ignore", "add", "/private/"])?;
+    group[0].write("private/tax", "secret")?;
+    expect_private(&mut group, 0, &["private"])?;
+    group[0].stop()?;
+    ensure!(copy(&backup, &folder)?.success());
+    group[0].start()?;
+    group[0].wait_in_sync()?;
+    expect_private(&mut group, 0, &["private"])
+}
+
+#[test]
 fn rules_apply_to_the_burst_that_they_end() -> Result<()> {
     let mut group = Group::of(2)?;
     exchange(&mut group, 0, 1, "first")?;
