@@ -15,6 +15,7 @@ pub(crate) mod health;
 pub(crate) mod history;
 pub mod hooks;
 pub(crate) mod ledger;
+pub(crate) mod missing;
 pub mod progress;
 pub(crate) mod samba;
 pub(crate) mod tasks;

@@ -60,10 +60,12 @@ impl Kind {
         }
     }
 
-    /// Classifies one of a folder's findings. A missing disk and the failure that it causes are one problem.
+    /// Classifies one of a folder's findings. A failed folder is one problem, with its missing disk and its stuck paths.
     #[must_use]
     pub fn among(finding: &Finding, all: &[Finding]) -> Self {
-        if finding.code == "DISK_UNAVAILABLE" && all.iter().any(|it| it.code == "FOLDER_FAILED") {
+        if matches!(&*finding.code, "DISK_UNAVAILABLE" | "PATH_STUCK")
+            && all.iter().any(|it| it.code == "FOLDER_FAILED")
+        {
             return Self::Information;
         }
         Self::of(finding)

@@ -195,7 +195,7 @@ const DAEMON_LAYERS: Layers = &[
 
 /// The modules of the daemon's `sync`.
 const SYNC_LAYERS: Layers = &[
-    &["progress", "health", "adapters", "samba"],
+    &["progress", "health", "adapters", "samba", "missing"],
     &["api"],
     &["history", "ledger", "documents", "hooks"],
     &["tasks"],

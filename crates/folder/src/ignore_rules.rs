@@ -213,6 +213,12 @@ impl RuleSource {
         Self { withholds, ..self }
     }
 
+    /// Returns the folder whose patterns these are.
+    #[must_use]
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     fn file(&self) -> PathBuf {
         own_dir::resolve(&self.folder, IGNORE_FILE)
     }

@@ -111,10 +111,7 @@ pub enum ScanError {
     #[error(transparent)]
     Io(#[from] PathError),
     /// The folder is not the one that was opened, or has moved, so nothing found in it is valid.
-    #[error(
-        "The folder was moved, replaced or unmounted. Sync resumes when it is put back or its disk is mounted. \
-         To use a new path or a restored copy, run: syncctl folder move NAME PATH"
-    )]
+    #[error("The folder was moved, replaced or unmounted")]
     RootChanged,
     /// The folder is in its place, but the daemon's own directory is missing.
     #[error("The directory .p2p-sync was deleted; restart the daemon to recreate it")]

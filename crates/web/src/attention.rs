@@ -73,6 +73,10 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
     let mood = mood(finding);
     let text = match remedy {
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
+        // Such a message ends with its own advice.
+        _ if finding.code == "FOLDER_FAILED" && finding.message.contains(" resumes ") => {
+            finding.message.clone()
+        }
         _ => sentence(finding),
     };
     let button = html! {

@@ -11,7 +11,7 @@ use super::admin::{MEMBERS, SETTINGS};
 use super::dashboard::DASHBOARD;
 use super::folders::{Folders, List};
 use super::frame::Reply;
-use super::query::Query;
+use super::query::{Query, encoded};
 use super::sessions::Visitor;
 use super::{adding, invites, sync_settings, ui};
 
@@ -137,9 +137,15 @@ impl Subject<'_> {
 
     fn move_fields(&self, entered: &Query) -> Markup {
         if self.has_failed() {
+            let last = Query::parse(format!("path={}", encoded(&self.folder.path)).as_bytes());
+            let entered = if entered.get("path").is_some() {
+                entered
+            } else {
+                &last
+            };
             return html! {
                 p { "The folder was last at " strong { (escape(&self.folder.path)) } "." }
-                (adding::path_field("Where it is now", entered, "If you restored it from a backup to the same place, enter that path."))
+                (adding::path_field("Where it is now", entered, "Keep this path if you restored a copy here. Its outdated files are updated, and additional ones are shared."))
                 (ui::submit("Use this directory", &self.visitor.at("/")))
             };
         }

@@ -25,6 +25,7 @@ use crate::config::paths::states;
 use crate::daemon::has_synced_files;
 use crate::support::systemd;
 use crate::sync::api::{ControlError, other_members};
+use crate::sync::missing::has_entries;
 
 /// How long a folder may take to stop before a command gives up on it.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);
@@ -278,6 +279,8 @@ impl Device {
                 rename(&old, &to)?;
             } else if states::is_read_only(old.state_dir()) {
                 rebind = accept_read_only(&old, &to)?;
+            } else if is_replaced {
+                rebind = accept_replacement(&old)?;
             }
             if is_replaced {
                 return Ok(());
@@ -308,12 +311,12 @@ impl Device {
         let id = states::id_of_state(plan.state_dir());
         let settings = locked(&self.settings).clone();
         plan::check_place(&to, &settings, &others, id.as_deref())?;
-        if states::is_read_only(plan.state_dir()) {
+        if is_replaced || states::is_read_only(plan.state_dir()) {
             return Ok((to, true));
         }
         let is_at = |path: &Path| states::belongs_to(plan.state_dir(), path);
         let (name, from, place) = (&plan.name, plan.path().display(), to.display());
-        if !is_replaced && to.starts_with(plan.path()) && is_at(plan.path()) {
+        if to.starts_with(plan.path()) && is_at(plan.path()) {
             return refused(format!("Cannot move {name} into itself; it is at {from}"));
         }
         if is_at(&to) {
@@ -324,7 +327,7 @@ impl Device {
                 "The folder {name} is neither at {from} nor at {place}; is its disk mounted?"
             ));
         }
-        if to.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+        if has_entries(&to) {
             return refused(format!(
                 "Cannot move {name} to {place}: the directory is not empty"
             ));
@@ -439,14 +442,35 @@ fn accept_read_only(plan: &Plan, to: &Path) -> Result<bool, FolderError> {
     if states::recognises(plan.state_dir(), to) == Some(true) {
         return Ok(false);
     }
-    let has_entries = to.read_dir().is_ok_and(|mut entries| entries.next().is_some());
-    if has_entries && (to == plan.path() || has_synced_files(plan.state_dir(), to)) {
+    if has_entries(to) && (to == plan.path() || has_synced_files(plan.state_dir(), to)) {
         return Ok(true);
     }
     refused(format!(
         "{} lacks most of the files of {}\nThe folder is read-only, so first mount it there, or copy it with: cp -aT",
         to.display(),
         plan.name
+    ))
+}
+
+/// Checks the directory at a failed folder's own path, and returns whether it must be rebound: a copy may lack `.p2p-sync`.
+fn accept_replacement(plan: &Plan) -> Result<bool, FolderError> {
+    let (state, path) = (plan.state_dir(), plan.path());
+    if states::belongs_to(state, path) || states::is_same_directory(state, path) {
+        return Ok(false);
+    }
+    if !has_entries(path) {
+        return refused(format!(
+            "{} is missing or empty; is its disk mounted?",
+            path.display()
+        ));
+    }
+    if states::id_of_folder(path).is_none() && has_synced_files(state, path) {
+        return Ok(true);
+    }
+    refused(format!(
+        "{} is not a copy of this folder: it belongs to another one, or most files are missing or have other dates. \
+         Restore it with its dates, or with its hidden directory .p2p-sync",
+        path.display()
     ))
 }
 

@@ -351,11 +351,8 @@ impl Supervisor {
             DaemonError::PrivateTmp { .. } => (chain.clone(), None),
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
-                let why = format!(
-                    "{} is missing or was replaced. Sync resumes when it is put back or its disk is mounted. If it was moved, \
-                     run: syncctl folder move {name} NEW_PATH",
-                    folder.display()
-                );
+                let advice = crate::sync::missing::advice(folder, name);
+                let why = format!("{} is missing or was replaced. {advice}", folder.display());
                 (why, None)
             }
             _ => (

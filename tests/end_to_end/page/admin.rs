@@ -148,3 +148,37 @@ fn a_folder_that_vanishes_is_one_problem_and_a_restored_copy_can_be_located() ->
     fs::write(work.join("found.txt"), "found")?;
     until("the file", || Ok(dir(&ben, "work").join("found.txt").exists()))
 }
+
+#[test]
+fn a_copy_without_the_hidden_directory_is_accepted_but_other_files_are_not() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let (work, backup, bens) = (dir(&anna, "work"), dir(&anna, "backup"), dir(&ben, "work"));
+    anna.ctl_ok(["folder", "add", text(&work)])?;
+    share(&anna, &ben, "work")?;
+    anna.ctl_ok(["--folder", "work", "ignore", "add", "secret"])?;
+    for name in ["a", "b", "lost"] {
+        fs::write(work.join(name), name)?;
+        until(name, || Ok(bens.join(name).exists()))?;
+    }
+    fs::rename(&work, &backup)?;
+    fs::create_dir(&work)?;
+    fs::write(work.join("secret"), "secret")?;
+    let browser = Browser::open(&anna)?;
+    browser.wait_for("/folder/work/", "Another directory is in its place")?;
+    let refusal = anna.ctl(["folder", "move", "work", text(&work)])?.stderr;
+    ensure!(
+        refusal.contains("is not a copy") && !work.join(".p2p-sync").exists(),
+        "{refusal}"
+    );
+
+    for name in ["a", "b"] {
+        fs::rename(backup.join(name), work.join(name))?;
+    }
+    anna.ctl_ok(["folder", "move", "work", text(&work)])?;
+    fs::write(work.join("zzz"), "new")?;
+    until("both files", || {
+        Ok(work.join("lost").exists() && bens.join("zzz").exists())
+    })?;
+    ensure!(bens.join("lost").exists() && !bens.join("secret").exists());
+    Ok(())
+}

@@ -326,7 +326,13 @@ impl ScanWorker {
     /// Reports once that the folder cannot be scanned, and tries again soon: it may be mounted again by then.
     fn failed(&mut self, error: &ScanError) {
         self.root_lost = matches!(error, ScanError::RootChanged | ScanError::OwnDirGone);
-        let text = p2p_sync_folder::error_chain(error);
+        let text = match error {
+            ScanError::RootChanged => format!(
+                "{error}. {}",
+                crate::sync::missing::advice(self.source.folder(), "NAME")
+            ),
+            _ => p2p_sync_folder::error_chain(error),
+        };
         if self.failed {
             debug!(error = %text, "Still cannot scan the folder");
         } else {
