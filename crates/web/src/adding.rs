@@ -239,7 +239,7 @@ pub(super) async fn join_here(
     let mut error = None;
     if let Some(form) = form {
         let joined = async {
-            let patterns = ignoring::initial_patterns(folders, visitor, form, &folder.path)?;
+            let patterns = ignoring::initial_patterns(visitor, form, &folder.path).await?;
             join(folders, &folder.name, ticket_of(form)?, patterns).await
         };
         match joined.await {
@@ -288,7 +288,7 @@ pub(super) async fn add(
         for_join: ticket.is_some(),
         ticket: ticket.unwrap_or_default(),
     };
-    let patterns = ignoring::initial_patterns(folders, visitor, form, &request.path)?;
+    let patterns = ignoring::initial_patterns(visitor, form, &request.path).await?;
     let is_meant = |folder: &&v1::Folder| {
         Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
     };

@@ -40,6 +40,11 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         ),
         HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
         SETTINGS => ("Settings", SETTINGS, settings::view(site, visitor).await),
+        "/ignore/remove" => (
+            "Remove an ignore rule",
+            SETTINGS,
+            ignoring::removal(site, visitor, query).await,
+        ),
         "/prune" => (
             "Delete old versions",
             SETTINGS,

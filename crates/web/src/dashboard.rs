@@ -127,7 +127,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                     (ui::empty("folder", "Nothing is synced yet",
                         "Add a directory of this device, or join a folder with an invite from another device."))
                 } @else {
-                    ul.rows { @for row in rows { (row.view(rows.len() <= MAX_EXPANDED)) } }
+                    ul.rows { @for row in rows { (row.view(list, rows.len() <= MAX_EXPANDED)) } }
                 }
             }
             div {
@@ -197,7 +197,7 @@ impl Row<'_> {
         found.cloned().chain(hung).map(|it| (self, it)).collect()
     }
 
-    fn view(&self, is_expanded: bool) -> Markup {
+    fn view(&self, list: &List, is_expanded: bool) -> Markup {
         let (mood, state) = self.report.verdict();
         let now = self.now();
         // Beside an error, "Up to date" could mislead.
@@ -218,7 +218,7 @@ impl Row<'_> {
         let details = html! {
             @if let Some(now) = now {
                 @if now.is_loaded() {
-                    @let table = html! { dl.facts { (facts::of_folder(&self.visitor, self.folder, now)) } };
+                    @let table = html! { dl.facts { (facts::of_folder(&self.visitor, list, self.folder, now)) } };
                     @if is_expanded { (table) }
                     @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(self.folder, now)) } (table) } }
                 }
@@ -243,7 +243,7 @@ impl Row<'_> {
 /// Returns why a path is stuck.
 fn last_error(now: &Now) -> Option<String> {
     let folder = now.folder();
-    let stuck = folder.stuck.first()?;
+    let stuck = folder.stuck.first().filter(|_| folder.failure.is_empty())?;
     Some(format!(
         "{}: {}",
         escape(&stuck.path),

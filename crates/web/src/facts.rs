@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, device_text, escape, escape_line, role, size};
+use p2p_sync_proto::words::{counted, device_text, escape, escape_line, number, role, size};
 
 use super::adding::MODES;
 use super::admin::{LOCKS, SETTINGS};
@@ -13,13 +13,13 @@ use super::folders::List;
 use super::frame::QUESTIONS;
 use super::now::Now;
 use super::sessions::Visitor;
-use super::{backlog, time, ui};
+use super::{backlog, storage, time, ui};
 
 /// Items of a list that are named; the rest is counted.
 const MAX_NAMED: usize = 5;
 
 /// Returns the entries of a `dl`.
-pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Markup {
+pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now: &Now) -> Markup {
     let folder = now.folder();
     let mode = MODES.iter().find(|(mode, ..)| *mode == listed.mode());
     let is_removed = folder.state() == v1::FolderState::Removed;
@@ -35,7 +35,7 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
             dd {
                 (amount(facts.local.0, facts.local.1))
                 @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "item is", "items are")) " missing" }
-                @if !folder.left_out.is_empty() { " (" a href=(visitor.at("/directories")) { "not all directories" } ")" }
+                @if let Some(dirs) = left_out(now) { " (without " a href=(visitor.at("/directories")) { (dirs) } ")" }
                 @else if facts.local.0 < facts.files && now.is_settled() && folder.files_needed == 0 {
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
                 }
@@ -57,6 +57,9 @@ pub(super) fn of_folder(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Ma
         @if let Some(unsent) = unsent(now) { dt { "Not confirmed" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
         @if let Some((_, mode, _)) = mode.filter(|_| !is_removed) { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
+        @if let Some(kept) = list.device.retention.get(&listed.name) {
+            dt { "Old versions" } dd { a href=(visitor.at(SETTINGS)) { "Kept for up to " (storage::period(kept.as_secs())) } }
+        }
         dt { "Role" } dd { (role(now.status.role()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
         dt { "Shared with" } dd { (members(now)) }
         @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
@@ -76,8 +79,12 @@ pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
     html! {
         @if let Some(facts) = &now.facts {
             @if facts.local == (facts.files, facts.bytes) { (amount(facts.files, facts.bytes)) }
-            @else { (amount(facts.local.0, facts.local.1)) " here, of " (size(facts.bytes)) }
+            @else { (number(facts.local.0)) " of " (counted(facts.files, "file", "files")) " here, " (size(facts.local.1)) }
             " \u{b7} "
+        }
+        @if let Some(dirs) = left_out(now) { "Without " (dirs) " \u{b7} " }
+        @if let Some(count @ 1..) = now.facts.as_ref().map(|it| it.ignore_patterns.len() as u64) {
+            (counted(count, "ignore rule", "ignore rules")) " \u{b7} "
         }
         @if let Some((_, mode, _)) = one_way { (mode) " \u{b7} " }
         (members(now))
@@ -137,11 +144,18 @@ pub(super) fn listen_addresses(status: &v1::Status) -> Option<String> {
     (!all.is_empty()).then(|| Vec::from_iter(all).join(", "))
 }
 
+fn left_out(now: &Now) -> Option<String> {
+    abridged(now.folder().left_out.iter().map(|path| escape(path)))
+}
+
 fn amount(files: u64, bytes: u64) -> String {
     format!("{}, {}", counted(files, "file", "files"), size(bytes))
 }
 
 fn members(now: &Now) -> String {
+    if now.folder().state() == v1::FolderState::Failed && now.progress.devices.is_empty() {
+        return "Members unknown while stopped".to_owned();
+    }
     if now.folder().state() == v1::FolderState::Removed {
         return "No longer shared".to_owned();
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use p2p_sync_daemon_api::status::with_reason;
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -55,13 +55,6 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         patterns: Vec<String>,
     ) -> Result<v1::Folder, Status>;
 
-    /// Returns the ignore rules that match nothing in a directory with entries. Fails if one is invalid.
-    fn unmatched_rules(
-        &self,
-        dir: Request<&std::path::Path>,
-        patterns: &[String],
-    ) -> Result<Vec<String>, Status>;
-
     /// Returns the last mode of the shared or one-way folder that a request would resume, if any; `Unspecified` if unknown.
     fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<v1::FolderMode>, Status>;
 
@@ -80,6 +73,8 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
 pub struct DeviceInfo {
     /// By folder name.
     pub labels: BTreeMap<String, String>,
+    /// How long old versions are kept, by folder name.
+    pub retention: BTreeMap<String, Duration>,
     /// `light`, `dark`, or empty to follow the browser.
     pub theme: String,
     pub started_at: Option<SystemTime>,

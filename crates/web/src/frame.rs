@@ -5,7 +5,7 @@ use std::path::Path;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderValue, Response};
+use axum::http::{HeaderValue, Response, StatusCode};
 use maud::{DOCTYPE, Markup, html};
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::folder_hash;
@@ -244,7 +244,11 @@ pub(super) fn plain(title: &str, content: &Markup) -> Response<Body> {
 
 /// Returns why there is no answer.
 pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
-    let title = refusal.status.canonical_reason().unwrap_or("Error");
+    let title = match refusal.status {
+        // Its standard name would suggest a conflict between files.
+        StatusCode::CONFLICT => "Not possible now",
+        status => status.canonical_reason().unwrap_or("Error"),
+    };
     let content = html! {
         p { (ui::message(&refusal.why)) }
         p { a href="/" { "Go to the overview" } }

@@ -1,21 +1,32 @@
 //! Lists, adds and removes ignore rules, and releases withheld entries.
 
+mod matches;
+
 use std::ffi::OsStr;
 use std::path::Path;
+use std::time::Duration;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::caller::require_own_user;
+use p2p_sync_folder::ignore_rules;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
 use p2p_sync_proto::words::{counted, escape, escape_line};
 use tonic::{Request, Status};
 
+use self::matches::Matches;
 use super::adding::as_user;
-use super::folders::Folders;
+use super::admin::SETTINGS;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, ui};
 
 pub(super) const NOT_WITHDRAWN: &str = "A new rule does not hide files that were already scanned: members still get them, even if they join later.";
+
+const SPELLING: &str = "letter case matters, and a [ in a name is written \\[";
+/// How long the folder is searched for the settings page, and for a form.
+const PAGE_SEARCH: Duration = Duration::from_millis(300);
+const FORM_SEARCH: Duration = Duration::from_secs(2);
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = site
@@ -24,6 +35,8 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         .await?;
     let is_built_in = |pattern: &v1::IgnorePattern| pattern.source() == IgnoreSource::BuiltIn;
     let (built_in, own): (Vec<_>, Vec<_>) = listed.into_inner().patterns.into_iter().partition(is_built_in);
+    let texts = own.iter().map(|it| it.text.clone()).collect();
+    let counts = matches::count(site.rpcs.root(), texts, PAGE_SEARCH).await;
     let withheld = site
         .rpcs
         .list_withheld(Request::new(v1::ListWithheldRequest {}))
@@ -45,7 +58,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         @if !own.is_empty() {
             table {
                 thead { tr { th { "Rule" } th { "Applies to" } th { span.unseen { "Action" } } } }
-                tbody { @for pattern in &own { (row(visitor, pattern)) } }
+                tbody { @for (pattern, found) in own.iter().zip(counts) { (row(visitor, pattern, found)) } }
             }
         }
         (visitor.form("/ignore", &fields))
@@ -93,20 +106,20 @@ pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status
     })
 }
 
-fn row(visitor: &Visitor, pattern: &v1::IgnorePattern) -> Markup {
+fn row(visitor: &Visitor, pattern: &v1::IgnorePattern, found: Matches) -> Markup {
     let is_group = pattern.source() == IgnoreSource::Group;
     let text = escape_line(pattern.text.as_bytes());
     let action = link("/ignore/remove", "pattern", pattern.text.as_bytes());
     let action = link(&action, "group", if is_group { b"1" } else { b"0" });
     html! {
         tr {
-            td { code { (text) } }
+            td { code { (text) } br; span.faint { "matches " (found.text()) " here" } }
             td.nowrap { @if is_group { "All devices" } @else { "This device" } }
             td.right {
                 @if pattern.source() == IgnoreSource::Configuration {
                     span.faint { "configured" }
                 } @else {
-                    (visitor.form(&action, &html! { button.quiet aria-label={ "Remove " (text) } { "Remove" } }))
+                    a.button.quiet href=(visitor.at(&action)) aria-label={ "Remove " (text) } { "Remove\u{2026}" }
                 }
             }
         }
@@ -130,8 +143,7 @@ pub(super) fn initial_field(entered: &Query) -> Markup {
 }
 
 /// Returns the rules of [`initial_field`]. A likely mistake is refused, because a warning would come after the files are published.
-pub(super) fn initial_patterns(
-    folders: &Folders,
+pub(super) async fn initial_patterns(
     visitor: &Visitor,
     form: &Query,
     folder: &[u8],
@@ -145,9 +157,20 @@ pub(super) fn initial_patterns(
     if patterns.is_empty() || form.number("unmatched") == 1 {
         return Ok(patterns);
     }
-    let mut unmatched = folders
-        .service()?
-        .unmatched_rules(as_user(visitor, folder), &patterns)?;
+    require_own_user(&as_user(visitor, ()), "search directories")?;
+    patterns
+        .iter()
+        .try_for_each(|pattern| ignore_rules::check(pattern))
+        .map_err(|why| Status::invalid_argument(format!("Invalid ignore rule: {why}")))?;
+    let with_all = [&patterns[..], &["*".to_owned()]].concat();
+    let mut found = matches::count(folder.to_owned(), with_all, FORM_SEARCH).await;
+    let is_empty = found.pop().is_some_and(|all| all.is_empty() && all.is_complete);
+    let mut unmatched: Vec<String> = patterns
+        .iter()
+        .zip(found)
+        .filter(|(text, found)| !is_empty && found.is_empty() && !text.starts_with('!'))
+        .map(|(text, _)| text.clone())
+        .collect();
     if unmatched.is_empty() {
         // An empty directory has nothing to compare with.
         unmatched.extend(patterns.iter().filter(|it| doubt(it, folder).is_some()).cloned());
@@ -155,7 +178,7 @@ pub(super) fn initial_patterns(
     let hint = unmatched
         .iter()
         .find_map(|pattern| doubt(pattern, folder))
-        .unwrap_or("letter case matters, and a [ in a name is written \\[");
+        .unwrap_or(SPELLING);
     match unmatched
         .into_iter()
         .reduce(|all, rule| format!("{all} or {rule}"))
@@ -197,14 +220,50 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     let pattern = form.text("pattern");
     let text = escape_line(pattern.as_bytes());
     let doubt = doubt(&pattern, &site.rpcs.root());
-    Ok(match change(site, form, vec![pattern], Vec::new()).await? {
+    let is_new = change(site, form, vec![pattern.clone()], Vec::new()).await?;
+    let found = matches_of(site, pattern).await;
+    Ok(match is_new {
         true if doubt.is_some() => ui::warning(&format!(
             "Added the rule {text}, but it may match nothing: {}.",
             doubt.unwrap_or_default()
         )),
-        true => format!("Added the rule {text}"),
+        true if found.is_empty() && found.is_complete => ui::warning(&format!(
+            "Added the rule {text}, but it matches nothing here yet ({SPELLING})."
+        )),
+        true => format!("Added the rule {text}, which matches {} here.", found.text()),
         false => format!("The rule {text} already exists."),
     })
+}
+
+async fn matches_of(site: &Site, pattern: String) -> Matches {
+    matches::count(site.rpcs.root(), vec![pattern], FORM_SEARCH)
+        .await
+        .pop()
+        .unwrap_or_default()
+}
+
+/// Shows what removing a rule would share.
+pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Markup {
+    let pattern = query.get("pattern").unwrap_or_default();
+    let found = matches_of(site, String::from_utf8_lossy(pattern).into_owned()).await;
+    let fields = html! {
+        ul.effects {
+            li { "The rule " code { (escape_line(pattern)) } " matches " strong { (found.text()) } " on this device." }
+            @if pattern.starts_with(b"!") {
+                li { "Matching files stop syncing if another rule ignores them." }
+            } @else {
+                li { "Unless another rule ignores them, matching files sync again. " strong { "All members can then read them." } }
+                li { "Adding the rule again does not take them back." }
+            }
+        }
+        (ui::confirm("Remove rule", &visitor.at(SETTINGS)))
+    };
+    let action = link(
+        &link("/ignore/remove", "pattern", pattern),
+        "group",
+        query.text("group").as_bytes(),
+    );
+    ui::dialog("Remove an ignore rule", None, &visitor.form(&action, &fields))
 }
 
 pub(super) async fn remove(site: &Site, query: &Query) -> Result<String, Status> {

@@ -57,6 +57,20 @@ const PHRASES: &[(&str, &str)] = &[
     ),
     ("entry is unexpectedly", "item is unexpectedly"),
     ("entries are unexpectedly", "items are unexpectedly"),
+    (
+        "still mounted, run: syncctl resume",
+        "still mounted, choose Resume",
+    ),
+    (
+        "The journal failed: ",
+        "The folder's disk does not accept changes: ",
+    ),
+    ("path differs from the group", "item differs on other devices"),
+    ("paths differ from the group", "items differ on other devices"),
+    (
+        "differs from the group's version (this folder is send-only)",
+        "another device's change is not applied, because this folder is send-only",
+    ),
     ("path cannot be synced", "item cannot be synced"),
     ("paths cannot be synced", "items cannot be synced"),
     (

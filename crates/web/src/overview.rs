@@ -75,7 +75,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                     dl.facts {
                         @if list.label(listed) != listed.name { dt { "In commands" } dd { (listed.name) } }
                         dt { "Path" } dd { (escape(&folder.path)) }
-                        @if now.is_loaded() { (facts::of_folder(visitor, listed, now)) }
+                        @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
                     }
                 }
                 (facts::of_device(list, &[now]))
@@ -219,7 +219,7 @@ fn stuck(folder: &v1::FolderStatus) -> Markup {
     let shown = folder.stuck.iter().take(MAX_ROWS);
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
     html! {
-        @if folder.stuck_total > 0 {
+        @if folder.stuck_total > 0 && folder.failure.is_empty() {
             section.attention #stuck {
                 h2 { (stuck_paths(folder)) }
                 ul.effects {

@@ -12,16 +12,20 @@ use super::{Site, ui};
 
 const DAY: u64 = 24 * 3_600;
 
+pub(super) fn period(seconds: u64) -> String {
+    match seconds.is_multiple_of(DAY) {
+        true => counted(seconds / DAY, "day", "days"),
+        false => span(seconds),
+    }
+}
+
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let usage = site
         .rpcs
         .get_version_usage(Request::new(v1::GetVersionUsageRequest {}))
         .await?
         .into_inner();
-    let kept = match usage.keep_seconds {
-        seconds if seconds.is_multiple_of(DAY) => counted(seconds / DAY, "day", "days"),
-        seconds => span(seconds),
-    };
+    let kept = period(usage.keep_seconds);
     let kinds = [
         ("Intermediate saves", usage.intermediate),
         ("Previous versions", usage.previous),

@@ -1,57 +1,19 @@
 //! Checks and writes a folder's ignore rules before it starts, because a file that was scanned once cannot be withdrawn.
 
-use std::collections::VecDeque;
-use std::fs::{self, DirBuilder};
-use std::path::Path;
+use std::fs::DirBuilder;
 
-use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
-use p2p_sync_folder::ignore_rules::{self, RuleSource, Rules};
-use p2p_sync_platform::ext::{DirBuilderExt as _, OsStrExt as _};
+use p2p_sync_folder::ignore_rules::{self, RuleSource};
+use p2p_sync_platform::ext::DirBuilderExt as _;
 
 use super::FolderError;
 use super::plan::Plan;
-
-/// The entries that are searched for matches while a form waits.
-const MAX_SEARCHED: usize = 100_000;
 
 pub(super) fn check(patterns: &[String]) -> Result<(), FolderError> {
     patterns
         .iter()
         .try_for_each(|pattern| ignore_rules::check(pattern))
         .map_err(|why| FolderError::Refused(format!("Invalid ignore rule: {why}")))
-}
-
-/// Returns the patterns for which no entry was found; none if the directory has nothing to publish.
-pub(super) fn unmatched(folder: &Path, patterns: &[String]) -> Vec<String> {
-    let ignoring = patterns.iter().filter(|text| !text.starts_with('!'));
-    let mut left: Vec<_> = ignoring.map(|text| (text, Rules::of(text))).collect();
-    let (mut dirs, mut searched) = (VecDeque::from([folder.to_owned()]), 0);
-    while let Some(dir) = dirs
-        .pop_front()
-        .filter(|_| !left.is_empty() && searched < MAX_SEARCHED)
-    {
-        for entry in fs::read_dir(dir)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .take(MAX_SEARCHED)
-        {
-            let (full, is_dir) = (entry.path(), entry.file_type().is_ok_and(|kind| kind.is_dir()));
-            if let Ok(inside) = full.strip_prefix(folder)
-                && let Ok(path) = RelPath::parse(inside.as_os_str().as_bytes())
-                && !path.is_own()
-            {
-                searched += 1;
-                left.retain(|(_, rule)| !rule.as_ref().is_ok_and(|rule| rule.matches(&path, is_dir)));
-                dirs.extend(is_dir.then_some(full));
-            }
-        }
-    }
-    left.into_iter()
-        .filter(|_| searched > 0)
-        .map(|(text, _)| text.clone())
-        .collect()
 }
 
 /// Adds patterns to this device's rules. Fails unless all of them apply afterwards.

@@ -1,14 +1,14 @@
 //! The calls to the device that only the web UI makes.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+
 use std::sync::Arc;
 
 use p2p_sync_daemon_web::{DeviceInfo, FolderSource, Site};
 use p2p_sync_proto::v1;
 
 use super::rpc::{FolderRpcs, MODES, addition};
-use super::{initial_rules, locked, plan};
+use super::{locked, plan};
 use crate::config::folders::{check_name, name_for};
 
 #[tonic::async_trait]
@@ -75,18 +75,6 @@ impl FolderSource for FolderRpcs {
         Ok(self.describe(&device, &folder, Some(&*folder.status().await)))
     }
 
-    fn unmatched_rules(
-        &self,
-        dir: tonic::Request<&Path>,
-        patterns: &[String],
-    ) -> Result<Vec<String>, tonic::Status> {
-        crate::control::require_own_user(&dir, "search directories")?;
-        initial_rules::check(patterns)?;
-        Ok(tokio::task::block_in_place(|| {
-            initial_rules::unmatched(dir.get_ref(), patterns)
-        }))
-    }
-
     fn resumed_mode(
         &self,
         request: tonic::Request<v1::AddFolderRequest>,
@@ -114,6 +102,17 @@ impl FolderSource for FolderRpcs {
         let device = self.device.upgrade()?;
         let folders = device.folders().into_iter();
         Some(DeviceInfo {
+            retention: folders
+                .clone()
+                .map(|it| {
+                    (
+                        it.plan.name.clone(),
+                        locked(&it.reloaded)
+                            .as_ref()
+                            .map_or(it.plan.settings.keep_versions, |now| now.retention.keep),
+                    )
+                })
+                .collect(),
             labels: folders
                 .map(|it| (it.plan.name.clone(), it.plan.label().to_owned()))
                 .collect(),

@@ -96,3 +96,26 @@ fn the_history_names_a_former_member() -> Result<()> {
     })
     .map(drop)
 }
+
+#[test]
+fn a_rule_says_how_many_files_it_matches() -> Result<()> {
+    let anna = Device::started("anna")?;
+    for file in ["Tax/a", "Tax/2025/b", "other"] {
+        anna.write(file, "text")?;
+    }
+    anna.wait_in_sync()?;
+    let browser = Browser::open(&anna)?;
+    for (rule, notice) in [
+        ("/tax/", "matches nothing here yet"),
+        ("/Tax/", "which matches 2 files"),
+    ] {
+        let page = browser.answer("/ignore", &format!("pattern={rule}"))?;
+        ensure!(page.contains(notice), "{page}");
+    }
+    let page = browser.get("/ignore/remove?pattern=/Tax/")?;
+    ensure!(
+        page.contains("2 files") && anna.ctl_ok(["ignore", "list"])?.contains("/Tax/"),
+        "{page}"
+    );
+    Ok(())
+}

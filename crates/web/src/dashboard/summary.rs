@@ -46,7 +46,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
         ),
         (
             "Not shared yet",
-            folders(|now| now.progress.elsewhere() == Elsewhere::Alone),
+            folders(|now| now.progress.elsewhere() == Elsewhere::Alone).filter(|_| problems == 0),
         ),
         ("Not yet confirmed by any device", listed(unsent.collect())),
         (
