@@ -219,6 +219,14 @@ impl RuleSource {
         &self.folder
     }
 
+    /// Records that the folder was restored, so that the patterns which it lacks do not count as removed by the user.
+    ///
+    /// # Errors
+    /// Those of the file system.
+    pub fn note_restore(&self) -> std::io::Result<()> {
+        self.backup.as_deref().map_or(Ok(()), backup::start_generation)
+    }
+
     fn file(&self) -> PathBuf {
         own_dir::resolve(&self.folder, IGNORE_FILE)
     }
@@ -284,6 +292,13 @@ impl RuleSource {
         let mut rules = self
             .compile(text, &own)?
             .united_with(others.into_iter().collect::<Result<_, _>>()?);
+        if let Some(copy) = &self.backup {
+            let generation = backup::generation(copy).map_err(|source| failed(copy, source))?;
+            // The engine accepts any change from an empty configuration as an edit.
+            if generation > 0 || self.configuration.as_os_str().is_empty() {
+                rules.sources.configuration.push(generation.to_string());
+            }
+        }
         rules.sources.group_file = Some(ContentHash::of(text));
         rules.sources.group_versions = stored.into_keys().collect();
         let unescaped = rules.unescaped_paths(&self.folder);

@@ -114,7 +114,10 @@ pub enum ScanError {
     #[error("The folder was moved, replaced or unmounted")]
     RootChanged,
     /// The folder is in its place, but the daemon's own directory is missing.
-    #[error("The directory .p2p-sync was deleted; restart the daemon to recreate it")]
+    #[error(
+        "The directory .p2p-sync was deleted. Confirm the folder's location to resume; restart the daemon to recreate it, or \
+         run: syncctl folder move NAME PATH"
+    )]
     OwnDirGone,
 }
 

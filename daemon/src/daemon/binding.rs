@@ -130,6 +130,13 @@ pub(super) fn bind(
         warn!("The directory .p2p-sync was deleted, along with all old versions; comparing all files");
     }
     if options.rebind || is_old || is_bare {
+        options
+            .ignore
+            .note_restore()
+            .map_err(|source| DaemonError::MakeDir {
+                path: options.state_dir.clone(),
+                source,
+            })?;
         store.forget_folder(Compare::Now)?;
     }
     let is_unsynced = states::is_unsynced(&options.state_dir);

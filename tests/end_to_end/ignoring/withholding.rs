@@ -145,12 +145,12 @@ fn patterns_and_withheld_files_outlast_the_loss_of_either_copy() -> Result<()> {
 }
 
 #[test]
-fn restoring_a_backup_ends_no_later_pattern() -> Result<()> {
+fn restoring_a_backup_withholds_what_later_patterns_ignored() -> Result<()> {
     let mut group = Group::of(2)?;
     let (folder, backup) = (group[0].folder(), group[0].folder().with_extension("backup"));
     let copy = |from, to| {
         std::process::Command::new("cp")
-            .arg("-aT")
+            .arg("-rT")
             .args([from, to])
             .status()
     };
@@ -165,8 +165,33 @@ fn restoring_a_backup_ends_no_later_pattern() -> Result<()> {
     group[0].stop()?;
     ensure!(copy(&backup, &folder)?.success());
     group[0].start()?;
-    group[0].wait_in_sync()?;
-    expect_private(&mut group, 0, &["private"])
+    expect_withheld(&mut group, 0, &["private"])
+}
+
+#[test]
+fn an_older_or_mistyped_pattern_file_withholds_and_a_later_edit_publishes() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "/one/", "/two/", "/three/"])?;
+    for file in ["one/a", "two/a", "three/a"] {
+        group[0].write(file, "secret")?;
+    }
+    expect_private(&mut group, 0, &["one", "two", "three"])?;
+    let put = |device: &Device, text: &str, time| {
+        let new = device.folder().with_extension("patterns");
+        fs::write(&new, text)?;
+        if let Some(time) = time {
+            fs::File::open(&new)?.set_modified(time)?;
+        }
+        fs::rename(new, device.path(IGNORE_FILE))?;
+        device.ctl_ok(["rescan"])
+    };
+    put(&group[0], "/two/\n/three/\n", Some(std::time::UNIX_EPOCH))?;
+    expect_withheld(&mut group, 0, &["one"])?;
+    put(&group[0], "/two[/\n/three/\n", None)?;
+    expect_withheld(&mut group, 0, &["one", "two"])?;
+    put(&group[0], "", None)?;
+    crate::folders::until("the file", || Ok(group[1].path("three/a").exists()))?;
+    expect_withheld(&mut group, 0, &["one", "two"])
 }
 
 #[test]

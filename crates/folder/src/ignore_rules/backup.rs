@@ -1,5 +1,7 @@
-//! Keeps a copy of this device's patterns outside the folder. Losing their file, as to `git clean -x`, is not an edit,
-//! and neither is getting an older file back from a backup.
+//! Keeps a copy of this device's patterns outside the folder. Losing their file, as to `git clean -x`, is not an edit.
+//!
+//! An older file that comes back, and an edit with a syntax error, apply as they are but start a new **generation**. The engine
+//! takes a change as consent only within one generation, and so withholds what these uncover.
 
 use std::fs::File;
 use std::io;
@@ -10,6 +12,9 @@ use p2p_sync_platform::ext::MetadataExt as _;
 
 use super::read_bounded;
 use crate::{saved_text, word_file};
+
+/// The file beside the copy that has the number of the generation.
+const GENERATION: &str = "ignore-generation";
 
 /// Several threads read the patterns, and would write the same temporary file.
 static WRITING: Mutex<()> = Mutex::new(());
@@ -25,28 +30,20 @@ pub(super) fn read(file: &Path, copy: Option<&Path>) -> io::Result<Vec<u8>> {
     if std::str::from_utf8(&decoded).is_err() || decoded.contains(&0) {
         return Ok([decoded, b"\n".to_vec(), saved_text::to_utf8(saved)].concat());
     }
+    let is_lost = text.is_empty() && !file.try_exists()?;
+    let (target, current) = if is_lost { (file, &saved) } else { (copy, &text) };
     if text == saved {
         return Ok(text);
     }
-    let current = if text.is_empty() && !file.try_exists()? {
-        saved
-    } else if is_older(file, copy) {
-        united(&decoded, &saved_text::to_utf8(saved))
-    } else {
-        text.clone()
-    };
-    let store = || {
-        if current != text {
-            word_file::write(file, &current)?;
-        }
-        word_file::write(copy, &current)?;
-        File::open(copy)?.set_modified(file.metadata()?.modified()?)
-    };
-    if let Err(error) = store() {
-        // The next reading tries again.
-        tracing::debug!(%error, path = %file.display(), "Cannot copy the ignore patterns");
+    if !is_lost && (is_older(file, copy) || has_new_error(&decoded, &saved_text::to_utf8(saved.clone()))) {
+        start_generation(copy)?;
     }
-    Ok(current)
+    let keep_time = |()| File::open(copy)?.set_modified(file.metadata()?.modified()?);
+    if let Err(error) = word_file::write(target, current).and_then(keep_time) {
+        // The next reading tries again.
+        tracing::debug!(%error, path = %target.display(), "Cannot copy the ignore patterns");
+    }
+    Ok(current.clone())
 }
 
 /// Returns whether the file was written before the version that was copied, and put in place after it. The copy has that version's
@@ -59,12 +56,25 @@ fn is_older(file: &Path, copy: &Path) -> bool {
     (file.mtime(), file.mtime_nsec()) < copied && copied <= (file.ctime(), file.ctime_nsec())
 }
 
-/// Adds the lines of an older file that can only ignore more.
-fn united(older: &[u8], newer: &[u8]) -> Vec<u8> {
-    let known: Vec<&[u8]> = newer.split(|byte| *byte == b'\n').collect();
-    let lines = older.split(|byte| *byte == b'\n');
-    let added = lines.filter(|line| !matches!(line, [] | [b'!' | b'#', ..]) && !known.contains(line));
-    added.chain([newer]).collect::<Vec<_>>().join(&b'\n')
+fn has_new_error(text: &[u8], before: &[u8]) -> bool {
+    let (text, before) = (String::from_utf8_lossy(text), String::from_utf8_lossy(before));
+    let mut patterns = text
+        .lines()
+        .filter(|line| !line.trim().is_empty() && !line.starts_with('#'));
+    patterns.any(|line| before.lines().all(|old| old != line) && super::check(line).is_err())
+}
+
+/// Returns the number of the current generation; the first is 0.
+pub(super) fn generation(copy: &Path) -> io::Result<u64> {
+    let text = read_bounded(&copy.with_file_name(GENERATION))?;
+    Ok(String::from_utf8_lossy(&text).parse().unwrap_or(0))
+}
+
+pub(super) fn start_generation(copy: &Path) -> io::Result<()> {
+    word_file::write(
+        &copy.with_file_name(GENERATION),
+        generation(copy)?.wrapping_add(1).to_string(),
+    )
 }
 
 #[cfg(test)]
@@ -75,20 +85,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_file_only_adds_patterns_unless_the_clock_was_set_back() {
+    fn every_file_applies_as_it_is_but_an_older_or_mistyped_one_starts_a_generation() {
         let dir = tempfile::tempdir().unwrap();
         let (file, copy) = (dir.path().join("ignore"), dir.path().join("copy"));
         let (now, day) = (SystemTime::now(), Duration::from_hours(24));
-        let put = |text: &str, time| {
+        for (text, time, expected) in [
+            ("*.key\n!a.key\n", now - day, 0),
+            ("/*\n!/Notes/\n", now - 2 * day, 1),
+            ("/Private[/\n", now, 2),
+            ("/Private[/\n\n# [\nb\n", now + day, 2),
+            // The clock was set back.
+            ("", now, 2),
+        ] {
             fs::write(&file, text).unwrap();
             File::open(&file).unwrap().set_modified(time).unwrap();
-            String::from_utf8(read(&file, Some(&copy)).unwrap()).unwrap()
-        };
-        put("a\n/private/\n", now - day);
-        assert_eq!(put("a\n!.env\nb\n", now - 2 * day), "b\na\n/private/\n");
-        assert_eq!(fs::read(&file).unwrap(), b"b\na\n/private/\n");
-        assert_eq!(put("a\n", now + day), "a\n");
-        assert_eq!(put("", now), "");
+            assert_eq!(read(&file, Some(&copy)).unwrap(), text.as_bytes());
+            assert_eq!(fs::read(&file).unwrap(), text.as_bytes());
+            assert_eq!(generation(&copy).unwrap(), expected, "{text}");
+        }
     }
 
     #[test]
