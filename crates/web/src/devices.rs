@@ -188,6 +188,13 @@ impl Standing {
                     @else { "Never connected to this device" }
                 }
                 @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Waiting for it" } dd { (self.unconfirmed()) } }
+                @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
+                    dt { "Last attempt" }
+                    dd {
+                        @if let Some(at) = error.time { (time::recent(at)) ", " }
+                        @if error.message.contains("Connection refused") { "p2p-sync is not listening at its address" } @else { "could not connect" }
+                    }
+                }
                 @if let Some(address) = &self.address { dt { "Address" } dd { (escape(address.as_bytes())) } }
                 @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
                     @let rates = self.rates.filter(|_| self.is_connected()).unzip();
@@ -204,7 +211,7 @@ impl Standing {
             @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                 details {
                     summary id={ "details-" (self.device.id) } { "Details" }
-                    p { "If it is switched on, check its network and firewall. Last attempt: " (ui::message(&escape(error.message.as_bytes()))) }
+                    p { "If it is switched on, check its network and firewall. " (ui::message(&escape(error.message.as_bytes()))) }
                 }
             }
         };

@@ -144,7 +144,9 @@ pub(super) fn listen_addresses(status: &v1::Status) -> Option<String> {
     (!all.is_empty()).then(|| Vec::from_iter(all).join(", "))
 }
 
+/// Names the excluded and ignored directories, unless all files are here anyway.
 fn left_out(now: &Now) -> Option<String> {
+    now.facts.as_ref().filter(|facts| facts.local.0 < facts.files)?;
     abridged(now.folder().left_out.iter().map(|path| escape(path)))
 }
 

@@ -1,5 +1,6 @@
 //! Lists, adds and removes ignore rules, and releases withheld entries.
 
+pub(super) mod editor;
 mod matches;
 
 use std::ffi::OsStr;
@@ -7,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use maud::{Markup, html};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_folder::ignore_rules;
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -62,6 +64,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
             }
         }
         (visitor.form("/ignore", &fields))
+        p { a href=(visitor.at(editor::PATH)) { "Edit this device's rules as text" } }
         (withheld_table(visitor, withheld.get_ref()))
         @if !built_in.is_empty() {
             details {
@@ -83,11 +86,26 @@ fn withheld_table(visitor: &Visitor, withheld: &v1::ListWithheldResponse) -> Mar
                 tbody {
                     @for path in &withheld.paths {
                         @let button = html! { button.quiet aria-label={ "Share " (escape(path)) } { "Share" } };
-                        tr { td { code { (escape(path)) } } td.right { (visitor.form(&link("/ignore/release", "path", path), &button)) } }
+                        tr { td { code { (escape(path)) } } td.right { (visitor.form(&link("/ignore/release", "path", path), &button)) (keep_private(visitor, path)) } }
                     }
                 }
             }
             @if more > 0 { p.faint { "and " (more) " more" } }
+        }
+    }
+}
+
+/// Returns a button that adds a rule for exactly this entry, if a rule can name it.
+fn keep_private(visitor: &Visitor, path: &[u8]) -> Markup {
+    let pattern = RelPath::parse(path)
+        .ok()
+        .as_ref()
+        .and_then(ignore_rules::pattern_of);
+    html! {
+        @if let Some(pattern) = pattern {
+            (visitor.form("/ignore", &html! {
+                button.quiet name="pattern" value=(pattern.trim_end_matches('/')) { "Keep private" }
+            }))
         }
     }
 }
