@@ -6,6 +6,7 @@ mod facts;
 mod files;
 mod folders;
 mod pausing;
+mod rule_editor;
 mod selection;
 mod settings;
 mod wording;

@@ -32,6 +32,7 @@ use tonic::Status;
 
 use crate::backlog::{BacklogQuery, Backlogs};
 use crate::files::Files;
+use crate::rule_files::RuleFiles;
 
 /// The responses of a streaming RPC.
 pub type Responses<T> = BoxStream<'static, Result<T, Status>>;
@@ -66,6 +67,7 @@ pub trait FolderApi:
     + VersionService
     + Files
     + Queries
+    + RuleFiles
     + Debug
 {
 }

@@ -14,6 +14,8 @@ pub mod files;
 #[doc(hidden)] // Internal.
 pub mod folder;
 #[doc(hidden)] // Internal.
+pub mod rule_files;
+#[doc(hidden)] // Internal.
 pub mod status;
 
 pub use caller::Reach;

@@ -45,7 +45,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             SETTINGS,
             ignoring::removal(site, visitor, query).await,
         ),
-        ignoring::editor::PATH => return Ok(ignoring::editor::view(site, visitor).await?),
+        ignoring::editor::PATH => return Ok(ignoring::editor::view(site, visitor, query).await?),
         "/prune" => (
             "Delete old versions",
             SETTINGS,
@@ -89,8 +89,11 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/locks/release" => (LOCKS, lock_list::release(site, query).await),
         "/locks/break" => (LOCKS, lock_list::break_lock(site, query, form).await),
         "/rename" => (SETTINGS, settings::rename(site, form).await),
+        "/ignore" if form.text("pattern").starts_with('!') => {
+            return Ok(ignoring::editor::append(site, visitor, form).await?);
+        }
         "/ignore" => (SETTINGS, ignoring::add(site, form).await),
-        ignoring::editor::PATH => return Ok(ignoring::editor::submit(site, visitor, form).await),
+        ignoring::editor::PATH => return Ok(ignoring::editor::submit(site, visitor, form).await?),
         "/ignore/release" => (SETTINGS, ignoring::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
 

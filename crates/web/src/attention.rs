@@ -32,6 +32,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         }
         "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
         "DEVICE_PAUSED" => (MEMBERS, "Resume\u{2026}"),
+        "BAD_PATTERN" | "PATTERN_MOVED" => (SETTINGS, "Edit rules"),
         "FILES_WITHHELD" => ("/settings#withheld", "Review"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),

@@ -10,6 +10,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use tonic::Code;
 
 use super::headers::{cookie_name, only};
+use super::ignoring::editor;
 use super::query::Query;
 use super::sessions::Visitor;
 use crate::config::Origin;
@@ -88,7 +89,11 @@ pub(super) fn check_origin(headers: &HeaderMap, own: &Origin) -> Result<(), Refu
 
 /// Reads a form's fields, within limits on size and time.
 pub(super) async fn fields(body: Body) -> Result<Query, Refusal> {
-    let body = tokio::time::timeout(FORM_TIME, to_bytes(body, MAX_FORM)).await;
+    read(body, MAX_FORM).await
+}
+
+async fn read(body: Body, limit: usize) -> Result<Query, Refusal> {
+    let body = tokio::time::timeout(FORM_TIME, to_bytes(body, limit)).await;
     let body =
         body.map_err(|_| Refusal::new(StatusCode::REQUEST_TIMEOUT, "The form did not arrive in time."))?;
     let body = body.map_err(|_| Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, "The form is too long."))?;
@@ -97,13 +102,19 @@ pub(super) async fn fields(body: Body) -> Result<Query, Refusal> {
 
 /// Reads a form that must have been sent from this page.
 pub(super) async fn form(
+    path: &str,
     headers: &HeaderMap,
     body: Body,
     own: &Origin,
     visitor: &Visitor,
 ) -> Result<Query, Refusal> {
     check_origin(headers, own)?;
-    let form = fields(body).await?;
+    let limit = if path.ends_with(editor::PATH) {
+        editor::MAX_FORM
+    } else {
+        MAX_FORM
+    };
+    let form = read(body, limit).await?;
     // Hashes are compared in the same time wherever they differ.
     let sent = blake3::hash(form.get("form").unwrap_or_default());
     if sent == blake3::hash(visitor.form.as_bytes()) {

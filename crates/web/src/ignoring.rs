@@ -2,6 +2,8 @@
 
 pub(super) mod editor;
 mod matches;
+mod preview;
+mod walk;
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -57,6 +59,9 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     };
     Ok(html! {
         p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " strong { (NOT_WITHDRAWN) } }
+        @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
+            p.notice.look { (ui::message(&escape_line(warning.message.as_bytes()))) }
+        }
         @if !own.is_empty() {
             table {
                 thead { tr { th { "Rule" } th { "Applies to" } th { span.unseen { "Action" } } } }
@@ -64,7 +69,10 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
             }
         }
         (visitor.form("/ignore", &fields))
-        p { a href=(visitor.at(editor::PATH)) { "Edit this device's rules as text" } }
+        div.acts {
+            a.button.quiet href=(visitor.at(editor::PATH)) { "Edit this device's rules as text" }
+            @if super::files::may_write(site) { a.button.quiet href=(visitor.at(editor::GROUP_PATH)) { "Edit the rules of all devices" } }
+        }
         (withheld_table(visitor, withheld.get_ref()))
         @if !built_in.is_empty() {
             details {
@@ -229,6 +237,12 @@ fn doubt(pattern: &str, folder: &Path) -> Option<&'static str> {
     if pattern.starts_with("~/") || pattern.starts_with("./") || Path::new(pattern).starts_with(folder) {
         return Some("paths start at the folder, as in /private/");
     }
+    if pattern.starts_with("(?") || pattern.starts_with("//") {
+        return Some("this is Syncthing's syntax, and rules here are written as in .gitignore");
+    }
+    if pattern.starts_with(' ') {
+        return Some("leading spaces are part of the name");
+    }
     pattern
         .contains(", ")
         .then_some("a comma does not separate rules")
@@ -302,16 +316,21 @@ pub(super) async fn remove(site: &Site, query: &Query) -> Result<String, Status>
     )
 }
 
-/// Returns whether anything changed.
-async fn change(site: &Site, fields: &Query, add: Vec<String>, remove: Vec<String>) -> Result<bool, Status> {
+/// Returns whether a form is about the group's rules.
+fn of_group(site: &Site, fields: &Query) -> Result<bool, Status> {
     let of_group = fields.number("group") == 1;
     if of_group && !super::files::may_write(site) {
         return Err(Status::permission_denied(
             "This device sends no changes, so it cannot change the rules of all devices.",
         ));
     }
+    Ok(of_group)
+}
+
+/// Returns whether anything changed.
+async fn change(site: &Site, fields: &Query, add: Vec<String>, remove: Vec<String>) -> Result<bool, Status> {
     let request = Request::new(v1::ChangeIgnorePatternsRequest {
-        of_group,
+        of_group: of_group(site, fields)?,
         add,
         remove,
     });

@@ -104,7 +104,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     let form = match head.method {
         Method::GET => None,
         Method::POST => {
-            let form = guard::form(&head.headers, body, &origin, &visitor).await?;
+            let form = guard::form(path, &head.headers, body, &origin, &visitor).await?;
             let client = origin::client(server, peer, &head.headers);
             tracing::info!(act = head.uri.path(), uid = peer.uid, %client, "Web UI request");
             Some(form)

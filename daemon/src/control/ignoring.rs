@@ -1,13 +1,15 @@
 //! RPCs for ignore rules.
 
 use std::ffi::OsStr;
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, Rules};
+use p2p_sync_daemon_api::rule_files::{RuleEdit, RuleFiles};
+use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, RuleFile, Rules};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
@@ -62,8 +64,75 @@ impl IgnoreService for Rpcs {
             add,
             remove,
         } = request.into_inner();
+        let (added, removed) = (add.clone(), remove.clone());
+        let write = move |folder: &Path| ignore_rules::change(folder, of_group, &add, &remove);
+        let changed = self.edit_rules(of_group, &added, &removed, write).await?;
+        Ok(Response::new(v1::ChangeIgnorePatternsResponse { changed }))
+    }
+
+    async fn list_withheld(
+        &self,
+        _request: Request<v1::ListWithheldRequest>,
+    ) -> Result<Response<v1::ListWithheldResponse>, Status> {
+        let (paths, total) = listed(&self.ask_rules(RulesCommand::Withheld).await?);
+        Ok(Response::new(v1::ListWithheldResponse { paths, total }))
+    }
+
+    async fn release_withheld(
+        &self,
+        request: Request<v1::ReleaseWithheldRequest>,
+    ) -> Result<Response<v1::ReleaseWithheldResponse>, Status> {
+        // An empty path is the whole folder.
+        let paths = rel_paths(request.into_inner().paths)?.into_iter().collect();
+        let (paths, total) = listed(
+            &self
+                .ask_rules(|reply| RulesCommand::Release(paths, reply))
+                .await?,
+        );
+        Ok(Response::new(v1::ReleaseWithheldResponse { paths, total }))
+    }
+}
+
+#[tonic::async_trait]
+impl RuleFiles for Rpcs {
+    async fn rule_text(&self, of_group: bool) -> Result<String, Status> {
+        let folder = self.backend.status.borrow().folder.clone();
+        let file = read(move || RuleFile::read(&folder, of_group)).await?;
+        Ok(String::from_utf8_lossy(&file.text()).into_owned())
+    }
+
+    async fn preview_rules(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status> {
+        let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
+        let folder = source.folder().to_owned();
+        let file = read(move || RuleFile::read(&folder, edit.of_group)).await?;
+        let edited = read(move || source.read_edited(Some((&file, &edit.new)))?.following(&moved)).await?;
+        Ok((self.rules().await?, edited))
+    }
+
+    async fn save_rules(&self, edit: RuleEdit) -> Result<(), Status> {
+        let (of_group, added, removed) = (edit.of_group, edit.added(), edit.removed());
+        let write = move |folder: &Path| {
+            let file = RuleFile::read(folder, of_group)?;
+            if String::from_utf8_lossy(&file.text()) != edit.old {
+                return Err(io::Error::other("it has changed in the meantime"));
+            }
+            file.replace(edit.new.as_bytes())
+        };
+        self.edit_rules(of_group, &added, &removed, write).await.map(drop)
+    }
+}
+
+impl Rpcs {
+    /// Runs `write`, which adds and removes these patterns, and applies the result. Returns whether anything changed.
+    async fn edit_rules(
+        &self,
+        of_group: bool,
+        added: &[String],
+        removed: &[String],
+        write: impl FnOnce(&Path) -> io::Result<bool> + Send + 'static,
+    ) -> Result<bool, Status> {
         let deadline = Instant::now() + PUBLISH_TIMEOUT;
-        for pattern in &add {
+        for pattern in added {
             ignore_rules::check(pattern).map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
         }
         // A folder that does not run must refuse before the file is changed.
@@ -77,13 +146,12 @@ impl IgnoreService for Rpcs {
                 return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
             }
         }
-        let added = add.clone();
-        let allowed = add.iter().filter_map(|pattern| pattern.strip_prefix('!'));
+        let allowed = added.iter().filter_map(|pattern| pattern.strip_prefix('!'));
         let waived = allowed
-            .chain(remove.iter().map(String::as_str))
+            .chain(removed.iter().map(String::as_str))
             .filter(|_| of_group);
         let waived: Vec<Rules> = waived.filter_map(|pattern| Rules::of(pattern).ok()).collect();
-        let change = move || ignore_rules::change(&folder, of_group, &add, &remove);
+        let change = move || write(&folder);
         let changed = tokio::task::spawn_blocking(change).await;
         let changed = changed.map_err(|error| cannot_run(&error.to_string()))?;
         let changed = changed.map_err(|source| from_error(&ControlError::Write { path, source }))?;
@@ -119,42 +187,14 @@ impl IgnoreService for Rpcs {
                 tokio::time::sleep(PUBLISH_POLL).await;
             }
         }
-        Ok(Response::new(v1::ChangeIgnorePatternsResponse { changed }))
+        Ok(changed)
     }
 
-    async fn list_withheld(
-        &self,
-        _request: Request<v1::ListWithheldRequest>,
-    ) -> Result<Response<v1::ListWithheldResponse>, Status> {
-        let (paths, total) = listed(&self.ask_rules(RulesCommand::Withheld).await?);
-        Ok(Response::new(v1::ListWithheldResponse { paths, total }))
-    }
-
-    async fn release_withheld(
-        &self,
-        request: Request<v1::ReleaseWithheldRequest>,
-    ) -> Result<Response<v1::ReleaseWithheldResponse>, Status> {
-        // An empty path is the whole folder.
-        let paths = rel_paths(request.into_inner().paths)?.into_iter().collect();
-        let (paths, total) = listed(
-            &self
-                .ask_rules(|reply| RulesCommand::Release(paths, reply))
-                .await?,
-        );
-        Ok(Response::new(v1::ReleaseWithheldResponse { paths, total }))
-    }
-}
-
-impl Rpcs {
     /// Reads the patterns, and returns once the engine applies them. `waived` are those whose end is consent.
     pub(super) async fn apply_rules(&self, waived: Vec<Rules>) -> Result<Arc<Rules>, Status> {
         let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
         let read_at = Instant::now();
-        let read = tokio::task::spawn_blocking(move || source.read()?.following(&moved)).await;
-        let read = read.map_err(|error| cannot_run(&error.to_string()))?;
-        let rules =
-            read.map_err(|error| from_error(&ControlError::Read(p2p_sync_folder::error_chain(&error))))?;
-        let rules = Arc::new(rules);
+        let rules = Arc::new(read(move || source.read()?.following(&moved)).await?);
         let waived = waived
             .into_iter()
             .map(|pattern| Arc::new(pattern) as Arc<dyn IgnoreRules>);
@@ -175,6 +215,14 @@ impl Rpcs {
     async fn rules(&self) -> Result<Arc<Rules>, Status> {
         self.ask(|reply| ControlCommand::IgnoreRules { reply }).await
     }
+}
+
+async fn read<T: Send + 'static, E: std::error::Error + Send + 'static>(
+    work: impl FnOnce() -> Result<T, E> + Send + 'static,
+) -> Result<T, Status> {
+    let read = tokio::task::spawn_blocking(work).await;
+    let read = read.map_err(|error| cannot_run(&error.to_string()))?;
+    read.map_err(|error| from_error(&ControlError::Read(p2p_sync_folder::error_chain(&error))))
 }
 
 fn rel_paths(paths: Vec<Vec<u8>>) -> Result<Vec<Option<RelPath>>, Status> {

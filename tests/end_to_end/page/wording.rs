@@ -119,24 +119,3 @@ fn a_rule_says_how_many_files_it_matches() -> Result<()> {
     );
     Ok(())
 }
-
-#[test]
-fn rules_that_are_edited_as_text_are_saved_only_as_previewed() -> Result<()> {
-    let anna = Device::started("anna")?;
-    anna.wait_in_sync()?;
-    anna.ctl_ok(["ignore", "add", "old", "meanwhile"])?;
-    let browser = Browser::open(&anna)?;
-    let rules = || std::fs::read_to_string(anna.path(".p2p-sync/ignore"));
-    for (fields, text) in [
-        ("rules=", "Matching files are shared"),
-        ("rules=new&previewed=old", "Adds <code>new"),
-        ("rules=[&previewed=[", "not a valid pattern"),
-        ("rules=!a%0Aold", "the order matters"),
-    ] {
-        let page = browser.send("/ignore/edit", &format!("was=old&{fields}"))?;
-        ensure!(page.contains(text) && rules()? == "old\nmeanwhile\n", "{page}");
-    }
-    browser.answer("/ignore/edit", "was=old&rules=a%0D%0Ab&previewed=a%0Ab")?;
-    ensure!(rules()? == "meanwhile\na\nb\n");
-    Ok(())
-}

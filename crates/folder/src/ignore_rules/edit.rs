@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 
@@ -19,42 +19,76 @@ const NEW: &str = ".p2p-sync/ignore.new";
 /// # Errors
 /// Those of the file system.
 pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) -> io::Result<bool> {
-    if of_group && own_dir::redirected(folder).is_some() {
-        return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+    let file = RuleFile::read(folder, of_group)?;
+    file.replace(&changed(&file.text(), add, remove))
+}
+
+/// The group's or this device's file of patterns, as it was read.
+#[derive(Debug)]
+#[doc(hidden)] // Internal.
+pub struct RuleFile {
+    folder: PathBuf,
+    path: PathBuf,
+    pub(super) of_group: bool,
+    /// The contents that an edit replaces.
+    pub(super) versions: Vec<Vec<u8>>,
+}
+
+impl RuleFile {
+    pub fn read(folder: &Path, of_group: bool) -> io::Result<Self> {
+        if of_group && own_dir::redirected(folder).is_some() {
+            return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+        }
+        let path = own_dir::resolve(folder, if of_group { GROUP_FILE } else { IGNORE_FILE });
+        // The rules of a deleted group file still apply, and an edit must drop none of them by accident. A link is not
+        // followed, because any editor can point it at a private file.
+        let versions = match of_group && (path.is_symlink() || !path.try_exists()?) {
+            true => GroupVersions::of(folder).read()?.into_values().collect(),
+            false => vec![read_bounded(&path)?],
+        };
+        Ok(Self {
+            folder: folder.to_owned(),
+            path,
+            of_group,
+            versions,
+        })
     }
-    let path = own_dir::resolve(folder, if of_group { GROUP_FILE } else { IGNORE_FILE });
-    let versions = GroupVersions::of(folder);
-    // The rules of a deleted group file still apply, and an edit must drop none of them by accident.
-    let replaced = match of_group && !path.try_exists()? {
-        true => versions.read()?.into_values().collect(),
-        false => vec![read_bounded(&path)?],
-    };
-    let mut old = Vec::new();
-    for text in &replaced {
-        end_line(&mut old);
-        old.extend(saved_text::to_utf8(text.clone()));
+
+    #[must_use]
+    pub fn text(&self) -> Vec<u8> {
+        let mut text = Vec::new();
+        for version in &self.versions {
+            end_line(&mut text);
+            text.extend(saved_text::to_utf8(version.clone()));
+        }
+        text
     }
-    let new = changed(&old, add, remove);
-    if new == old {
-        return Ok(false);
+
+    /// Replaces the file atomically. Returns whether anything changed.
+    pub fn replace(&self, new: &[u8]) -> io::Result<bool> {
+        let Self { folder, path, .. } = self;
+        if new == self.text() {
+            return Ok(false);
+        }
+        if new.len() as u64 > FILE_MAX {
+            let text = format!("the file would be larger than {FILE_MAX} bytes");
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
+        }
+        let temporary = own_dir::resolve(folder, NEW);
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(0o644);
+        let mut file = options.open(&temporary)?;
+        file.write_all(new)?;
+        file.sync_all()?;
+        std::fs::rename(temporary, path)?;
+        File::open(path.parent().unwrap_or(folder))?.sync_all()?;
+        if self.of_group {
+            let stored = GroupVersions::of(folder);
+            // This edit is deliberate, so the replaced rules end here without waiting for its publication.
+            self.versions.iter().try_for_each(|text| stored.remove(text))?;
+        }
+        Ok(true)
     }
-    if new.len() as u64 > FILE_MAX {
-        let text = format!("the file would be larger than {FILE_MAX} bytes");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
-    }
-    let temporary = own_dir::resolve(folder, NEW);
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o644);
-    let mut file = options.open(&temporary)?;
-    file.write_all(&new)?;
-    file.sync_all()?;
-    std::fs::rename(temporary, &path)?;
-    File::open(path.parent().unwrap_or(folder))?.sync_all()?;
-    if of_group {
-        // This edit is deliberate, so the replaced rules end here without waiting for its publication.
-        replaced.iter().try_for_each(|text| versions.remove(text))?;
-    }
-    Ok(true)
 }
 
 fn end_line(text: &mut Vec<u8>) {

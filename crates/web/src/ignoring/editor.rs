@@ -1,13 +1,12 @@
-//! Edits this device's ignore rules as text, with a preview. Only the differences are saved, so comments in the file and
-//! concurrent changes stay.
+//! Edits a file of ignore rules as text. It is saved as typed, and only after a preview of exactly that edit.
 
 use maud::{Markup, html};
+use p2p_sync_core::ignore::FILE_MAX;
+use p2p_sync_daemon_api::rule_files::{RuleEdit, patterns};
 use p2p_sync_folder::ignore_rules;
-use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::escape_line;
-use tonic::{Request, Status};
+use tonic::Status;
 
-use super::{FORM_SEARCH, change, matches};
+use super::{of_group, preview};
 use crate::admin::SETTINGS;
 use crate::frame::Reply;
 use crate::query::Query;
@@ -15,93 +14,120 @@ use crate::sessions::Visitor;
 use crate::{Site, ui};
 
 pub(crate) const PATH: &str = "/ignore/edit";
-const TITLE: &str = "Ignore rules of this device";
+pub(crate) const GROUP_PATH: &str = "/ignore/edit?group=1";
+/// Fits the largest file when it is percent-encoded.
+pub(crate) const MAX_FORM: usize = 256 * 1024;
 
-pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Reply, Status> {
-    let listed = site
-        .rpcs
-        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
-        .await?;
-    let own = listed
-        .into_inner()
-        .patterns
-        .into_iter()
-        .filter(|it| it.source() == IgnoreSource::Device);
-    let text = own.map(|it| it.text).collect::<Vec<_>>().join("\n");
-    Ok(page(visitor, &text, &text, Ok(html! {})))
+const SYNTAX: [(&str, &str); 6] = [
+    ("*.iso", "every name that ends in .iso"),
+    ("node_modules/", "every directory with this name"),
+    ("/Private/", "only the one at the top of the folder"),
+    ("/Photos/**/*.raw", "such files at any depth in Photos"),
+    ("!keep.iso", "an exception to the rules above it"),
+    ("# text", "a comment"),
+];
+
+pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Reply, Status> {
+    let edit = begin(site, query).await?;
+    Ok(page(visitor, &edit, check(&edit.new).err().as_ref(), None))
 }
 
-/// Saves the text if it is the one that was previewed, and previews it otherwise.
-pub(crate) async fn submit(site: &Site, visitor: &Visitor, form: &Query) -> Reply {
-    let (was, text) = (form.text("was"), form.text("rules"));
-    let is_confirmed = form.get("previewed").is_some() && lines(&form.text("previewed")) == lines(&text);
-    let shown = match differences(&lines(&was), &lines(&text)) {
-        Ok((add, remove)) if is_confirmed => match change(site, &Query::default(), add, remove).await {
-            Ok(_) => {
-                return Reply::Done {
+/// Previews the addition of the form's pattern.
+pub(crate) async fn append(site: &Site, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
+    let mut edit = begin(site, form).await?;
+    edit.new = normalised(&edit.old) + &form.text("pattern") + "\n";
+    Ok(previewed(site, visitor, &edit, None).await)
+}
+
+pub(crate) async fn submit(site: &Site, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
+    let mut edit = begin(site, form).await?;
+    edit.new = normalised(&String::from_utf8_lossy(form.get("rules").unwrap_or_default()));
+    let error = if form.text("was") != digest(&edit.old) {
+        Some(Status::aborted(
+            "The rules were changed elsewhere in the meantime. Saving replaces them; check what is removed.",
+        ))
+    } else if form.text("previewed") == digest(&edit.new) {
+        match site.rpcs.save_rules(edit.clone()).await {
+            Ok(()) => {
+                return Ok(Reply::Done {
                     back: visitor.at(SETTINGS),
                     notice: "Saved the rules.".to_owned(),
-                };
+                });
             }
-            Err(error) => Err(error),
-        },
-        Ok((add, remove)) => Ok(preview(site, &add, &remove).await),
-        Err(why) => Err(Status::invalid_argument(why)),
-    };
-    page(visitor, &was, &text, shown)
-}
-
-fn lines(text: &str) -> Vec<String> {
-    let rules = text
-        .lines()
-        .filter(|line| !line.trim().is_empty() && !line.starts_with("# "));
-    rules.map(str::to_owned).collect()
-}
-
-/// Returns the rules to add and to remove.
-fn differences(old: &[String], new: &[String]) -> Result<(Vec<String>, Vec<String>), String> {
-    let (kept, remove): (Vec<_>, Vec<_>) = old.iter().cloned().partition(|rule| new.contains(rule));
-    let add: Vec<String> = new.iter().filter(|rule| !old.contains(rule)).cloned().collect();
-    add.iter().try_for_each(|rule| ignore_rules::check(rule))?;
-    if new.iter().any(|rule| rule.starts_with('!')) && !kept.iter().chain(&add).eq(new) {
-        return Err("With a ! rule, the order matters. Keep the existing rules in their order, and put new ones at the end.".to_owned());
-    }
-    Ok((add, remove))
-}
-
-async fn preview(site: &Site, add: &[String], remove: &[String]) -> Markup {
-    let changed = [remove, add].concat();
-    let counts = matches::count(site.rpcs.root(), changed.clone(), FORM_SEARCH).await;
-    html! {
-        ul.effects {
-            @if changed.is_empty() { li { "Nothing changes." } }
-            @for (rule, found) in changed.iter().zip(counts) {
-                @let is_added = add.contains(rule);
-                li {
-                    @if is_added { "Adds " } @else { "Removes " }
-                    code { (escape_line(rule.as_bytes())) } ", which matches " (found.text()) " here."
-                    @if is_added == rule.starts_with('!') { " " strong { "Matching files are shared, unless another rule ignores them." } }
-                }
-            }
+            Err(error) => Some(error),
         }
+    } else {
+        form.get("previewed")
+            .map(|_| Status::aborted("Not saved yet: you changed the text, so check the new preview."))
+    };
+    Ok(previewed(site, visitor, &edit, error.as_ref()).await)
+}
+
+/// Returns an edit that changes nothing yet.
+async fn begin(site: &Site, fields: &Query) -> Result<RuleEdit, Status> {
+    let of_group = of_group(site, fields)?;
+    let old = site.rpcs.rule_text(of_group).await?;
+    Ok(RuleEdit {
+        of_group,
+        new: old.clone(),
+        old,
+    })
+}
+
+/// Browsers end lines with CRLF.
+fn normalised(text: &str) -> String {
+    text.lines().flat_map(|line| [line, "\n"]).collect()
+}
+
+fn digest(text: &str) -> String {
+    blake3::hash(text.as_bytes()).to_string()
+}
+
+fn check(text: &str) -> Result<(), Status> {
+    if text.len() as u64 > FILE_MAX {
+        return Err(Status::invalid_argument(format!(
+            "The rules are longer than {} KiB.",
+            FILE_MAX / 1024
+        )));
+    }
+    patterns(text).try_for_each(|(number, line)| {
+        ignore_rules::check(line).map_err(|why| Status::invalid_argument(format!("Line {number}: {why}")))
+    })
+}
+
+async fn previewed(site: &Site, visitor: &Visitor, edit: &RuleEdit, error: Option<&Status>) -> Reply {
+    let preview = async {
+        check(&edit.new)?;
+        preview::view(site, edit).await
+    };
+    match preview.await {
+        Ok(preview) => page(visitor, edit, error, Some(&preview)),
+        Err(error) => page(visitor, edit, Some(&error), None),
     }
 }
 
-fn page(visitor: &Visitor, was: &str, text: &str, preview: Result<Markup, Status>) -> Reply {
-    let (error, preview) = (
-        preview.as_ref().err().cloned(),
-        preview.ok().filter(|it| !it.0.is_empty()),
-    );
+fn page(visitor: &Visitor, edit: &RuleEdit, error: Option<&Status>, preview: Option<&Markup>) -> Reply {
+    let title = if edit.of_group {
+        "Ignore rules of all devices"
+    } else {
+        "Ignore rules of this device"
+    };
     let fields = html! {
-        input type="hidden" name="was" value=(was);
+        input type="hidden" name="group" value=(u8::from(edit.of_group));
+        input type="hidden" name="was" value=(digest(&edit.old));
         label for="rules" { "One rule per line, such as /Private/ or *.iso" }
-        textarea id="rules" name="rules" rows="10" autocapitalize="none" spellcheck="false" { (text) }
-        @if let Some(preview) = &preview { input type="hidden" name="previewed" value=(text); (preview) }
+        // Browsers drop the first line break.
+        textarea id="rules" name="rules" rows="10" autocapitalize="none" spellcheck="false" { "\n" (edit.new) }
+        details open[preview.is_none()] {
+            summary { "Examples" }
+            dl.facts { @for (rule, meaning) in SYNTAX { dt { code { (rule) } } dd { (meaning) } } }
+        }
+        @if let Some(preview) = preview { input type="hidden" name="previewed" value=(digest(&edit.new)); (preview) }
         (ui::submit(if preview.is_some() { "Save rules" } else { "Preview" }, &visitor.at(SETTINGS)))
     };
     Reply::view(
-        TITLE,
+        title,
         SETTINGS,
-        ui::dialog(TITLE, error.as_ref(), &visitor.form(PATH, &fields)),
+        ui::dialog(title, error, &visitor.form(PATH, &fields)),
     )
 }

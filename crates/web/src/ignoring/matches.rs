@@ -1,14 +1,12 @@
 //! Counts the local entries that ignore rules match, so that a mistyped rule is noticed.
 
-use std::collections::VecDeque;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::time::Duration;
 
-use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::words::counted;
+
+use super::walk::{self, Walk};
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Matches {
@@ -41,47 +39,31 @@ pub(super) async fn count(folder: PathBuf, patterns: Vec<String>, limit: Duratio
     if patterns.is_empty() {
         return unknown;
     }
-    let counting = tokio::task::spawn_blocking(move || search(&folder, &patterns, Instant::now() + limit));
-    // A disk may hang.
-    let counted = tokio::time::timeout(2 * limit, counting).await;
-    counted.ok().and_then(Result::ok).unwrap_or(unknown)
+    walk::within(folder, limit, move |walk| search(walk, &patterns))
+        .await
+        .unwrap_or(unknown)
 }
 
-fn search(folder: &Path, patterns: &[String], deadline: Instant) -> Vec<Matches> {
+fn search(walk: &Walk, patterns: &[String]) -> Vec<Matches> {
     let rules: Vec<_> = patterns
         .iter()
         .map(|text| Rules::of(text.strip_prefix('!').unwrap_or(text)))
         .collect();
     let mut found = vec![Matches::default(); rules.len()];
     // Each directory has the indexes of the rules that match it or a parent.
-    let mut dirs = VecDeque::from([(folder.to_owned(), Vec::new())]);
-    while let Some((dir, above)) = dirs.pop_front() {
-        for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-            if Instant::now() >= deadline {
-                return found;
-            }
-            let (full, is_dir) = (entry.path(), entry.file_type().is_ok_and(|kind| kind.is_dir()));
-            if let Ok(inside) = full.strip_prefix(folder)
-                && let Ok(path) = RelPath::parse(inside.as_os_str().as_bytes())
-                && !path.is_own()
-            {
-                let applies = |at: &usize| {
-                    above.contains(at) || rules[*at].as_ref().is_ok_and(|rule| rule.matches(&path, is_dir))
-                };
-                let matching: Vec<usize> = (0..rules.len()).filter(applies).collect();
-                for &at in &matching {
-                    found[at].files += u64::from(!is_dir);
-                    found[at].has_directory |= is_dir;
-                }
-                dirs.extend(is_dir.then_some((full, matching)));
-            }
+    let is_complete = walk.run(|path, is_dir, above: &Vec<usize>| {
+        let applies = |at: &usize| {
+            above.contains(at) || rules[*at].as_ref().is_ok_and(|rule| rule.matches(path, is_dir))
+        };
+        let matching: Vec<usize> = (0..rules.len()).filter(applies).collect();
+        for &at in &matching {
+            found[at].files += u64::from(!is_dir);
+            found[at].has_directory |= is_dir;
         }
-    }
+        Some(matching)
+    });
     found
         .into_iter()
-        .map(|it| Matches {
-            is_complete: true,
-            ..it
-        })
+        .map(|it| Matches { is_complete, ..it })
         .collect()
 }
