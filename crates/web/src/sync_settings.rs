@@ -6,10 +6,11 @@ mod quantity;
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use p2p_sync_proto::words::listed;
 use tonic::Status;
 
 pub(super) use self::fields::LABEL;
-use self::fields::{Field, GROUPS, Input, MODES, RETENTION};
+use self::fields::{Field, GROUPS, Input, RETENTION};
 use super::admin::SETTINGS;
 use super::device::DEVICE;
 use super::folders::FolderSource;
@@ -60,7 +61,8 @@ impl<'a> Refused<'a> {
 pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Refused<'_>>) -> Result<Markup, Status> {
     let mut current = subject.folders.service()?.settings(&subject.folder.name)?;
     if let Some(label) = current.get_mut(LABEL).filter(|label| label.is_empty()) {
-        label.clone_from(&subject.folder.name);
+        let name = &subject.folder.name;
+        label.clone_from(subject.list.device.labels.get(name).unwrap_or(name));
     }
     let manual = help::link(subject.visitor, "web-ui.md#folder-settings");
     let changes_retention = refused
@@ -80,12 +82,19 @@ pub(super) async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, S
         subject.folders.service()?,
         adding::as_user(subject.visitor, changes(form)?),
     );
+    let changed = fields::all()
+        .filter(|it| it.is_edited(form))
+        .map(|it| format!("\"{}\"", it.label));
+    let notice = listed(changed.collect()).map_or_else(
+        || "Settings saved. Nothing was changed.".to_owned(),
+        |labels| format!("Settings saved. Changed: {labels}."),
+    );
     device
         .edit_settings(&subject.folder.name, changes, form.get("prune").is_some())
         .await?;
     Ok(Reply::Done {
         back: subject.visitor.at(EDIT),
-        notice: "Settings saved.".to_owned(),
+        notice,
     })
 }
 
@@ -224,12 +233,12 @@ impl Field {
                 // The first field of a name counts, and an unticked box sends none.
                 input type="hidden" name=(key) value="false";
             },
-            Input::Direction => html! {
+            Input::Choice(options) => html! {
                 fieldset {
                     legend { (label) }
-                    @for (mode, name, effect) in MODES {
+                    @for &(option, name, effect) in *options {
                         label.check {
-                            input type="radio" name=(key) value=(mode) checked[value == mode];
+                            input type="radio" name=(key) value=(option) checked[value == option];
                             span { (name) " " span.hint { (effect) } }
                         }
                     }

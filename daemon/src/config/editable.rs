@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use p2p_sync_folder::free_space::Reserve;
 
-use super::{ConfigError, MaxSize, Settings, monitoring, retention, scrub, values, web};
+use super::{ConfigError, MaxSize, Modes, Settings, monitoring, retention, scrub, values, web};
 use crate::network::with_port;
 use crate::support::address::{host_port, parse_address, port_of};
 
@@ -24,6 +24,9 @@ const SCRUB_INTERVAL: &str = "folder.scrub_interval";
 const DOCUMENT_LOCKS: &str = "lock.documents";
 const DESKTOP: &str = "notify.desktop";
 const ABSENT_AFTER: &str = "notify.absent_after";
+const PERMISSIONS: &str = "folder.modes";
+const DELETE_GUARD: &str = "folder.delete_guard";
+const LAN_PAIRING: &str = "network.lan_pairing";
 const THEME: &str = "web.theme";
 const NAME: &str = "daemon.name";
 pub(crate) const PORT: &str = "network.port";
@@ -78,6 +81,9 @@ impl Settings {
             (MERGE_TEXTS, self.merge_texts.to_string()),
             (AUTOMATIC_LOCKS, self.automatic_locks.to_string()),
             (RELAY, self.relay.to_string()),
+            (PERMISSIONS, self.modes.as_str().to_owned()),
+            (DELETE_GUARD, self.delete_guard.to_string()),
+            (LAN_PAIRING, self.lan_pairing.to_string()),
             (MAX_SIZE, max_size),
             (PEERS, peers.join("\n")),
             (RELAYS, self.relays.join("\n")),
@@ -177,6 +183,14 @@ impl Settings {
             MERGE_TEXTS => self.merge_texts = flag()?,
             AUTOMATIC_LOCKS => self.automatic_locks = flag()?,
             RELAY => self.relay = flag()?,
+            DELETE_GUARD => self.delete_guard = flag()?,
+            LAN_PAIRING => self.lan_pairing = flag()?,
+            PERMISSIONS => {
+                self.modes = [Modes::Full, Modes::Exec]
+                    .into_iter()
+                    .find(|modes| modes.as_str() == text)
+                    .ok_or("Choose which permissions to sync")?;
+            }
             LABEL if text.chars().count() > MAX_LABEL || text.contains(char::is_control) => {
                 return Err(format!(
                     "A label has at most {MAX_LABEL} characters, and no control characters"

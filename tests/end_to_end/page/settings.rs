@@ -307,3 +307,18 @@ fn a_rule_with_the_full_path_gets_a_warning() -> Result<()> {
     ensure!(page.contains("may match nothing"), "{page}");
     Ok(())
 }
+
+#[test]
+fn permissions_stay_local_once_only_the_executable_bit_is_synced() -> Result<()> {
+    use std::os::unix::fs::PermissionsExt as _;
+    let group = Group::of(2)?;
+    group[0].write("file", "first")?;
+    fs::set_permissions(group[0].path("file"), fs::Permissions::from_mode(0o640))?;
+    group.settle()?;
+    Browser::open(&group[1])?.answer(EDIT, "folder.modes=exec")?;
+    fs::set_permissions(group[1].path("file"), fs::Permissions::from_mode(0o666))?;
+    fs::write(group[1].path("file"), "second")?;
+    wait_for(&["second"], || Ok(fs::read_to_string(group[0].path("file"))?))?;
+    ensure!(group[0].path("file").metadata()?.permissions().mode() & 0o777 == 0o640);
+    Ok(())
+}

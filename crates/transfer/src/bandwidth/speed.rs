@@ -47,8 +47,13 @@ impl Speed {
             *name == unit || (is_clear && name.eq_ignore_ascii_case(unit))
         };
         let Some((_, bits)) = UNITS.iter().find(is_meant) else {
+            let prefix = match unit.chars().next() {
+                Some('k' | 'K') => 'k',
+                Some('g' | 'G') => 'G',
+                _ => 'M',
+            };
             return Err(format!(
-                "{text:?} needs a valid unit: write \"{number}MB/s\" for bytes, \"{number}Mbit/s\" for \
+                "{text:?} needs a valid unit: write \"{number}{prefix}B/s\" for bytes, \"{number}{prefix}bit/s\" for \
                  bits, or \"none\" for no limit"
             ));
         };

@@ -15,12 +15,12 @@ pub(super) enum Input {
     Text,
     Lines,
     Switch,
-    Direction,
+    /// The value, label and effect of each option.
+    Choice(&'static [(&'static str, &'static str, &'static str)]),
     Quantity(Quantity),
 }
 
-/// Each mode's value and label, and the effect of changing to it.
-pub(super) const MODES: [(&str, &str, &str); 3] = [
+const MODES: [(&str, &str, &str); 3] = [
     (
         "send-receive",
         "Send and receive",
@@ -58,7 +58,7 @@ const GENERAL: &[Field] = &[
         key: "folder.mode",
         label: "Direction",
         hint: "",
-        input: Input::Direction,
+        input: Input::Choice(&MODES),
     },
 ];
 
@@ -84,6 +84,12 @@ pub(super) const RETENTION: &[Field] = &[
 ];
 
 const SHARING: &[Field] = &[
+    Field {
+        key: "folder.delete_guard",
+        label: "Ask before mass deletions and rewrites",
+        hint: "Protects this device from accidents and ransomware elsewhere, and the others from files that went missing here.",
+        input: Input::Switch,
+    },
     Field {
         key: "folder.merge_texts",
         label: "Merge text edits that do not overlap",
@@ -121,6 +127,23 @@ const NOTIFICATIONS: &[Field] = &[
 
 const DISK: &[Field] = &[
     Field {
+        key: "folder.modes",
+        label: "File permissions",
+        hint: "",
+        input: Input::Choice(&[
+            (
+                "full",
+                "Sync all permissions",
+                "Disks that cannot store them, such as exFAT, are detected automatically.",
+            ),
+            (
+                "exec",
+                "Sync only whether a file is executable",
+                "For a NAS or a shared directory. Received files, even private ones, get the permissions of their directory.",
+            ),
+        ]),
+    },
+    Field {
         key: "folder.min_free",
         label: "Disk space to keep free",
         hint: "Downloads wait below it. Empty means 1% of the disk, at most 1 GiB.",
@@ -154,6 +177,12 @@ const CONNECTIONS: &[Field] = &[
         label: "Addresses of other devices",
         hint: "One per line, such as nas.example.org:22010, for members that are not found automatically.",
         input: Input::Lines,
+    },
+    Field {
+        key: "network.lan_pairing",
+        label: "Accept join requests from the local network",
+        hint: "Announces the names of this device and folder there. Each request needs approval.",
+        input: Input::Switch,
     },
     Field {
         key: "network.relay",
