@@ -72,6 +72,14 @@ pub trait FolderApi:
 {
 }
 
+/// What is synced on this device, without conflict copies.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LocalSize {
+    pub files: u64,
+    pub directories: u64,
+    pub bytes: u64,
+}
+
 /// Read-only queries that have no RPC. Those that are not `async` read the last published status, so they answer even if the
 /// folder hangs.
 #[tonic::async_trait]
@@ -114,8 +122,8 @@ pub trait Queries {
     /// Reads every path, unless all members have confirmed every event.
     async fn backlogs(&self, query: BacklogQuery) -> Result<Backlogs, Status>;
 
-    /// Returns the number and size of the synced files on this device, without conflict copies. Reads every path.
-    async fn local_size(&self) -> Result<(u64, u64), Status>;
+    /// Reads every path.
+    async fn local_size(&self) -> Result<LocalSize, Status>;
 
     /// Returns the sizes of the held mass changes that `ConfirmDeletes` would answer for this device name.
     async fn held_counts(&self, device: &str) -> Result<Vec<u64>, Status>;

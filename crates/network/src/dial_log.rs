@@ -44,6 +44,7 @@ pub struct Identity {
     /// Whether its user has paused this folder.
     pub is_paused: bool,
     pub is_blocked: bool,
+    pub omitted: Option<crate::Omitted>,
     /// Where it listens at the connection's IP address.
     pub address: Option<Multiaddr>,
 }
@@ -86,6 +87,7 @@ impl DialLog {
         let is_direct = |address: &Multiaddr| address.iter().all(|part| part != Protocol::P2pCircuit);
         let mut direct = info.listen_addrs.iter().filter(|address| is_direct(address));
         let identity = Identity {
+            omitted: info.protocols.iter().find_map(crate::Omitted::of),
             is_blocked: info.protocols.contains(&crate::behaviour::BLOCKED_PROTOCOL),
             is_paused: info.protocols.contains(&crate::behaviour::PAUSED_PROTOCOL),
             version: version

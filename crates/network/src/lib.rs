@@ -45,6 +45,7 @@ mod line;
 mod links;
 mod muxer;
 mod offers;
+mod omitted;
 mod own;
 mod pace;
 mod pending;
@@ -94,13 +95,15 @@ pub use identity::{IdentityError, device_of, peer_of};
 #[doc(hidden)] // Internal.
 pub use offers::{Offer, Received as ReceivedOffer};
 #[doc(hidden)] // Internal.
+pub use omitted::Omitted;
+#[doc(hidden)] // Internal.
 pub use port::with_port;
 #[doc(hidden)] // Internal.
 pub use routing::Slot;
 #[doc(hidden)] // Internal.
 pub use service::Summaries;
 #[doc(hidden)] // Internal.
-pub use service::pausing::Halt;
+pub use service::pausing::{Halt, Markers};
 pub use service::{NetworkService, REGATE_PATIENCE};
 pub use streams::{OpenError, StreamOpener};
 

@@ -84,9 +84,9 @@ pub struct NetworkService {
     ends: watch::Sender<Ends>,
     doors: watch::Sender<Vec<Multiaddr>>,
     slot: Slot,
-    halt: watch::Sender<Option<pausing::Halt>>,
-    /// Offers the protocol that marks the folder as paused or blocked.
-    halt_marker: Option<libp2p_stream::IncomingStreams>,
+    markers: watch::Sender<pausing::Markers>,
+    /// Keeps the protocols of the markers on offer.
+    marker_streams: Vec<libp2p_stream::IncomingStreams>,
     host: watch::Receiver<HostState>,
     /// The last state of the host that was applied.
     host_state: HostState,
@@ -190,8 +190,8 @@ impl NetworkService {
             ends,
             doors: watch::Sender::default(),
             slot: attachment.slot.clone(),
-            halt: watch::Sender::new(None),
-            halt_marker: None,
+            markers: watch::Sender::default(),
+            marker_streams: Vec::new(),
             host: attachment.host.state(),
             host_state: HostState::default(),
             own_host: None,
@@ -321,8 +321,8 @@ impl NetworkService {
     async fn run_loop(&mut self) {
         let events = self.events.clone();
         let mut tick = Alarm::default();
-        let (mut paused_peers, mut halt) = (self.slot.routing().paused(), self.halt.subscribe());
-        self.announce_halt();
+        let (mut paused_peers, mut markers) = (self.slot.routing().paused(), self.markers.subscribe());
+        self.announce_markers();
         loop {
             let regate = self.links.next_regate();
             let due = self.dialer.next_due().into_iter().chain(regate).min();
@@ -347,7 +347,7 @@ impl NetworkService {
                     continue;
                 }
                 Ok(()) = paused_peers.changed() => self.block_paused(),
-                Ok(()) = halt.changed() => self.announce_halt(),
+                Ok(()) = markers.changed() => self.announce_markers(),
                 () = sleep_until(due) => self.handle_due(),
                 Some((to, summary)) = self.summaries.receiver.recv() => self.send_summary(&to, summary),
                 Ok(()) = self.host.changed(), if is_drained => {

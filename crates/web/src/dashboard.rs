@@ -164,9 +164,9 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
         }
     }
     let devices = by_id.into_values().filter_map(|all| {
-        let differs = all.iter().any(|(it, _)| it.state != all[0].0.state);
-        let label = |(it, name): &(Standing, &str)| match differs && it.mood != Mood::Well {
-            true => format!("{name} ({})", it.state.to_lowercase()),
+        let differs = all.iter().any(|(it, _)| it.label() != all[0].0.label());
+        let label = |(it, name): &(Standing, &str)| match differs && !it.is_complete() {
+            true => format!("{name} ({})", it.label().to_lowercase()),
             false => (*name).to_owned(),
         };
         let folders = all.iter().map(label).collect();

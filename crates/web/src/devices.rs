@@ -4,15 +4,16 @@ use maud::{Markup, html};
 use p2p_sync_daemon_api::backlog::Backlog;
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1::{self, Holds};
-use p2p_sync_proto::words::{self, device_text, escape, left, size, speed};
+use p2p_sync_proto::words::{self, counted, device_text, escape, left, number, size, speed};
 
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
-use super::{backlog, pausing, time};
+use super::{backlog, facts, pausing, time};
 
 pub(super) const BLOCKED: &str = "Needs attention there";
 pub(super) const PARTLY_CONNECTED: &str = "Connected in only some folders";
+const UP_TO_DATE: &str = "Up to date";
 const PAUSED_HERE: &str = "Folder paused here";
 
 /// What one folder knows about another member.
@@ -31,6 +32,10 @@ pub(super) struct Standing {
     /// The same since the start.
     totals: Option<(u64, u64)>,
     address: Option<String>,
+    /// The files and bytes that it leaves out on purpose.
+    omitted: Option<(u64, u64)>,
+    /// The files and bytes of the folders; `None` unless it has confirmed them all.
+    shared: Option<(u64, u64)>,
     /// What it has not confirmed, for each folder; `None` where that is unknown.
     backlogs: Vec<Option<Backlog>>,
     /// The lists of those changes.
@@ -62,6 +67,7 @@ impl Standing {
         let changes = now.status.folder.iter().flat_map(|folder| &folder.mass_changes);
         let is_questioned = changes.flat_map(|change| &change.device).any(is_it);
         let details = now.details(progress);
+        let omitted = details.and_then(|it| Some((it.omitted_files?, it.omitted_bytes)));
         let (mood, state) = match progress.holds() {
             _ if details.is_some_and(|it| it.paused) => (Mood::Look, "Paused"),
             _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused there"),
@@ -71,8 +77,8 @@ impl Standing {
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
             _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
-            Holds::All => (Mood::Well, "Up to date"),
-            Holds::Chosen => (Mood::Well, "Up to date, without some directories"),
+            Holds::Chosen if omitted.is_none() => (Mood::Well, "Up to date, without some directories"),
+            Holds::All | Holds::Chosen => (Mood::Well, UP_TO_DATE),
             Holds::Lacks => (Mood::Busy, "Syncing"),
             Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
             Holds::Away if details.is_some_and(|it| it.online_elsewhere) => {
@@ -88,10 +94,19 @@ impl Standing {
         let listening = details.map(|it| &it.listen_address).filter(|it| !it.is_empty());
         let address = connected
             .filter(|peer| !words::is_relayed(peer))
-            .map(|peer| listening.unwrap_or(&peer.address));
+            .map(|peer| listening.unwrap_or(&peer.address))
+            .or(details
+                .map(|it| &it.last_address)
+                .filter(|it| connected.is_none() && !it.is_empty()));
         Self {
             mood,
             state,
+            omitted: omitted.filter(|(files, _)| *files > 0),
+            shared: now
+                .facts
+                .as_ref()
+                .filter(|_| state == UP_TO_DATE)
+                .map(|it| (it.files, it.bytes)),
             details: details.cloned().unwrap_or_default(),
             rates: now.peer_rates.get(&device.id).copied(),
             totals: details.map(|it| (it.bytes_in, it.bytes_out)),
@@ -116,13 +131,15 @@ impl Standing {
         let sum = |pair: fn(&Self) -> Option<(u64, u64)>| {
             all.iter()
                 .filter_map(pair)
-                .reduce(|sum, one| (sum.0 + one.0, sum.1 + one.1))
+                .reduce(|sum, one| (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1)))
         };
         let is_partial = all.iter().any(|it| !it.is_connected());
         let has_pause = all.iter().any(|it| it.state == PAUSED_HERE);
         let mut merged = Self {
             rates: sum(|it| it.rates),
             totals: sum(|it| it.totals),
+            omitted: sum(|it| it.omitted),
+            shared: sum(|it| it.shared).filter(|_| all.iter().all(|it| it.shared.is_some())),
             lacks: all.iter().filter_map(|it| it.lacks).reduce(add_amounts),
             backlogs: all.iter_mut().flat_map(|it| it.backlogs.drain(..)).collect(),
             lists: all.iter_mut().flat_map(|it| it.lists.drain(..)).collect(),
@@ -136,6 +153,30 @@ impl Standing {
             _ => {}
         }
         Some(merged)
+    }
+
+    /// Returns the state, with the files that it leaves out.
+    pub(super) fn label(&self) -> String {
+        match self.omitted.filter(|_| self.state == UP_TO_DATE) {
+            Some((files, _)) => format!("{UP_TO_DATE}, except {}", counted(files, "file", "files")),
+            None => self.state.to_owned(),
+        }
+    }
+
+    pub(super) const fn is_complete(&self) -> bool {
+        matches!(self.mood, Mood::Well) && self.omitted.is_none()
+    }
+
+    fn holdings(&self) -> Option<String> {
+        let ((files, bytes), omitted) = (self.shared?, self.omitted.unwrap_or_default());
+        let held = files.saturating_sub(omitted.0);
+        let percent = held.saturating_mul(100).checked_div(files)?;
+        Some(format!(
+            "{} of {} ({percent}%), {}",
+            number(held),
+            counted(files, "file", "files"),
+            size(bytes.saturating_sub(omitted.1))
+        ))
     }
 
     fn unconfirmed(&self) -> String {
@@ -173,8 +214,7 @@ impl Standing {
 
     /// `more` has further entries for the table of facts.
     pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
-        let title =
-            html! { div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, self.state)) } };
+        let title = html! { div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, &self.label())) } };
         let traffic = |total: u64, rate: Option<u64>| html! { (size(total)) @if let Some(rate) = rate { ", now " (size(rate)) "/s" } };
         let content = html! {
             dl.facts {
@@ -187,6 +227,8 @@ impl Standing {
                     @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
                     @else { "Never connected to this device" }
                 }
+                @if let Some(holdings) = self.holdings() { dt { "Synced there" } dd { (holdings) } }
+                @if let Some((files, bytes)) = self.omitted { dt { "Left out there" } dd { (facts::amount(files, bytes)) " (ignored or excluded)" } }
                 @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Waiting for it" } dd { (self.unconfirmed()) } }
                 @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                     dt { "Last attempt" }
@@ -195,7 +237,7 @@ impl Standing {
                         @if error.message.contains("Connection refused") { "p2p-sync is not listening at its address" } @else { "could not connect" }
                     }
                 }
-                @if let Some(address) = &self.address { dt { "Address" } dd { (escape(address.as_bytes())) } }
+                @if let Some(address) = &self.address { dt { @if self.way.is_some() { "Address" } @else { "Last address" } } dd { (escape(address.as_bytes())) } }
                 @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
                     @let rates = self.rates.filter(|_| self.is_connected()).unzip();
                     dt { "Received" } dd { (traffic(received, rates.0)) }

@@ -33,13 +33,14 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             dt { "All files" } dd { (amount(facts.files, facts.bytes)) }
             dt { "Synced here" }
             dd {
-                (amount(facts.local.0, facts.local.1))
+                (amount(facts.local.files, facts.local.bytes))
                 @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "item is", "items are")) " missing" }
                 @if let Some(dirs) = left_out(now) { " (without " a href=(visitor.at("/directories")) { (dirs) } ")" }
-                @else if facts.local.0 < facts.files && now.is_settled() && folder.files_needed == 0 {
+                @else if facts.local.files < facts.files && now.is_settled() && folder.files_needed == 0 {
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
                 }
             }
+            dt { "Directories" } dd { (number(facts.local.directories)) }
         }
         @if let Some(patterns) = now.facts.as_ref().and_then(|facts| abridged(facts.ignore_patterns.iter().map(|it| escape_line(it.as_bytes())))) {
             dt { "Ignore rules" }
@@ -78,8 +79,8 @@ pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
         .find(|(mode, ..)| *mode == listed.mode() && *mode != v1::FolderMode::SendReceive);
     html! {
         @if let Some(facts) = &now.facts {
-            @if facts.local == (facts.files, facts.bytes) { (amount(facts.files, facts.bytes)) }
-            @else { (number(facts.local.0)) " of " (counted(facts.files, "file", "files")) " here, " (size(facts.local.1)) }
+            @if (facts.local.files, facts.local.bytes) == (facts.files, facts.bytes) { (amount(facts.files, facts.bytes)) }
+            @else { (number(facts.local.files)) " of " (counted(facts.files, "file", "files")) " here, " (size(facts.local.bytes)) }
             " \u{b7} "
         }
         @if let Some(dirs) = left_out(now) { "Without " (dirs) " \u{b7} " }
@@ -120,7 +121,7 @@ pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
             dl.facts {
                 dt { "Name" } dd { (status.device.as_ref().map(device_text).unwrap_or_default()) }
                 @if let Some(all) = measured.filter(|all| all.len() > 1 && all.len() == list.folders.len()) {
-                    dt { "All folders" } dd { (amount(all.iter().map(|it| it.0).sum(), all.iter().map(|it| it.1).sum())) }
+                    dt { "All folders" } dd { (amount(all.iter().map(|it| it.files).sum(), all.iter().map(|it| it.bytes).sum())) }
                 }
                 dt { "Received" } dd { (traffic(|peer| peer.bytes_in)) }
                 dt { "Sent" } dd { (traffic(|peer| peer.bytes_out)) }
@@ -146,11 +147,13 @@ pub(super) fn listen_addresses(status: &v1::Status) -> Option<String> {
 
 /// Names the excluded and ignored directories, unless all files are here anyway.
 fn left_out(now: &Now) -> Option<String> {
-    now.facts.as_ref().filter(|facts| facts.local.0 < facts.files)?;
+    now.facts
+        .as_ref()
+        .filter(|facts| facts.local.files < facts.files)?;
     abridged(now.folder().left_out.iter().map(|path| escape(path)))
 }
 
-fn amount(files: u64, bytes: u64) -> String {
+pub(super) fn amount(files: u64, bytes: u64) -> String {
     format!("{}, {}", counted(files, "file", "files"), size(bytes))
 }
 

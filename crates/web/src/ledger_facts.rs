@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use p2p_sync_daemon_api::backlog::{BacklogQuery, Backlogs};
-use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_daemon_api::folder::{FolderApi, LocalSize};
 use p2p_sync_proto::v1;
 use tokio::sync::Mutex;
 use tonic::Request;
@@ -22,8 +22,7 @@ const NAMED_CONFLICTS: i32 = 3;
 pub(super) struct LedgerFacts {
     pub(super) files: u64,
     pub(super) bytes: u64,
-    /// The files and bytes on this device.
-    pub(super) local: (u64, u64),
+    pub(super) local: LocalSize,
     pub(super) last_change: Option<LastChange>,
     pub(super) backlogs: Option<Backlogs>,
     /// The first few.

@@ -15,6 +15,7 @@ use super::site::Report;
 use super::ui::Mood;
 use super::{Site, attention, locked};
 
+const PARTLY_ELSEWHERE: &str = "Up to date, except what others exclude or ignore";
 pub(super) const HUNG: &str = "The folder is very busy, or its disk hangs.";
 
 /// What the rpcs say at a moment.
@@ -209,6 +210,18 @@ impl Now {
                 .all(|it| matches!(it.holds(), v1::Holds::Chosen | v1::Holds::Away))
     }
 
+    /// Returns whether every connected member reports that it leaves out shared files.
+    pub(super) fn all_omit_files(&self) -> bool {
+        let connected = || {
+            self.progress
+                .devices
+                .iter()
+                .filter(|it| it.holds() != v1::Holds::Away)
+        };
+        connected().next().is_some()
+            && connected().all(|it| self.details(it).is_some_and(|it| it.omitted_files() > 0))
+    }
+
     fn waits_only_for_paused(&self) -> bool {
         self.has_pause()
             && self
@@ -254,6 +267,7 @@ impl Now {
                 Elsewhere::Everywhere if self.has_pause() => {
                     (Mood::Idle, "Another device is paused".to_owned())
                 }
+                Elsewhere::Everywhere if self.all_omit_files() => (Mood::Idle, PARTLY_ELSEWHERE.to_owned()),
                 Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
                 Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
                 Elsewhere::NobodyConnected if self.has_pause() => {
@@ -271,10 +285,15 @@ impl Now {
                 {
                     (Mood::Idle, "Some files are only here".to_owned())
                 }
-                Elsewhere::NotYet if self.lacks_only_exclusions() => (
-                    Mood::Idle,
-                    "Up to date, except what others exclude or ignore".to_owned(),
-                ),
+                Elsewhere::NotYet
+                    if self.lacks_only_exclusions()
+                        && self.overview.peers.iter().any(|it| it.omitted_files == Some(0)) =>
+                {
+                    (Mood::Well, "Up to date".to_owned())
+                }
+                Elsewhere::NotYet if self.lacks_only_exclusions() => {
+                    (Mood::Idle, PARTLY_ELSEWHERE.to_owned())
+                }
                 Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
                 Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
             },

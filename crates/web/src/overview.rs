@@ -108,6 +108,9 @@ fn explanation(now: &Now) -> String {
             );
         }
         _ if folder.deletions_held > 0 => "Deletions wait for your answer. Other files keep syncing.",
+        (FolderState::InSync, _) if now.all_omit_files() => {
+            "No connected device syncs all of this folder's files."
+        }
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) if now.is_waiting() && now.has_connection() => {
             "The remaining changes are not being applied; the reasons are below."

@@ -61,7 +61,10 @@ impl OverviewService for Rpcs {
             folder_blocked: device.identity.is_blocked,
             online_elsewhere: report.online_elsewhere.contains(id),
             folder_paused: device.identity.is_paused,
-            version: device.identity.version.clone(),
+            version: device.contact.version.clone(),
+            last_address: device.contact.address.clone(),
+            omitted_files: device.identity.omitted.map(|it| it.files),
+            omitted_bytes: device.identity.omitted.map_or(0, |it| it.bytes),
             listen_address: device
                 .identity
                 .address

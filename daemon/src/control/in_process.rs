@@ -13,7 +13,7 @@ use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload,
     UploadRequest, Uploaded, WriteError,
 };
-use p2p_sync_daemon_api::folder::{FolderApi, Queries};
+use p2p_sync_daemon_api::folder::{FolderApi, LocalSize, Queries};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::lock_service_server::LockService as _;
 use p2p_sync_proto::words::{device_text, escape};
@@ -93,7 +93,7 @@ impl Queries for Rpcs {
         Ok(convert::why(answer, &self.backend.status.borrow()))
     }
 
-    async fn local_size(&self) -> Result<(u64, u64), Status> {
+    async fn local_size(&self) -> Result<LocalSize, Status> {
         self.read_files(FilesCommand::LocalSize).await
     }
 

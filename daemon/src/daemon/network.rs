@@ -7,8 +7,8 @@ use tracing::error;
 
 use super::{DaemonError, Options, Shared};
 use crate::network::{
-    DialLog, Duplex, Ends, Halt, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService,
-    Slot, StreamOpener, Summaries,
+    DialLog, Duplex, Ends, Markers, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle,
+    NetworkService, Slot, StreamOpener, Summaries,
 };
 use crate::sync::adapters::StreamLimits;
 
@@ -45,8 +45,8 @@ impl Prepared {
         self.service.summaries()
     }
 
-    pub(super) fn halt_flag(&self) -> watch::Sender<Option<Halt>> {
-        self.service.halt_flag()
+    pub(super) fn markers(&self) -> watch::Sender<Markers> {
+        self.service.markers()
     }
 
     pub(super) fn dial_log(&self) -> DialLog {

@@ -265,7 +265,7 @@ impl Running {
             monitor: Monitor::new(
                 options.health(),
                 network_service.dial_log(),
-                network_service.halt_flag(),
+                network_service.markers(),
                 &options.state_dir,
             ),
             changing: Changing {

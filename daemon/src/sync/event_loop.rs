@@ -21,6 +21,7 @@ mod merging;
 mod modes;
 mod monitor;
 mod network;
+mod omissions;
 mod own_log;
 mod pairing;
 mod purging;

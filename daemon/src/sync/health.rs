@@ -21,7 +21,7 @@ use p2p_sync_folder::own_dir;
 use tokio::sync::watch;
 
 pub(crate) use self::disks::{Disk, DiskSpace};
-pub(crate) use self::presence::{LogSizes, Presence, Reported, Sighting};
+pub(crate) use self::presence::{Contact, LogSizes, Presence, Reported, Sighting};
 use crate::config::DEFAULT_ABSENT_AFTER;
 use crate::network::{DialFailure, Identity, RelayHealth};
 
@@ -77,6 +77,7 @@ pub(crate) struct DeviceHealth {
     pub(crate) is_absent: bool,
     /// Empty while it is offline.
     pub(crate) identity: Identity,
+    pub(crate) contact: Contact,
     pub(crate) traffic: Arc<Both<AtomicU64>>,
 }
 

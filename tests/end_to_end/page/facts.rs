@@ -158,3 +158,35 @@ fn incompressible(size: usize) -> Vec<u8> {
     blake3::Hasher::new().finalize_xof().fill(&mut bytes);
     bytes
 }
+
+#[test]
+fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
+    let group = Group::of(2)?;
+    for name in ["a.iso", "dir/b", "dir/c", "d"] {
+        group[0].write(name, [0; 10])?;
+    }
+    group.settle()?;
+    let browser = Browser::open(&group[0])?;
+    let shows = |texts: &[&str]| wait_for(texts, || browser.get("/folders")).map(drop);
+    group[1].ctl_ok(["ignore", "add", "*.iso", "/never-shared/"])?;
+    shows(&["Up to date, except 1 file", "3 of 4 files (75%), 30 B"])?;
+    group[0].write("later.iso", [1; 10])?;
+    shows(&["Up to date, except 2 files", "3 of 5 files"])?;
+    group[1].ctl_ok(["ignore", "remove", "*.iso"])?;
+    shows(&["Everything is up to date", "5 of 5 files (100%)"])
+}
+
+#[test]
+fn an_offline_device_keeps_its_version_and_address_across_a_restart() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let version = concat!("Version</dt><dd>", env!("CARGO_PKG_VERSION"));
+    let browser = Browser::open(&group[0])?;
+    wait_for(&[version], || browser.get("/folders"))?;
+    group[1].stop()?;
+    group[0].restart()?;
+    let browser = Browser::open(&group[0])?;
+    wait_for(&[version, "Last address</dt><dd>127.0.0.1:"], || {
+        browser.get("/folders")
+    })
+    .map(drop)
+}

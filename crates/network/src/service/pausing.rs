@@ -1,9 +1,10 @@
-//! Keeps paused members disconnected, and tells members when this folder is paused or blocked.
+//! Keeps paused members disconnected, and tells members about this folder's state.
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::NetworkService;
+use crate::Omitted;
 use crate::behaviour::{BLOCKED_PROTOCOL, PAUSED_PROTOCOL};
 
 /// Why a folder does not catch up by itself.
@@ -15,22 +16,30 @@ pub enum Halt {
     Blocked,
 }
 
+/// What members learn about a folder from the protocols that it offers. It changes only what they display.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)] // Internal.
+pub struct Markers {
+    pub halt: Option<Halt>,
+    pub omitted: Option<Omitted>,
+}
+
 impl NetworkService {
-    /// Returns the flag that says whether this folder is paused or blocked. It changes only what the members display.
     #[doc(hidden)] // Internal.
-    pub fn halt_flag(&self) -> watch::Sender<Option<Halt>> {
-        self.halt.clone()
+    pub fn markers(&self) -> watch::Sender<Markers> {
+        self.markers.clone()
     }
 
-    pub(super) fn announce_halt(&mut self) {
-        self.halt_marker = None;
-        if let Some(halt) = *self.halt.borrow() {
-            let protocol = match halt {
-                Halt::Paused => PAUSED_PROTOCOL,
-                Halt::Blocked => BLOCKED_PROTOCOL,
-            };
-            let streams = &self.swarm.behaviour_mut().members.inner_mut().streams;
-            self.halt_marker = streams.new_control().accept(protocol).ok();
+    pub(super) fn announce_markers(&mut self) {
+        self.marker_streams.clear();
+        let Markers { halt, omitted } = *self.markers.borrow();
+        let halt = halt.map(|halt| match halt {
+            Halt::Paused => PAUSED_PROTOCOL,
+            Halt::Blocked => BLOCKED_PROTOCOL,
+        });
+        let streams = &self.swarm.behaviour_mut().members.inner_mut().streams;
+        for protocol in halt.into_iter().chain(omitted.and_then(Omitted::protocol)) {
+            self.marker_streams.extend(streams.new_control().accept(protocol));
         }
         // An idle connection would not notice that its protocols have changed.
         self.push_addresses();

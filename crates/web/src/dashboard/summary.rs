@@ -22,7 +22,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
     let others = devices
         .iter()
         .map(|it| &it.standing)
-        .filter(|it| it.mood != Mood::Well);
+        .filter(|it| !it.is_complete());
     let paused = folders(|now| now.folder().state() == FolderState::Paused);
     let paused_devices = others
         .clone()
@@ -40,7 +40,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
             "Other devices",
             listed(
                 others
-                    .map(|it| format!("{} ({})", device_text(&it.device), it.state.to_lowercase()))
+                    .map(|it| format!("{} ({})", device_text(&it.device), it.label().to_lowercase()))
                     .collect(),
             ),
         ),

@@ -50,7 +50,7 @@ pub(crate) enum FilesCommand {
     /// Count the changes that the members of a report have not confirmed.
     Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
     /// Count the synced files on this device, and their bytes.
-    LocalSize(ReplyTo<(u64, u64)>),
+    LocalSize(ReplyTo<p2p_sync_daemon_api::folder::LocalSize>),
     /// Look up the SMB user who saved each version.
     SavedBy(Vec<Option<Dot>>, ReplyTo<Vec<Option<String>>>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),

@@ -14,7 +14,8 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 
 use super::EventLoop;
-use crate::network::{DialLog, Halt, RelayState, unchecked_peer_of};
+use super::omissions::Omissions;
+use crate::network::{DialLog, Halt, Markers, RelayState, unchecked_peer_of};
 use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::Warning;
@@ -31,8 +32,8 @@ const NAMED_DELETIONS: usize = 20;
 pub(crate) struct Monitor {
     health: Health,
     dials: DialLog,
-    /// Tells the members whether this folder is paused or blocked.
-    halt_flag: watch::Sender<Option<Halt>>,
+    pub(super) markers: watch::Sender<Markers>,
+    pub(super) omissions: Omissions,
     pub(super) last_scan: Option<SystemTime>,
     presence: Presence,
     path: PathBuf,
@@ -54,7 +55,7 @@ impl Monitor {
     pub(crate) fn new(
         health: Health,
         dials: DialLog,
-        halt_flag: watch::Sender<Option<Halt>>,
+        markers: watch::Sender<Markers>,
         state_dir: &Path,
     ) -> Self {
         let (path, now) = (state_dir.join(FILE), Instant::now());
@@ -70,8 +71,9 @@ impl Monitor {
         Self {
             health,
             dials,
-            halt_flag,
+            markers,
             last_scan: None,
+            omissions: Omissions::default(),
             presence,
             path,
             saving: None,
@@ -124,6 +126,12 @@ impl Monitor {
             self.presence.observe(member, &self.logs, wall, now);
             let device = &member.device;
             let peer = unchecked_peer_of(device);
+            let identity = peer
+                .filter(|_| member.is_connected)
+                .and_then(|peer| self.dials.identity(peer));
+            if let Some(identity) = &identity {
+                self.presence.note_contact(device, identity);
+            }
             let health = DeviceHealth {
                 last_seen: self.presence.last_seen(device),
                 last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
@@ -131,10 +139,8 @@ impl Monitor {
                 confirmed: self.presence.confirmed(device),
                 reported: self.presence.reported(device),
                 is_absent: self.presence.is_absent(device, limit, wall, now),
-                identity: peer
-                    .filter(|_| member.is_connected)
-                    .and_then(|peer| self.dials.identity(peer))
-                    .unwrap_or_default(),
+                identity: identity.unwrap_or_default(),
+                contact: self.presence.contact(device),
                 traffic: streams.counters(*device),
             };
             (member.device, health)
@@ -192,6 +198,7 @@ impl EventLoop {
             return Vec::new();
         }
         self.read_log_ends();
+        self.announce_omissions(status);
         let monitor = &mut self.services.monitor;
         let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
         let listen = {
@@ -212,8 +219,8 @@ impl EventLoop {
             false => is_blocked.then_some(Halt::Blocked),
         };
         monitor
-            .halt_flag
-            .send_if_modified(|flag| std::mem::replace(flag, halt) != halt);
+            .markers
+            .send_if_modified(|markers| std::mem::replace(&mut markers.halt, halt) != halt);
         let paused = monitor
             .health
             .lock()

@@ -2,7 +2,8 @@
 //!
 //! The file `last-seen` in the state directory is JSON: `version`, `group`, and `devices` by id, each with `known_since`
 //! and `last_seen` (seconds since 1970) and `confirmed` (the size of each log, by its id). After an unfinished sync, version 2 adds
-//! `reported`: the paths and bytes that the member lacked, and the log sizes at that time. The file is replaced atomically.
+//! `reported`: the paths and bytes that the member lacked, and the log sizes at that time. Version 3 adds `contact`: its last
+//! `version` and `address`. The file is replaced atomically.
 //!
 //! An idle disk is written at most every [`IDLE_SAVE`], so a crash can make `last_seen` that much too old. A missing or damaged
 //! file only loses this history: no device then counts as having confirmed anything.
@@ -15,8 +16,9 @@ use p2p_sync_core::engine::Lacks;
 use p2p_sync_core::ids::{DeviceId, Dot, GroupId, ShortId};
 use serde::{Deserialize, Serialize};
 
-/// Only a file with a report needs version 2, so that earlier releases can read the others.
-const VERSION: u32 = 2;
+use crate::network::Identity;
+
+const VERSION: u32 = 3;
 /// The shortest time between two writes while no files are synced.
 const IDLE_SAVE: Duration = Duration::from_secs(6 * 3600);
 /// The shortest time between two writes while files are synced, which keeps the disk awake anyway.
@@ -40,6 +42,13 @@ pub(crate) struct Sighting {
     pub(crate) lacks: Option<Lacks>,
 }
 
+/// What a member reported when it was last connected. Unknown values are empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Contact {
+    pub(crate) version: String,
+    pub(crate) address: String,
+}
+
 #[derive(Debug)]
 pub(crate) struct Presence {
     group: Option<GroupId>,
@@ -52,6 +61,7 @@ pub(crate) struct Presence {
 
 #[derive(Debug, Default)]
 struct Member {
+    contact: Contact,
     known_since: u64,
     last_seen: Option<u64>,
     confirmed: Option<Arc<LogSizes>>,
@@ -70,6 +80,8 @@ struct StoredFile {
 
 #[derive(Serialize, Deserialize)]
 struct StoredMember {
+    #[serde(default)]
+    contact: Contact,
     known_since: u64,
     last_seen: Option<u64>,
     confirmed: Option<BTreeMap<String, u64>>,
@@ -103,6 +115,7 @@ impl Presence {
                     .and_then(|logs| logs.into_iter().map(size).collect())
                     .map(Arc::new),
                 present_at: None,
+                contact: stored.contact,
                 reported: stored.reported.and_then(|(paths, bytes, logs)| {
                     let logs = logs.into_iter().map(size).collect::<Option<_>>()?;
                     Some((
@@ -130,6 +143,7 @@ impl Presence {
             let stored = StoredMember {
                 known_since: member.known_since,
                 last_seen: member.last_seen,
+                contact: member.contact.clone(),
                 confirmed: member.confirmed.as_deref().map(hex),
                 reported: member
                     .reported
@@ -139,11 +153,7 @@ impl Presence {
             (device.to_hex(), stored)
         });
         let file = StoredFile {
-            version: if self.members.values().any(|member| member.reported.is_some()) {
-                VERSION
-            } else {
-                1
-            },
+            version: VERSION,
             group: self.group.map(|group| group.to_hex()),
             devices: devices.collect(),
         };
@@ -193,6 +203,27 @@ impl Presence {
             member.confirmed = Some(Arc::new(logs.clone()));
             save_after(BUSY_SAVE);
         }
+    }
+
+    /// The next write of `last_seen` saves it.
+    pub(crate) fn note_contact(&mut self, device: &DeviceId, identity: &Identity) {
+        if let Some(member) = self.members.get_mut(device) {
+            member.contact = Contact {
+                version: identity.version.clone(),
+                address: identity
+                    .address
+                    .as_ref()
+                    .map(ToString::to_string)
+                    .unwrap_or_default(),
+            };
+        }
+    }
+
+    pub(crate) fn contact(&self, device: &DeviceId) -> Contact {
+        self.members
+            .get(device)
+            .map(|member| member.contact.clone())
+            .unwrap_or_default()
     }
 
     pub(crate) fn last_seen(&self, device: &DeviceId) -> Option<SystemTime> {
@@ -341,7 +372,7 @@ mod tests {
                 .events_behind(&BEN, &logs(4, 0)),
             Some(1)
         );
-        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":3"#)] {
+        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":4"#)] {
             assert!(Presence::decode(bad, now).is_none(), "{bad}");
         }
     }

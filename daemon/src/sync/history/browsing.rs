@@ -10,6 +10,7 @@ use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_daemon_api::folder::LocalSize;
 use tokio::sync::oneshot;
 
 use super::events::Events;
@@ -100,7 +101,7 @@ impl History {
         });
     }
 
-    pub(super) async fn query<T: Send + 'static>(
+    pub(crate) async fn query<T: Send + 'static>(
         self: &Arc<Self>,
         query: impl FnOnce(&StoreView) -> T + Send + 'static,
     ) -> Result<T, ControlError> {
@@ -151,17 +152,20 @@ pub(super) fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {
     entries.map(|(path, entry)| Listed { path, entry }).collect()
 }
 
-fn local_size(view: &StoreView) -> (u64, u64) {
+fn local_size(view: &StoreView) -> LocalSize {
     const PAGE: usize = 1_000;
-    let (mut files, mut bytes, mut after) = (0, 0_u64, None);
+    let (mut size, mut after) = (LocalSize::default(), None);
     loop {
         let page = view.installed_after(after.as_ref(), PAGE);
         if page.is_empty() {
-            return (files, bytes);
+            return size;
         }
         for (path, row) in page {
-            if !(row.entry.node.is_dir() || row.copy_of.is_some() || row.is_set_aside()) {
-                (files, bytes) = (files + 1, bytes.saturating_add(row.entry.node.size()));
+            if row.copy_of.is_none() && !row.is_set_aside() {
+                let is_dir = row.entry.node.is_dir();
+                size.directories += u64::from(is_dir);
+                size.files += u64::from(!is_dir);
+                size.bytes = size.bytes.saturating_add(row.entry.node.size());
             }
             after = Some(path);
         }

@@ -1,0 +1,28 @@
+//! Tells members how many of the folder's files this device leaves out. The numbers are part of a protocol name, so identify
+//! delivers and updates them, and earlier releases disregard them.
+
+use libp2p::StreamProtocol;
+
+const PREFIX: &str = "/p2p-sync/omits/1/";
+
+/// The shared files that a device does not sync although it is up to date. Only for display.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)] // Internal.
+pub struct Omitted {
+    pub files: u64,
+    pub bytes: u64,
+}
+
+impl Omitted {
+    pub(crate) fn protocol(self) -> Option<StreamProtocol> {
+        StreamProtocol::try_from_owned(format!("{PREFIX}{}/{}", self.files, self.bytes)).ok()
+    }
+
+    pub(crate) fn of(protocol: &StreamProtocol) -> Option<Self> {
+        let (files, bytes) = protocol.as_ref().strip_prefix(PREFIX)?.split_once('/')?;
+        Some(Self {
+            files: files.parse().ok()?,
+            bytes: bytes.parse().ok()?,
+        })
+    }
+}
