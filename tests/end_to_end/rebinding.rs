@@ -8,6 +8,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, SourceTree};
 
+use crate::monitoring::wait_for;
 use crate::{settle_as_left, settle_without_conflict};
 
 /// Copies a directory with all times and modes, as a backup does.
@@ -269,5 +270,51 @@ fn a_device_that_was_always_alone_takes_another_folder_without_a_word() -> Resul
     other.join(&ticket)?;
     other.wait_in_sync()?;
     ensure!(read(&other, "other")? == "in the other folder");
+    Ok(())
+}
+
+#[test]
+fn a_backup_that_is_copied_over_a_running_folder_undoes_and_leaks_nothing() -> Result<()> {
+    let copy = |flags: &str, from: &std::path::Path, to: &std::path::Path| -> Result<()> {
+        ensure!(
+            std::process::Command::new("cp")
+                .args(flags.split(' '))
+                .args([from, to])
+                .status()?
+                .success()
+        );
+        Ok(())
+    };
+    for (flags, is_resumed) in [("-aT", true), ("-aT --remove-destination", true), ("-aT", false)] {
+        let mut group = Group::of(2)?;
+        let (folder, backup) = (group[0].folder(), group[0].folder().with_extension("backup"));
+        group[0].ctl_ok(["ignore", "add", "*.iso"])?;
+        group[0].write("report", "old")?;
+        group.settle()?;
+        copy("-aT", &folder, &backup)?;
+        group[1].write("report", "newer")?;
+        group[1].write("later", "added")?;
+        group.settle()?;
+        group[0].ctl_ok(["ignore", "add", "private"])?;
+        group[0].write("private", "secret")?;
+        group[0].ctl_ok(["wait", "--for", "in-sync"])?;
+        group[0].ctl_ok(["pause"])?;
+        std::fs::remove_file(group[0].path("later"))?;
+        copy(flags, &backup, &folder)?;
+        if is_resumed {
+            group[0].ctl_ok(["resume"])?;
+            wait_for(&["A backup was restored"], || group[0].ctl_ok(["status"]))?;
+            group[0].ctl_ok(["folder", "move", "folder", &folder.to_string_lossy()])?;
+        } else {
+            group[0].restart()?;
+            group[0].ctl_ok(["resume"])?;
+        }
+        wait_for(&["private"], || group[0].ctl_ok(["ignore", "withheld"]))?;
+        for (name, text) in [("report", "newer"), ("later", "added")] {
+            wait_for(&[text], || Ok(std::fs::read_to_string(group[0].path(name))?))?;
+            ensure!(std::fs::read_to_string(group[1].path(name))? == text);
+        }
+        ensure!(!group[1].path("private").exists());
+    }
     Ok(())
 }

@@ -45,6 +45,7 @@ use crate::file_set::snapshots::Snapshots;
 use crate::free_space::SharedReserve;
 use crate::ignore_rules::Rules;
 use crate::in_use::InUse;
+use crate::journal::FolderStamp;
 use crate::lock_files::Conventions;
 pub use crate::vfs::Modes;
 use crate::vfs::{PathError, Root};
@@ -119,6 +120,12 @@ pub enum ScanError {
          run: syncctl folder move NAME PATH"
     )]
     OwnDirGone,
+    /// A backup that includes the daemon's own directory was copied over the folder.
+    #[error(
+        "A backup was restored into the folder. Once it is complete, confirm the folder's location, and newer files come back \
+         from the other devices. To do so, run: syncctl folder move NAME PATH"
+    )]
+    Restored,
 }
 
 /// The result of a scan apart from the changes.
@@ -167,6 +174,7 @@ pub struct Scanner {
     reports_births: bool,
     conventions: Conventions,
     sightings: Option<SightingSink>,
+    stamp: Option<FolderStamp>,
 }
 
 impl std::fmt::Debug for Scanner {
@@ -219,6 +227,7 @@ impl Scanner {
             reports_births: false,
             conventions: Conventions::default(),
             sightings: None,
+            stamp: None,
         })
     }
 
@@ -268,6 +277,22 @@ impl Scanner {
         }
     }
 
+    /// Makes scans fail once a backup has replaced the journal. Internal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_stamp(self, stamp: FolderStamp) -> Self {
+        Self {
+            stamp: Some(stamp),
+            ..self
+        }
+    }
+
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn stamp(&self) -> Option<FolderStamp> {
+        self.stamp.clone()
+    }
+
     /// Has no effect; [sightings](Self::with_sightings) include the directories in which patterns are anchored.
     #[must_use]
     pub const fn with_ignored_anchors(self) -> Self {
@@ -311,10 +336,17 @@ impl Scanner {
     /// Checks that the folder is the one that was opened, and still in its place.
     ///
     /// # Errors
-    /// [`ScanError::RootChanged`] or [`ScanError::OwnDirGone`] if not; [`ScanError::Io`] if this cannot be determined now.
+    /// [`ScanError::RootChanged`], [`ScanError::OwnDirGone`] or [`ScanError::Restored`] if not;
+    /// [`ScanError::Io`] if this cannot be determined now.
     pub fn check_root(&self) -> Result<(), ScanError> {
         if self.root.is_root(&self.root_id)? {
-            Ok(())
+            let Some(stamp) = self.stamp.as_ref().filter(|stamp| stamp.is_restored()) else {
+                return Ok(());
+            };
+            if let Err(error) = stamp.note_restore() {
+                tracing::warn!(%error, "Cannot record that the folder was restored");
+            }
+            Err(ScanError::Restored)
         } else if self.root.is_bare() {
             Err(ScanError::OwnDirGone)
         } else {

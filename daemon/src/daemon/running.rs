@@ -176,6 +176,7 @@ impl Running {
         .with_in_use(opened.in_use.clone())
         .with_checksums(checksums)
         .with_birth_times()
+        .with_stamp(opened.stamp.clone())
         .with_conventions(documents.conventions.clone())
         .with_reserve(opened.reserve.clone())
         .with_volume(opened.installer.volume());

@@ -8,6 +8,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::{Age, JournalError, JournalService, Stamp};
@@ -40,12 +41,17 @@ pub enum StampError {
 pub struct FolderStamp {
     journal: Arc<JournalService>,
     path: PathBuf,
+    was_restored: Arc<AtomicBool>,
 }
 
 impl FolderStamp {
     pub fn new(state_dir: &Path, journal: Arc<JournalService>) -> Self {
         let path = state_dir.join(NAME);
-        Self { journal, path }
+        Self {
+            journal,
+            path,
+            was_restored: Arc::default(),
+        }
     }
 
     /// Returns whether the folder is in a state from before the last use of the state directory.
@@ -66,14 +72,38 @@ impl FolderStamp {
         write(&self.path, stamp.to_hex()).map_err(|source| self.error(source))
     }
 
+    /// Returns whether a backup was copied over the journal during this run. Internal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_restored(&self) -> bool {
+        self.was_restored.load(Ordering::Relaxed) || self.journal.is_replaced()
+    }
+
+    /// Stores a stamp that no journal contains, so that the next run finds the folder older.
+    pub(crate) fn note_restore(&self) -> Result<(), StampError> {
+        if !self.was_restored.load(Ordering::Relaxed) {
+            let unwritten = Stamp::after(Some(&self.journal.stamp()?), &self.journal.dir)?;
+            write(&self.path, unwritten.to_hex()).map_err(|source| self.error(source))?;
+            self.was_restored.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
     /// Creates a new stamp and stores it.
     pub fn renew(&self) -> Result<(), StampError> {
+        // A new stamp would make a restored journal look current.
+        if self.is_restored() {
+            return Ok(());
+        }
         self.journal.renew_stamp()?;
         self.keep()
     }
 
     /// Ends a run properly. A snapshot taken during the run is then recognised as older.
     pub fn end(&self) -> Result<(), StampError> {
+        if self.is_restored() {
+            return self.note_restore();
+        }
         self.renew()?;
         Ok(self.journal.clear()?)
     }

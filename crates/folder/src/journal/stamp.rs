@@ -3,7 +3,7 @@
 //! If the newest stamp is also stored elsewhere, a folder that was restored from a backup or snapshot can be detected: it has the
 //! right root id and a valid journal, but the journal does not contain that stamp.
 
-use super::{JournalError, JournalService, Sync};
+use super::{JOURNAL, JournalError, JournalService, Sync};
 use crate::vfs::Handle;
 
 /// Identifies a moment in a folder's history: two zero bytes, a sequence number of six bytes, and eight random bytes. The first
@@ -67,6 +67,17 @@ impl JournalService {
         } else {
             Age::Older
         }
+    }
+
+    /// Returns whether the file at the journal's path is not what this run has written.
+    pub(super) fn is_replaced(&self) -> bool {
+        let path = self.dir_path.join(JOURNAL);
+        self.lock().is_ok_and(|state| {
+            path.metadata().is_ok_and(|meta| meta.len() != state.len)
+// A network file system can report an outdated size.
+&& state.file.sync_data().is_ok()
+&& std::fs::read(&path).is_ok_and(|bytes| bytes.len() as u64 != state.len)
+        })
     }
 
     /// Returns the newest stamp.

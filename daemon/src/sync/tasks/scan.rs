@@ -27,6 +27,7 @@ use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
 use p2p_sync_core::ignore::{MovedPattern, Sighting};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, RuleSource, Rules};
+use p2p_sync_folder::journal::FolderStamp;
 use p2p_sync_folder::scanner::{Below, ScanError, ScanReport, Scanner};
 use tokio::sync::mpsc;
 use tracing::{debug, error, trace};
@@ -136,6 +137,7 @@ pub(crate) fn spawn(
     let scanner = scanner.with_sightings(move |found| drop(sighted.blocking_send(ScanEvent::Sighted(found))));
     let mut worker = ScanWorker::new(source, rules, events, stop.clone());
     worker.first = first;
+    worker.stamp = scanner.stamp();
     worker.committed = Some(Arc::new(committed));
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
@@ -204,6 +206,7 @@ struct ScanWorker {
     /// When to see whether the folder is still there.
     root_at: Instant,
     root_lost: bool,
+    stamp: Option<FolderStamp>,
 }
 
 /// The combined requests of several commands.
@@ -252,6 +255,7 @@ impl ScanWorker {
             unwatched: FULL_SCAN_INTERVAL,
             root_at: Instant::now() + ROOT_INTERVAL,
             root_lost: false,
+            stamp: None,
         }
     }
 
@@ -325,7 +329,10 @@ impl ScanWorker {
 
     /// Reports once that the folder cannot be scanned, and tries again soon: it may be mounted again by then.
     fn failed(&mut self, error: &ScanError) {
-        self.root_lost = matches!(error, ScanError::RootChanged | ScanError::OwnDirGone);
+        self.root_lost = matches!(
+            error,
+            ScanError::RootChanged | ScanError::OwnDirGone | ScanError::Restored
+        );
         let text = match error {
             ScanError::RootChanged => format!(
                 "{error}. {}",

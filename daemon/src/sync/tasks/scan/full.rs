@@ -111,6 +111,10 @@ impl ScanWorker {
 
     /// Reads the ignore patterns again. The event loop receives new ones before any change that is found with them.
     pub(super) fn refresh_rules(&mut self) {
+        // The patterns of a backup would count as an edit, and publish what later ones ignore.
+        if self.stamp.as_ref().is_some_and(super::FolderStamp::is_restored) {
+            return;
+        }
         self.rules_stamp = self.source.stamp();
         let failed = match send_rules(&self.source, &self.moved, &self.events) {
             Ok(rules) => {
