@@ -92,6 +92,8 @@ struct State {
     /// Entries that were moved away, with the time until which only the scan for that hint may report them missing.
     moved: Recent<BootInstant>,
     former_paths: Recent<Vec<RelPath>>,
+    /// The paths that an entry with former paths has left.
+    passed: Recent<()>,
     /// When files that were open for writing were last closed.
     closed: Recent<Duration>,
     evidence: evidence::Evidence,

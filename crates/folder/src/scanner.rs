@@ -98,6 +98,12 @@ pub trait DirWatch: Send + Sync {
     fn take_former_paths(&self, paths: &[&RelPath]) -> Vec<Vec<RelPath>> {
         vec![Vec::new(); paths.len()]
     }
+    /// Like [`Self::take_former_paths`], for entries that may have moved on since they were read; those get `None`. `is_there`
+    /// says whether the entry with an index is still at its path.
+    #[doc(hidden)] // Internal.
+    fn trace(&self, paths: &[&RelPath], _is_there: &dyn Fn(usize) -> bool) -> Vec<Option<Vec<RelPath>>> {
+        self.take_former_paths(paths).into_iter().map(Some).collect()
+    }
     /// Returns those of some missing paths whose entries may have been moved rather than deleted.
     fn may_have_moved<'p>(&self, missing: &'p [RelPath]) -> Vec<&'p RelPath> {
         missing.iter().collect()

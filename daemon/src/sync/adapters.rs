@@ -181,7 +181,14 @@ impl DirWatch for FileWatcher {
     }
 
     fn take_former_paths(&self, paths: &[&RelPath]) -> Vec<Vec<RelPath>> {
-        Self::take_former_paths(self, paths)
+        Self::trace(self, paths, &|_| true)
+            .into_iter()
+            .map(Option::unwrap_or_default)
+            .collect()
+    }
+
+    fn trace(&self, paths: &[&RelPath], is_there: &dyn Fn(usize) -> bool) -> Vec<Option<Vec<RelPath>>> {
+        Self::trace(self, paths, is_there)
     }
 
     fn scan_begins(&self) {

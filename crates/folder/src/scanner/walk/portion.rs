@@ -17,7 +17,7 @@ use super::{Found, PORTION, Walk};
 impl Walk<'_> {
     /// Hashes the files that need it and reports all found changes, in order.
     pub(in crate::scanner) fn flush(&mut self) -> Result<(), ScanError> {
-        self.send_sightings(&[]);
+        self.send_sightings(&mut Vec::new());
         let found = std::mem::take(&mut self.found);
         self.found_bytes = 0;
         let mut portion = found.into_iter().peekable();
@@ -71,11 +71,12 @@ impl Walk<'_> {
         for (path, why) in disk.make_durable(root, &mut changes, &synced) {
             self.not_durable(path, why.as_deref());
         }
-        self.postpone_deletions(&mut changes, retried);
+
         // The folder may have been unmounted since a path was found absent.
         self.check_root()?;
+        self.send_sightings(&mut changes);
+        self.postpone_deletions(&mut changes, retried);
         if !changes.is_empty() && !self.stopped() {
-            self.send_sightings(&changes);
             (self.emit)(changes);
         }
         Ok(())

@@ -32,17 +32,24 @@ impl Walk<'_> {
     }
 
     /// Delivers the sightings so far, and those of the entries that are about to be reported. These are also sighted at the
-    /// paths that the watcher saw them leave.
-    pub(super) fn send_sightings(&mut self, changes: &[LocalChange]) {
+    /// paths that the watcher saw them leave. An entry whose former paths are unknown may be private, and is retried instead.
+    pub(super) fn send_sightings(&mut self, changes: &mut Vec<LocalChange>) {
         let Some(send) = &self.scanner.sightings else {
             return;
         };
-        let entries = changes
+        let entries: Vec<_> = changes
             .iter()
-            .filter_map(|change| Some((&change.path, change.after.as_ref()?)));
-        let paths: Vec<&RelPath> = entries.clone().map(|(path, _)| path).collect();
-        let former = (!paths.is_empty()).then(|| self.scanner.watch.take_former_paths(&paths));
-        for ((path, after), former) in entries.zip(former.unwrap_or_default()) {
+            .filter_map(|change| Some((&change.path, change.after.as_ref()?)))
+            .collect();
+        let paths: Vec<&RelPath> = entries.iter().map(|(path, _)| *path).collect();
+        let is_there = |at: usize| matches!(self.scanner.root.lstat(paths[at]), Ok(Some(stat)) if stat.fingerprint().ino == entries[at].1.fingerprint.ino);
+        let former = (!paths.is_empty()).then(|| self.scanner.watch.trace(&paths, &is_there));
+        let mut moved_on = Vec::new();
+        for ((path, after), former) in entries.into_iter().zip(former.unwrap_or_default()) {
+            let Some(former) = former else {
+                moved_on.push(path.clone());
+                continue;
+            };
             let found = self.find(path).filter(|found| found.ino == after.fingerprint.ino);
             let as_read = || Sighting::new(path.clone(), after.entry.node.is_dir(), after.fingerprint, None);
             let found = found.unwrap_or_else(as_read);
@@ -53,6 +60,12 @@ impl Walk<'_> {
             }
             self.sightings.push(found);
         }
+        let postponed = changes.extract_if(.., |change| {
+            moved_on
+                .iter()
+                .any(|path| change.path == *path || change.path.is_below(path))
+        });
+        self.report.retry.extend(postponed.map(|change| change.path));
         if !self.sightings.is_empty() {
             send(std::mem::take(&mut self.sightings));
         }
