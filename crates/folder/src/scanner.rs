@@ -45,7 +45,6 @@ use crate::file_set::snapshots::Snapshots;
 use crate::free_space::SharedReserve;
 use crate::ignore_rules::Rules;
 use crate::in_use::InUse;
-use crate::journal::FolderStamp;
 use crate::lock_files::Conventions;
 pub use crate::vfs::Modes;
 use crate::vfs::{PathError, Root};
@@ -180,7 +179,7 @@ pub struct Scanner {
     reports_births: bool,
     conventions: Conventions,
     sightings: Option<SightingSink>,
-    stamp: Option<FolderStamp>,
+    is_restored: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 impl std::fmt::Debug for Scanner {
@@ -233,7 +232,7 @@ impl Scanner {
             reports_births: false,
             conventions: Conventions::default(),
             sightings: None,
-            stamp: None,
+            is_restored: Box::new(|| false),
         })
     }
 
@@ -283,20 +282,14 @@ impl Scanner {
         }
     }
 
-    /// Makes scans fail once a backup has replaced the journal. Internal.
+    /// Makes scans fail once `is_restored` says that a backup was copied over the folder. Internal.
     #[doc(hidden)]
     #[must_use]
-    pub fn with_stamp(self, stamp: FolderStamp) -> Self {
+    pub fn with_restore_check(self, is_restored: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self {
-            stamp: Some(stamp),
+            is_restored: Box::new(is_restored),
             ..self
         }
-    }
-
-    #[doc(hidden)] // Internal.
-    #[must_use]
-    pub fn stamp(&self) -> Option<FolderStamp> {
-        self.stamp.clone()
     }
 
     /// Has no effect; [sightings](Self::with_sightings) include the directories in which patterns are anchored.
@@ -346,13 +339,11 @@ impl Scanner {
     /// [`ScanError::Io`] if this cannot be determined now.
     pub fn check_root(&self) -> Result<(), ScanError> {
         if self.root.is_root(&self.root_id)? {
-            let Some(stamp) = self.stamp.as_ref().filter(|stamp| stamp.is_restored()) else {
-                return Ok(());
-            };
-            if let Err(error) = stamp.note_restore() {
-                tracing::warn!(%error, "Cannot record that the folder was restored");
+            if (self.is_restored)() {
+                Err(ScanError::Restored)
+            } else {
+                Ok(())
             }
-            Err(ScanError::Restored)
         } else if self.root.is_bare() {
             Err(ScanError::OwnDirGone)
         } else {

@@ -176,7 +176,6 @@ impl Running {
         .with_in_use(opened.in_use.clone())
         .with_checksums(checksums)
         .with_birth_times()
-        .with_stamp(opened.stamp.clone())
         .with_conventions(documents.conventions.clone())
         .with_reserve(opened.reserve.clone())
         .with_volume(opened.installer.volume());
@@ -194,7 +193,7 @@ impl Running {
         let (source, first) = (options.ignore.clone(), activity.first());
         let every = options.scan_interval;
         let scan = scan::spawn(
-            scanner,
+            (scanner, opened.stamp.clone()),
             watcher.clone(),
             Committed::new(options.folder.clone(), shared(&opened.store)),
             (source, rules.clone()),

@@ -80,7 +80,8 @@ impl FolderStamp {
     }
 
     /// Stores a stamp that no journal contains, so that the next run finds the folder older.
-    pub(crate) fn note_restore(&self) -> Result<(), StampError> {
+    #[doc(hidden)] // Internal.
+    pub fn note_restore(&self) -> Result<(), StampError> {
         if !self.was_restored.load(Ordering::Relaxed) {
             let unwritten = Stamp::after(Some(&self.journal.stamp()?), &self.journal.dir)?;
             write(&self.path, unwritten.to_hex()).map_err(|source| self.error(source))?;

@@ -124,7 +124,7 @@ pub(crate) struct ScanTask {
 /// `source` is where the scanner's ignore `rules` come from; they are read again before each full scan. The first of those
 /// begins with the paths `first`. Where changes may go unheard there is one every `unwatched`, or as often as is cheap.
 pub(crate) fn spawn(
-    scanner: Scanner,
+    (scanner, stamp): (Scanner, FolderStamp),
     watcher: Arc<FileWatcher>,
     committed: Committed,
     (source, rules): (RuleSource, Arc<Rules>),
@@ -137,10 +137,17 @@ pub(crate) fn spawn(
     let scanner = scanner.with_sightings(move |found| drop(sighted.blocking_send(ScanEvent::Sighted(found))));
     let mut worker = ScanWorker::new(source, rules, events, stop.clone());
     worker.first = first;
-    worker.stamp = scanner.stamp();
+    worker.stamp = Some(stamp.clone());
     worker.committed = Some(Arc::new(committed));
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
+    let scanner = scanner.with_restore_check(move || {
+        let is_restored = stamp.is_restored();
+        if is_restored && let Err(error) = stamp.note_restore() {
+            error!(%error, "Cannot record that the folder was restored");
+        }
+        is_restored
+    });
     let (commands, worker) = worker::start("scan", |_| Scanning(worker, scanner))?;
     Ok(ScanTask {
         commands,
