@@ -105,7 +105,7 @@ impl Standing {
             shared: now
                 .facts
                 .as_ref()
-                .filter(|_| state == UP_TO_DATE)
+                .filter(|_| state == UP_TO_DATE && omitted.is_some())
                 .map(|it| (it.files, it.bytes)),
             details: details.cloned().unwrap_or_default(),
             rates: now.peer_rates.get(&device.id).copied(),

@@ -137,7 +137,7 @@ pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
             }
         }
         p {
-            "On the other device, choose " strong { "Join a folder" } " and paste the invite."
+            "On the other device, choose " strong { "Join a folder" } " or " strong { "Enter an invite" } "," " and paste the invite."
         }
         @if invite.private_only {
             p.faint { "The invite has only private addresses. A device on another network needs a forwarded port or a relay." }

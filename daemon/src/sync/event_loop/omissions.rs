@@ -44,8 +44,13 @@ impl EventLoop {
         if !may_omit {
             own.counting.abort_all();
             own.counted_after = None;
+            announce(Some(Omitted::default()));
+            return;
+        }
+        if own.counted_after.is_none() {
             announce(None);
-        } else if status.state == FolderState::InSync
+        }
+        if status.state == FolderState::InSync
             && own.counting.is_empty()
             && own.counted_after.replace(self.durable) != Some(self.durable)
         {
