@@ -300,15 +300,18 @@ fn a_backup_that_is_copied_over_a_running_folder_undoes_and_leaks_nothing() -> R
         group[0].ctl_ok(["wait", "--for", "in-sync"])?;
         group[0].ctl_ok(["pause"])?;
         std::fs::remove_file(group[0].path("later"))?;
+        // These changes are queued before the restore reaches the journal.
+        copy("-a", &backup.join("report"), &folder)?;
+        wait_for(&["unpublished\":2"], || group[0].ctl_ok(["progress", "--json"]))?;
         copy(flags, &backup, &folder)?;
         if is_resumed {
-            group[0].ctl_ok(["resume"])?;
+            ensure!(group[0].ctl_ok(["resume"]).is_err());
             wait_for(&["A backup was restored"], || group[0].ctl_ok(["status"]))?;
             group[0].ctl_ok(["folder", "move", "folder", &folder.to_string_lossy()])?;
         } else {
             group[0].restart()?;
-            group[0].ctl_ok(["resume"])?;
         }
+        group[0].ctl_ok(["resume"])?;
         wait_for(&["private"], || group[0].ctl_ok(["ignore", "withheld"]))?;
         for (name, text) in [("report", "newer"), ("later", "added")] {
             wait_for(&[text], || Ok(std::fs::read_to_string(group[0].path(name))?))?;

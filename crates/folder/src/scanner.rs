@@ -126,10 +126,7 @@ pub enum ScanError {
     )]
     OwnDirGone,
     /// A backup that includes the daemon's own directory was copied over the folder.
-    #[error(
-        "A backup was restored into the folder. Once it is complete, confirm the folder's location, and newer files come back \
-         from the other devices. To do so, run: syncctl folder move NAME PATH"
-    )]
+    #[error("A backup was restored into the folder")]
     Restored,
 }
 

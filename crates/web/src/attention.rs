@@ -9,7 +9,7 @@ use super::admin::{LOCKS, MEMBERS, SETTINGS};
 use super::device::DEVICE;
 use super::frame::QUESTIONS;
 use super::help;
-use super::lifecycle::MOVE;
+use super::lifecycle::{MOVE, RESTORED};
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
@@ -67,6 +67,7 @@ pub(super) fn is_question(code: &str) -> bool {
 /// Returns a finding's row. A button replaces the commands of its fix.
 pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Finding) -> Markup {
     let remedy = match finding.fix.contains("syncctl folder move") {
+        true if finding.message.contains(RESTORED) => Some((MOVE, "Finish restore")),
         true => Some((MOVE, "Locate folder")),
         // A row without a title is on the overview already.
         false => remedy(&finding.code).filter(|(to, _)| *to != "/" || title.is_some()),

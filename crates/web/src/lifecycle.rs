@@ -16,6 +16,8 @@ use super::sessions::Visitor;
 use super::{adding, invites, sync_settings, ui};
 
 pub(super) const SHARE: &str = "/share";
+/// Part of the failure of a folder that awaits the end of a restore.
+pub(super) const RESTORED: &str = "A backup was restored into the folder";
 pub(super) const MOVE: &str = "/move";
 pub(super) const REMOVE: &str = "/remove";
 
@@ -51,8 +53,15 @@ impl Subject<'_> {
             .map(|(form, error)| sync_settings::Refused::new(form, error));
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
+            MOVE if self.failure().is_some_and(|why| why.contains(RESTORED)) => {
+                ("Finish restoring", SETTINGS, self.restore_fields())
+            }
             MOVE => (
-                if self.has_failed() { "Locate" } else { "Move" },
+                if self.failure().is_some() {
+                    "Locate"
+                } else {
+                    "Move"
+                },
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
@@ -127,16 +136,33 @@ impl Subject<'_> {
         })
     }
 
-    fn has_failed(&self) -> bool {
+    fn failure(&self) -> Option<String> {
         let status = self
             .folders
             .site(&self.folder.name)
             .and_then(|site| site.rpcs.last_status().folder);
-        status.is_some_and(|it| it.state() == v1::FolderState::Failed)
+        status
+            .filter(|it| it.state() == v1::FolderState::Failed)
+            .map(|it| it.failure)
+    }
+
+    fn restore_fields(&self) -> Markup {
+        html! {
+            input type="hidden" name="path" value=(String::from_utf8_lossy(&self.folder.path));
+            ul.effects {
+                li { "Wait until your backup program has finished." }
+                li { "Newer and missing files then come back from the other devices. Files that they never had are shared." }
+                li {
+                    strong { "Unless the folder was paused, some old files may already have replaced newer ones on all devices." }
+                    " The Log lists them, and their History has the newer versions."
+                }
+            }
+            (ui::submit("Finish restore", &self.visitor.at("/")))
+        }
     }
 
     fn move_fields(&self, entered: &Query) -> Markup {
-        if self.has_failed() {
+        if self.failure().is_some() {
             let last = Query::parse(format!("path={}", encoded(&self.folder.path)).as_bytes());
             let entered = if entered.get("path").is_some() {
                 entered

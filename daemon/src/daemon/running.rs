@@ -252,6 +252,7 @@ impl Running {
             view: opened.store.view()?,
             writer: writer.clone(),
             journal: opened.journal,
+            stamp: opened.stamp.clone(),
             activity,
             disk,
             scan: scan.commands.clone(),
@@ -348,8 +349,13 @@ impl Running {
         let mut result = self.run_loop(join).await;
         if let Err(error) = &mut result {
             error.find_cause(&mut self.channels).await;
-            self.has_failed.send_replace(true);
+            // Only the user knows when a restore is complete, so the folder is not reopened.
+            let is_restored = matches!(error, LoopError::Restored);
+            self.has_failed.send_replace(!is_restored);
             self.event_loop.run_failed(&mut self.channels, error).await;
+            if is_restored {
+                result = Ok(());
+            }
         } else if self.is_standalone {
             crate::support::systemd::stopping();
         }

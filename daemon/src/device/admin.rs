@@ -262,8 +262,10 @@ impl Device {
         let folder = self.folder(name)?;
         let old = folder.plan.clone();
         // This changes no path, so it also works for a declared folder.
-        let has_failed = folder.last_status().failure.is_some();
-        let is_replaced = (has_failed || states::is_read_only(old.state_dir())) && to == old.path();
+        let status = folder.last_status();
+        let is_stopped =
+            status.failure.is_some() || status.engine.state == p2p_sync_core::engine::FolderState::Paused;
+        let is_replaced = (is_stopped || states::is_read_only(old.state_dir())) && to == old.path();
         if !is_replaced {
             self.changeable_folder(name)?;
         }

@@ -95,6 +95,9 @@ pub(crate) enum LoopError {
     /// The journal failed; nothing can be installed any more.
     #[error("The journal failed: {0}")]
     Journal(String),
+    /// A backup has replaced the journal, so the queued changes may be its old files.
+    #[error("A backup was restored into the folder")]
+    Restored,
     /// A service ended by itself.
     #[error("The {0} service stopped unexpectedly")]
     ServiceEnded(&'static str),
@@ -348,10 +351,12 @@ impl EventLoop {
         &mut self,
         act: impl FnOnce(&mut SyncEngine, Now, &dyn StateView),
     ) -> Result<(), LoopError> {
+        let was_paused = self.engine.is_paused();
         let engine = &mut self.engine;
         let samba = &self.services.documents.samba;
         samba.pass_editors(|editors| engine.set_editors(editors));
         (self.services.view).together(|view| act(engine, clock::now(), view));
+        self.check_restore(was_paused)?;
         self.drain()
     }
 

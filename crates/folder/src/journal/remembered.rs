@@ -76,13 +76,30 @@ impl FolderStamp {
     #[doc(hidden)]
     #[must_use]
     pub fn is_restored(&self) -> bool {
-        self.was_restored.load(Ordering::Relaxed) || self.journal.is_replaced()
+        self.was_restored() || self.journal.is_replaced()
+    }
+
+    /// Like [`Self::is_restored`], and records a restore for this run and the next. Internal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detect_restore(&self) -> bool {
+        let is_restored = self.is_restored();
+        if is_restored && let Err(error) = self.note_restore() {
+            tracing::error!(%error, "Cannot record that the folder was restored");
+        }
+        is_restored
+    }
+
+    /// Returns whether a restore was recorded, without any I/O. Internal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_restored(&self) -> bool {
+        self.was_restored.load(Ordering::Relaxed)
     }
 
     /// Stores a stamp that no journal contains, so that the next run finds the folder older.
-    #[doc(hidden)] // Internal.
-    pub fn note_restore(&self) -> Result<(), StampError> {
-        if !self.was_restored.load(Ordering::Relaxed) {
+    fn note_restore(&self) -> Result<(), StampError> {
+        if !self.was_restored() {
             let unwritten = Stamp::after(Some(&self.journal.stamp()?), &self.journal.dir)?;
             write(&self.path, unwritten.to_hex()).map_err(|source| self.error(source))?;
             self.was_restored.store(true, Ordering::Relaxed);

@@ -89,9 +89,8 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     if snapshot.was_put_back && age < RESET_WARNING {
         warn(
             "FOLDER_PUT_BACK",
-            "The folder was restored from a backup or snapshot. Newer versions will be downloaded again; \
-             missing files will not be deleted on other devices"
-                .to_owned(),
+            "The folder was restored from a backup or snapshot. Newer and missing files come back from the other devices. \
+             If it was syncing during the restore, some old files may have been sent; check the log".to_owned(),
         );
     }
     if snapshot.was_bare && age < RESET_WARNING {

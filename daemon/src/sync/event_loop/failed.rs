@@ -17,6 +17,7 @@ use crate::sync::api::ControlCommand;
 /// The instructions at the end of a failure's text.
 const AFTER_CRASH: &str =
     "sync has stopped and resumes automatically. This is a bug; the log has the details";
+const AFTER_RESTORE: &str = "sync has stopped until you confirm that the restore is complete. To do so, run: syncctl folder move NAME PATH";
 const AFTER_STORAGE_FAILURE: &str =
     "sync has stopped and resumes automatically. If this lasts, free disk space or check the disk";
 
@@ -42,6 +43,7 @@ impl LoopError {
         match self {
             Self::Store(_) | Self::View | Self::Journal(_) => AFTER_STORAGE_FAILURE,
             Self::ServiceEnded(_) => AFTER_CRASH,
+            Self::Restored => AFTER_RESTORE,
         }
     }
 }
@@ -58,6 +60,17 @@ impl EventLoop {
             .journal
             .failure()
             .map_or(Ok(()), |why| Err(LoopError::Journal(why)))
+    }
+
+    /// Fails after a restore, before the engine's outputs take effect. A pause queues changes, which may have been scanned before
+    /// the restore reached the journal, so its end needs a new check.
+    pub(super) fn check_restore(&self, was_paused: bool) -> Result<(), LoopError> {
+        let stamp = &self.services.stamp;
+        let has_resumed = was_paused && !self.engine.is_paused();
+        if stamp.was_restored() || (has_resumed && stamp.detect_restore()) {
+            return Err(LoopError::Restored);
+        }
+        Ok(())
     }
 
     /// Reports the failure until shutdown is requested.

@@ -6,7 +6,7 @@ use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::{BatchNo, Notification, Summary};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::journal::JournalService;
+use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{Activity, Monitor, changing};
@@ -51,6 +51,7 @@ pub(crate) struct Services {
     pub(crate) damaged_copy: Option<(std::path::PathBuf, std::time::SystemTime)>,
     pub(crate) writer: Arc<StoreWriter>,
     pub(crate) journal: Arc<JournalService>,
+    pub(crate) stamp: FolderStamp,
     pub(crate) activity: Activity,
     pub(crate) disk: worker::Sender<DiskCommand>,
     pub(crate) scan: worker::Sender<ScanCommand>,

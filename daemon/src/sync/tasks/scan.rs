@@ -141,13 +141,7 @@ pub(crate) fn spawn(
     worker.committed = Some(Arc::new(committed));
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
-    let scanner = scanner.with_restore_check(move || {
-        let is_restored = stamp.is_restored();
-        if is_restored && let Err(error) = stamp.note_restore() {
-            error!(%error, "Cannot record that the folder was restored");
-        }
-        is_restored
-    });
+    let scanner = scanner.with_restore_check(move || stamp.detect_restore());
     let (commands, worker) = worker::start("scan", |_| Scanning(worker, scanner))?;
     Ok(ScanTask {
         commands,
