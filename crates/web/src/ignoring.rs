@@ -27,7 +27,6 @@ use super::{Site, ui};
 
 pub(super) const NOT_WITHDRAWN: &str = "A new rule does not hide files that were already scanned: members still get them, even if they join later.";
 
-const SPELLING: &str = "letter case matters, and a [ in a name is written \\[";
 /// How long the folder is searched for the settings page, and for a form.
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
 const FORM_SEARCH: Duration = Duration::from_secs(2);
@@ -60,7 +59,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     Ok(html! {
         p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " strong { (NOT_WITHDRAWN) } }
         @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
-            p.notice.look { (ui::message(&escape_line(warning.message.as_bytes()))) }
+            p.notice.look { span { (ui::message(&escape_line(warning.message.as_bytes()))) } }
         }
         @if !own.is_empty() {
             table {
@@ -201,10 +200,7 @@ pub(super) async fn initial_patterns(
         // An empty directory has nothing to compare with.
         unmatched.extend(patterns.iter().filter(|it| doubt(it, folder).is_some()).cloned());
     }
-    let hint = unmatched
-        .iter()
-        .find_map(|pattern| doubt(pattern, folder))
-        .unwrap_or(SPELLING);
+    let hint = unmatched.first().map_or("", |pattern| advice(pattern, folder));
     match unmatched
         .into_iter()
         .reduce(|all, rule| format!("{all} or {rule}"))
@@ -230,6 +226,19 @@ pub(super) async fn rule_of(site: &Site, path: &[u8], is_dir: bool) -> Option<St
         .await;
     let verdict = tested.ok()?.into_inner().verdicts.pop().filter(|it| it.ignored)?;
     Some(escape_line(verdict.pattern?.text.as_bytes()))
+}
+
+/// Returns the likeliest reason why a pattern matches nothing.
+fn advice(pattern: &str, folder: &Path) -> &'static str {
+    const BY_PART: [(&str, &str); 3] = [
+        (" #", "a comment needs a line of its own"),
+        ("{", "braces list no alternatives, so write one rule for each"),
+        ("[", "a [ in a name is written \\["),
+    ];
+    let by_part = || Some(BY_PART.iter().find(|(part, _)| pattern.contains(part))?.1);
+    doubt(pattern, folder)
+        .or_else(by_part)
+        .unwrap_or("if it should, check the spelling and letter case")
 }
 
 /// Returns why a pattern is probably a mistake.
@@ -260,7 +269,8 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
             doubt.unwrap_or_default()
         )),
         true if found.is_empty() && found.is_complete => ui::warning(&format!(
-            "Added the rule {text}, but it matches nothing here yet ({SPELLING})."
+            "Added the rule {text}, but it matches nothing here yet ({}).",
+            advice(&text, &site.rpcs.root())
         )),
         true => format!("Added the rule {text}, which matches {} here.", found.text()),
         false => format!("The rule {text} already exists."),

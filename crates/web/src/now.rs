@@ -212,14 +212,20 @@ impl Now {
 
     /// Returns whether every connected member reports that it leaves out shared files.
     pub(super) fn all_omit_files(&self) -> bool {
-        let connected = || {
-            self.progress
-                .devices
-                .iter()
-                .filter(|it| it.holds() != v1::Holds::Away)
-        };
-        connected().next().is_some()
-            && connected().all(|it| self.details(it).is_some_and(|it| it.omitted_files() > 0))
+        self.omitted_files()
+            .min()
+            .flatten()
+            .is_some_and(|files| files > 0)
+    }
+
+    /// Returns what each connected member has reported.
+    fn omitted_files(&self) -> impl Iterator<Item = Option<u64>> {
+        let connected = self
+            .progress
+            .devices
+            .iter()
+            .filter(|it| it.holds() != v1::Holds::Away);
+        connected.map(|it| self.details(it)?.omitted_files)
     }
 
     fn waits_only_for_paused(&self) -> bool {
@@ -286,8 +292,7 @@ impl Now {
                     (Mood::Idle, "Some files are only here".to_owned())
                 }
                 Elsewhere::NotYet
-                    if self.lacks_only_exclusions()
-                        && self.overview.peers.iter().any(|it| it.omitted_files == Some(0)) =>
+                    if self.lacks_only_exclusions() && self.omitted_files().any(|files| files == Some(0)) =>
                 {
                     (Mood::Well, "Up to date".to_owned())
                 }

@@ -63,8 +63,8 @@ impl OverviewService for Rpcs {
             folder_paused: device.identity.is_paused,
             version: device.contact.version.clone(),
             last_address: device.contact.address.clone(),
-            omitted_files: device.identity.omitted.map(|it| it.files),
-            omitted_bytes: device.identity.omitted.map_or(0, |it| it.bytes),
+            omitted_files: device.contact.omitted.map(|(files, _)| files),
+            omitted_bytes: device.contact.omitted.map_or(0, |(_, bytes)| bytes),
             listen_address: device
                 .identity
                 .address

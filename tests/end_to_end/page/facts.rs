@@ -161,7 +161,7 @@ fn incompressible(size: usize) -> Vec<u8> {
 
 #[test]
 fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
-    let group = Group::of(2)?;
+    let mut group = Group::of(2)?;
     for name in ["a.iso", "dir/b", "dir/c", "d"] {
         group[0].write(name, [0; 10])?;
     }
@@ -172,6 +172,9 @@ fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
     shows(&["Up to date, except 1 file", "3 of 4 files (75%), 30 B"])?;
     group[0].write("later.iso", [1; 10])?;
     shows(&["Up to date, except 2 files", "3 of 5 files"])?;
+    group[1].stop()?;
+    shows(&["Offline since", "Left out there</dt><dd>2 files"])?;
+    group[1].start()?;
     group[1].ctl_ok(["ignore", "remove", "*.iso"])?;
     shows(&["Everything is up to date", "5 of 5 files (100%)"])
 }

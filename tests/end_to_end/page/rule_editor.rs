@@ -13,10 +13,12 @@ const OWN: &str = ".p2p-sync/ignore";
 
 /// Returns the form of a page, with this text.
 fn form(page: &str, text: &str) -> String {
-    let hidden = ["group", "was", "previewed"].into_iter().filter_map(|name| {
-        let (_, rest) = page.split_once(&format!(r#"name="{name}" value=""#))?;
-        Some(format!("{name}={}&", rest.split_once('"')?.0))
-    });
+    let hidden = ["group", "was", "previewed", "shared"]
+        .into_iter()
+        .filter_map(|name| {
+            let (_, rest) = page.split_once(&format!(r#"name="{name}" value=""#))?;
+            Some(format!("{name}={}&", rest.split_once('"')?.0))
+        });
     hidden.collect::<String>() + "rules=" + &text.replace('\n', "%0D%0A").replace(' ', "+")
 }
 
@@ -70,7 +72,13 @@ fn an_invalid_changed_or_outdated_text_is_not_saved() -> Result<()> {
     ensure!(page.contains("Removes <code>meanwhile"), "{page}");
     ensure!(fs::read(anna.path(OWN))? == b"old\n[\nmeanwhile\n");
     browser.answer(EDIT, &form(&page, "old"))?;
+    let page = browser.send(EDIT, &form(&browser.get(EDIT)?, ""))?;
     anna.write("old", "secret")?;
+    ensure!(
+        browser
+            .send(EDIT, &form(&page, ""))?
+            .contains("more files would be shared")
+    );
     ensure!(
         browser
             .send("/ignore", "pattern=!old")?

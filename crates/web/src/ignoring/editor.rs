@@ -1,12 +1,13 @@
 //! Edits a file of ignore rules as text. It is saved as typed, and only after a preview of exactly that edit.
 
-use maud::{Markup, html};
+use maud::html;
 use p2p_sync_core::ignore::FILE_MAX;
 use p2p_sync_daemon_api::rule_files::{RuleEdit, patterns};
 use p2p_sync_folder::ignore_rules;
 use tonic::Status;
 
-use super::{of_group, preview};
+use super::of_group;
+use super::preview::{self, Preview};
 use crate::admin::SETTINGS;
 use crate::frame::Reply;
 use crate::query::Query;
@@ -47,7 +48,7 @@ pub(crate) async fn submit(site: &Site, visitor: &Visitor, form: &Query) -> Resu
             "The rules were changed elsewhere in the meantime. Saving replaces them; check what is removed.",
         ))
     } else if form.text("previewed") == digest(&edit.new) {
-        match site.rpcs.save_rules(edit.clone()).await {
+        match save(site, &edit, form.number("shared").into()).await {
             Ok(()) => {
                 return Ok(Reply::Done {
                     back: visitor.at(SETTINGS),
@@ -61,6 +62,15 @@ pub(crate) async fn submit(site: &Site, visitor: &Visitor, form: &Query) -> Resu
             .map(|_| Status::aborted("Not saved yet: you changed the text, so check the new preview."))
     };
     Ok(previewed(site, visitor, &edit, error.as_ref()).await)
+}
+
+async fn save(site: &Site, edit: &RuleEdit, shared: u64) -> Result<(), Status> {
+    if preview::view(site, edit).await?.exceeds(shared) {
+        return Err(Status::aborted(
+            "Not saved yet: more files would be shared now, so check the new preview.",
+        ));
+    }
+    site.rpcs.save_rules(edit.clone()).await
 }
 
 /// Returns an edit that changes nothing yet.
@@ -106,7 +116,7 @@ async fn previewed(site: &Site, visitor: &Visitor, edit: &RuleEdit, error: Optio
     }
 }
 
-fn page(visitor: &Visitor, edit: &RuleEdit, error: Option<&Status>, preview: Option<&Markup>) -> Reply {
+fn page(visitor: &Visitor, edit: &RuleEdit, error: Option<&Status>, preview: Option<&Preview>) -> Reply {
     let title = if edit.of_group {
         "Ignore rules of all devices"
     } else {
@@ -122,7 +132,11 @@ fn page(visitor: &Visitor, edit: &RuleEdit, error: Option<&Status>, preview: Opt
             summary { "Examples" }
             dl.facts { @for (rule, meaning) in SYNTAX { dt { code { (rule) } } dd { (meaning) } } }
         }
-        @if let Some(preview) = preview { input type="hidden" name="previewed" value=(digest(&edit.new)); (preview) }
+        @if let Some(preview) = preview {
+            input type="hidden" name="previewed" value=(digest(&edit.new));
+            input type="hidden" name="shared" value=(preview.shared);
+            (preview.markup)
+        }
         (ui::submit(if preview.is_some() { "Save rules" } else { "Preview" }, &visitor.at(SETTINGS)))
     };
     Reply::view(

@@ -11,7 +11,7 @@ use p2p_sync_proto::words::{counted, escape, escape_line, number};
 use tonic::{Request, Status};
 
 use super::walk::{self, Walk};
-use super::{FORM_SEARCH, NOT_WITHDRAWN, SPELLING, doubt, matches};
+use super::{FORM_SEARCH, NOT_WITHDRAWN, advice, matches};
 use crate::Site;
 
 /// Files that are named; the rest is counted.
@@ -35,7 +35,7 @@ impl Files {
         let more = self.count - self.named.len() as u64;
         html! {
             @if self.count > 0 {
-                p { strong { (counted(self.count, "file", "files")) " will be " (fate) "." } " " (note) }
+                p.notice.look { span { strong { (counted(self.count, "file", "files")) " will be " (fate) "." } " " (note) } }
                 ul.effects {
                     @for path in &self.named { li { (escape(path.as_bytes())) } }
                     @if more > 0 { li { "and " (number(more)) " more" } }
@@ -69,15 +69,26 @@ impl Effect {
     }
 }
 
-pub(super) async fn view(site: &Site, edit: &RuleEdit) -> Result<Markup, Status> {
+pub(super) struct Preview {
+    pub(super) markup: Markup,
+    pub(super) shared: u64,
+}
+
+impl Preview {
+    /// Returns whether it shares more than an earlier preview that named all of its files.
+    pub(super) const fn exceeds(&self, earlier: u64) -> bool {
+        earlier <= MAX_NAMED as u64 && self.shared > earlier
+    }
+}
+
+pub(super) async fn view(site: &Site, edit: &RuleEdit) -> Result<Preview, Status> {
     let (old, new) = site.rpcs.preview_rules(edit.clone()).await?;
     let problems = new.problems().to_vec();
     let withheld = site
         .rpcs
         .list_withheld(Request::new(v1::ListWithheldRequest {}))
         .await?
-        .into_inner()
-        .total;
+        .into_inner();
     let (folder, added) = (site.rpcs.root(), edit.added());
     let (effect, counts) = futures::join!(
         walk::within(folder.clone(), FORM_SEARCH, move |walk| Effect::of(
@@ -87,24 +98,43 @@ pub(super) async fn view(site: &Site, edit: &RuleEdit) -> Result<Markup, Status>
     );
     let effect = effect.unwrap_or_default();
     let has_exception = added.iter().any(|rule| rule.starts_with('!'));
-    let may_release = has_exception && withheld > 0;
-    Ok(html! {
+    let released = released(&added, &withheld.paths);
+    let removed = edit.removed();
+    let shared = effect.shared.count + released.len() as u64;
+    let is_complete = effect.is_complete && !(has_exception && withheld.total > withheld.paths.len() as u64);
+    let markup = html! {
         h2.group { "Effect on this device" }
-        (effect.shared.view("shared", "All members get access, and no later rule takes that back."))
+        (effect.shared.view("shared", "All members get access, if they have none yet, and no later rule takes that back."))
         (effect.ignored.view("ignored", NOT_WITHDRAWN))
-        @if !effect.is_complete {
-            p.notice.look { "The folder is too large to check completely, so more files may be affected." }
-        } @else if effect.shared.count + effect.ignored.count == 0 && !may_release {
+        @if !is_complete {
+            p.notice.look { span { "The folder is too large to check completely, so more files may be affected." } }
+        } @else if shared + effect.ignored.count == 0 {
             p { "No existing file is affected." @if has_exception { " A ! rule must follow the rule that it overrides, and has no effect inside an ignored directory." } }
         }
-        @if may_release { p.notice.look { "A ! rule also shares the items under Not shared yet that it matches." } }
-        @for problem in &problems { p.notice.look { (escape_line(problem.as_bytes())) } }
-        @for rule in edit.removed() { p { "Removes " code { (escape_line(rule.as_bytes())) } } }
+        @for path in &released { p.notice.look { span { strong { (escape(path.as_bytes())) " will be shared." } " It was withheld so far." } } }
+        @if has_exception || !removed.is_empty() { p { "Other devices' files, edits and deletions arrive wherever no rule applies any more." } }
+        @for problem in &problems { p.notice.look { span { (escape_line(problem.as_bytes())) } } }
+        @for rule in &removed { p { "Removes " code { (escape_line(rule.as_bytes())) } } }
         @for (rule, found) in added.iter().zip(counts) {
             p {
                 "Adds " code { (escape_line(rule.as_bytes())) } ", which matches " (found.text())
-                @if found.is_empty() { " (" (doubt(rule, &folder).unwrap_or(SPELLING)) ")" }
+                @if found.is_empty() { " (" (advice(rule, &folder)) ")" }
             }
         }
-    })
+    };
+    Ok(Preview { markup, shared })
+}
+
+/// Returns the withheld entries that new exceptions match.
+fn released(added: &[String], withheld: &[Vec<u8>]) -> Vec<RelPath> {
+    let exceptions: Vec<Rules> = added
+        .iter()
+        .filter_map(|rule| Rules::of(rule.strip_prefix('!')?).ok())
+        .collect();
+    let paths = withheld
+        .iter()
+        .filter_map(|path| RelPath::parse(path.as_slice()).ok());
+    paths
+        .filter(|path| exceptions.iter().any(|rule| rule.matches(path, true)))
+        .collect()
 }

@@ -139,7 +139,7 @@ const DISK: &[Field] = &[
             (
                 "exec",
                 "Sync only whether a file is executable",
-                "For a NAS or a shared directory. Received files, even private ones, get the permissions of their directory.",
+                "For a directory that several users share. Its group can read and change all received files. Files that you create or rename here are readable by every user of the other devices.",
             ),
         ]),
     },

@@ -3,7 +3,7 @@
 //! The file `last-seen` in the state directory is JSON: `version`, `group`, and `devices` by id, each with `known_since`
 //! and `last_seen` (seconds since 1970) and `confirmed` (the size of each log, by its id). After an unfinished sync, version 2 adds
 //! `reported`: the paths and bytes that the member lacked, and the log sizes at that time. Version 3 adds `contact`: its last
-//! `version` and `address`. The file is replaced atomically.
+//! `version`, `address` and `omitted` files and bytes. The file is replaced atomically.
 //!
 //! An idle disk is written at most every [`IDLE_SAVE`], so a crash can make `last_seen` that much too old. A missing or damaged
 //! file only loses this history: no device then counts as having confirmed anything.
@@ -47,6 +47,8 @@ pub(crate) struct Sighting {
 pub(crate) struct Contact {
     pub(crate) version: String,
     pub(crate) address: String,
+    /// The files and bytes that it leaves out.
+    pub(crate) omitted: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
@@ -210,6 +212,7 @@ impl Presence {
         if let Some(member) = self.members.get_mut(device) {
             member.contact = Contact {
                 version: identity.version.clone(),
+                omitted: identity.omitted.map(|it| (it.files, it.bytes)),
                 address: identity
                     .address
                     .as_ref()
