@@ -11,7 +11,7 @@ use crate::time::{BootInstant, Now};
 
 /// The maximum number of stuck paths in `status`.
 pub(in crate::engine) const MAX_STUCK: usize = 100;
-const NO_SOURCE: &str = "no connected device has its content";
+pub(super) const NO_SOURCE: &str = "no connected device has its content";
 pub(in crate::engine::folder) const JOIN_HELD: &str =
     "it differs from the group's version; choose with: syncctl join --keep-both or --prefer-group";
 pub(in crate::engine::folder) const DELETION_HELD: &str =

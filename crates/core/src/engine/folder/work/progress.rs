@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::explain::NO_SOURCE;
 use super::{Need, NeedStage, Work, bytes_of};
 use crate::engine::io::Lacks;
 use crate::ids::ContentHash;
@@ -11,6 +12,18 @@ impl Work {
     /// Sets the number of bytes that are here of each incomplete content.
     pub(in crate::engine) fn set_parts(&mut self, mut parts: BTreeMap<ContentHash, u64>) {
         parts.retain(|content, _| self.is_wanted(content));
+        // A path whose bytes are arriving has found a source.
+        let sourced: Vec<RelPath> = parts
+            .iter()
+            .filter(|(content, bytes)| **bytes > self.parts.get(*content).copied().unwrap_or(0))
+            .flat_map(|(content, _)| self.paths_lacking(content))
+            .filter(|path| self.stage(path) != Some(NeedStage::Parked))
+            .filter(|path| self.reasons.get(*path).is_some_and(|reason| reason == NO_SOURCE))
+            .cloned()
+            .collect();
+        for path in &sourced {
+            self.reasons.remove(path);
+        }
         self.parts = parts;
     }
 
