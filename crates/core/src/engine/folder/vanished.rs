@@ -70,6 +70,11 @@ impl Vanished {
         self.entries.get(&(ino, Node::Dir)).map(|(path, _)| path)
     }
 
+    /// Returns the previous row of the directory with this inode.
+    pub(super) fn dir_row(&self, ino: u64) -> Option<&Installed> {
+        self.entries.get(&(ino, Node::Dir)).map(|(_, row)| row)
+    }
+
     /// Drops the entries that have not appeared elsewhere in time; to be called before each event.
     pub(super) fn expire(&mut self, now: BootInstant) {
         if self.entries.is_empty() || *self.expires.get_or_insert(now.after(timers::VANISHED_EXPIRY)) <= now {

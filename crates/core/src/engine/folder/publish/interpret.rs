@@ -1,7 +1,7 @@
 //! Interprets one change on disk, at the moment in which it is published.
 
 use super::joiner::{is_moved_back, unsaved_files};
-use super::move_sources::without_lock_mode;
+use super::move_sources::{keep_mode, without_lock_mode};
 use super::reused::{moves_shared, publish_reused_dirs};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -257,6 +257,9 @@ impl Folder {
                 .get(&(after.fingerprint.ino, after.entry.node.clone()))
                 .cloned()
         });
+        if !global.keeps_modes && have.is_none() {
+            keep_mode(&self.vanished, &path, &mut after, draft, cx.store());
+        }
         let entry = without_lock_mode(&self.vanished, &path, &mut after, draft, global, cx.store());
         let moved_from = moved_from.or_else(|| self.vanished.take_file(&path, &after));
         let mut base = Vec::new();

@@ -13,7 +13,59 @@ use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
 use crate::ledger::MAX_ITEMS;
 use crate::rel_path::RelPath;
-use crate::tree::{Entry, Node};
+use crate::tree::{Entry, Installed, Node};
+
+/// Returns the previous path and row of a moved file.
+fn source_of(
+    vanished: &Vanished,
+    path: &RelPath,
+    after: &Observed,
+    draft: &Draft,
+    store: Store<'_>,
+) -> Option<(RelPath, Installed)> {
+    let from = draft
+        .vanished
+        .get(&(after.fingerprint.ino, after.entry.node.clone()));
+    let moved = from.and_then(|from| {
+        let row = store
+            .installed(from)
+            .or_else(|| draft.moved_rows.get(from).cloned())?;
+        Some((from.clone(), row))
+    });
+    moved.or_else(|| vanished.file(path, after).cloned())
+}
+
+/// Gives a moved entry its previous mode. Where modes are not synced, the scanner reports a default for a new path, which would
+/// make a private file readable on other devices.
+pub(super) fn keep_mode(
+    vanished: &Vanished,
+    path: &RelPath,
+    after: &mut Observed,
+    draft: &Draft,
+    store: Store<'_>,
+) {
+    let in_moved_dir = || {
+        let ino = after.fingerprint.ino;
+        let mut sources = draft
+            .dir_moves
+            .iter()
+            .filter_map(|moved| path.rebased(&moved.to, &moved.from));
+        sources.find_map(|from| {
+            let row = store
+                .installed(&from)
+                .or_else(|| draft.moved_rows.get(&from).cloned());
+            row.or_else(|| vanished.dir_row(ino).cloned()).filter(|row| {
+                row.fingerprint.ino == ino && row.entry.node.is_dir() == after.entry.node.is_dir()
+            })
+        })
+    };
+    let source = source_of(vanished, path, after, draft, store).map(|(_, row)| row);
+    if let Some(row) = source.or_else(in_moved_dir)
+        && row.fingerprint.mode == after.fingerprint.mode
+    {
+        after.entry.mode = row.entry.mode;
+    }
+}
 
 /// Returns the entry to publish for a file that may have been moved or copied from one that a lock made read-only.
 ///
@@ -37,13 +89,7 @@ pub(super) fn without_lock_mode(
         return after.entry.clone();
     };
     let with_row = |path: &RelPath| Some((path.clone(), store.installed(path)?));
-    let moved = draft
-        .vanished
-        .get(&(after.fingerprint.ino, after.entry.node.clone()));
-    let moved = moved.and_then(|from| {
-        with_row(from).or_else(|| Some((from.clone(), draft.moved_rows.get(from)?.clone())))
-    });
-    let source = moved.or_else(|| vanished.file(path, after).cloned());
+    let source = source_of(vanished, path, after, draft, store);
     let source = source.or_else(|| {
         with_row(&store.view.path_with_content(&content)?).filter(|_| store.installed(path).is_none())
     });
