@@ -312,7 +312,7 @@ fn a_backup_that_is_copied_over_a_running_folder_undoes_and_leaks_nothing() -> R
             group[0].restart()?;
         }
         group[0].ctl_ok(["resume"])?;
-        wait_for(&["private"], || group[0].ctl_ok(["ignore", "withheld"]))?;
+        wait_for(&["private"], || group[0].ctl_ok(["ignore", "list"]))?;
         for (name, text) in [("report", "newer"), ("later", "added")] {
             wait_for(&[text], || Ok(std::fs::read_to_string(group[0].path(name))?))?;
             ensure!(std::fs::read_to_string(group[1].path(name))? == text);
@@ -320,4 +320,21 @@ fn a_backup_that_is_copied_over_a_running_folder_undoes_and_leaks_nothing() -> R
         ensure!(!group[1].path("private").exists());
     }
     Ok(())
+}
+
+#[test]
+fn a_restore_is_detected_if_only_the_ignore_patterns_are_newer() -> Result<()> {
+    let anna = Device::started("anna")?;
+    anna.wait_in_sync()?;
+    let journal = anna.path(".p2p-sync/journal");
+    let (backup, stamp) = (fs::read(&journal)?, anna.state().join("folder-stamp"));
+    let before = fs::read(&stamp)?;
+    anna.ctl_ok(["ignore", "add", "*.key"])?;
+    crate::folders::until("a new stamp", || Ok(fs::read(&stamp)? != before))?;
+    fs::write(journal, backup)?;
+    anna.write(".p2p-sync/ignore", "")?;
+    anna.write("file", "restored")?;
+    wait_for(&["A backup was restored"], || anna.ctl_ok(["status"]))?;
+    anna.ctl_ok(["folder", "move", "folder", &anna.folder().to_string_lossy()])?;
+    wait_for(&["*.key"], || anna.ctl_ok(["ignore", "list"])).map(drop)
 }

@@ -230,6 +230,14 @@ impl RuleSource {
         self.backup.as_deref().map_or(Ok(()), backup::start_generation)
     }
 
+    /// Brings back the patterns that were added after the restored backup was made. Internal.
+    #[doc(hidden)]
+    pub fn recover_patterns(&self) -> std::io::Result<()> {
+        self.backup
+            .as_deref()
+            .map_or(Ok(()), |copy| backup::recover(&self.file(), copy))
+    }
+
     fn file(&self) -> PathBuf {
         own_dir::resolve(&self.folder, IGNORE_FILE)
     }

@@ -133,6 +133,13 @@ pub(super) fn bind(
         options
             .ignore
             .note_restore()
+            .and_then(|()| {
+                if is_old {
+                    options.ignore.recover_patterns()
+                } else {
+                    Ok(())
+                }
+            })
             .map_err(|source| DaemonError::MakeDir {
                 path: options.state_dir.clone(),
                 source,

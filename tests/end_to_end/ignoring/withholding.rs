@@ -145,7 +145,7 @@ fn patterns_and_withheld_files_outlast_the_loss_of_either_copy() -> Result<()> {
 }
 
 #[test]
-fn restoring_a_backup_withholds_what_later_patterns_ignored() -> Result<()> {
+fn restoring_a_backup_ends_no_later_pattern() -> Result<()> {
     let mut group = Group::of(2)?;
     let (folder, backup) = (group[0].folder(), group[0].folder().with_extension("backup"));
     let copy = |from, to| {
@@ -159,13 +159,15 @@ fn restoring_a_backup_withholds_what_later_patterns_ignored() -> Result<()> {
     ensure!(copy(&folder, &backup)?.success());
     group[0].start()?;
     group[0].wait_in_sync()?;
-    group[0].ctl_ok(["ignore", "add", "/private/"])?;
+    group[0].ctl_ok(["ignore", "add", "/private/", "*.key"])?;
     group[0].write("private/tax", "secret")?;
     expect_private(&mut group, 0, &["private"])?;
     group[0].stop()?;
     ensure!(copy(&backup, &folder)?.success());
     group[0].start()?;
-    expect_withheld(&mut group, 0, &["private"])
+    group[0].wait_in_sync()?;
+    group[0].write("later.key", "secret")?;
+    expect_private(&mut group, 0, &["private", "later.key"])
 }
 
 #[test]

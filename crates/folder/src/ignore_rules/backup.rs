@@ -3,6 +3,7 @@
 //! An older file that comes back, and an edit with a syntax error, apply as they are but start a new **generation**. The engine
 //! takes a change as consent only within one generation, and so withholds what these uncover.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -15,6 +16,10 @@ use crate::{saved_text, word_file};
 
 /// The file beside the copy that has the number of the generation.
 const GENERATION: &str = "ignore-generation";
+
+/// The file beside the copy that has the patterns which an older file replaced, until the next edit. A restore can reach the
+/// patterns before it is detected.
+const REPLACED: &str = "ignore-replaced";
 
 /// Several threads read the patterns, and would write the same temporary file.
 static WRITING: Mutex<()> = Mutex::new(());
@@ -38,12 +43,48 @@ pub(super) fn read(file: &Path, copy: Option<&Path>) -> io::Result<Vec<u8>> {
     if !is_lost && (is_older(file, copy) || has_new_error(&decoded, &saved_text::to_utf8(saved.clone()))) {
         start_generation(copy)?;
     }
+    if !is_lost {
+        note_replaced(copy, is_older(file, copy).then_some(&saved))?;
+    }
     let keep_time = |()| File::open(copy)?.set_modified(file.metadata()?.modified()?);
     if let Err(error) = word_file::write(target, current).and_then(keep_time) {
         // The next reading tries again.
         tracing::debug!(%error, path = %target.display(), "Cannot copy the ignore patterns");
     }
     Ok(current.clone())
+}
+
+fn note_replaced(copy: &Path, newer: Option<&[u8]>) -> io::Result<()> {
+    let replaced = copy.with_file_name(REPLACED);
+    match (newer, replaced.try_exists()?) {
+        (Some(text), false) => word_file::write(&replaced, text),
+        (None, true) => std::fs::remove_file(replaced),
+        _ => Ok(()),
+    }
+}
+
+/// Brings back the patterns that a restore of the whole folder has replaced. Those that only the backup has stay too, with lower
+/// precedence, since their files may have come back.
+pub(super) fn recover(file: &Path, copy: &Path) -> io::Result<()> {
+    let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
+    let replaced = copy.with_file_name(REPLACED);
+    let newer = saved_text::to_utf8(read_bounded(if replaced.try_exists()? {
+        &replaced
+    } else {
+        copy
+    })?);
+    let restored = saved_text::to_utf8(read_bounded(file)?);
+    if !newer.is_empty() && newer != restored {
+        let (old, new) = (
+            String::from_utf8_lossy(&restored),
+            String::from_utf8_lossy(&newer),
+        );
+        let known: BTreeSet<&str> = new.lines().collect();
+        let only_old = old.lines().filter(|line| !known.contains(line));
+        let text: String = only_old.flat_map(|line| [line, "\n"]).chain([&*new]).collect();
+        word_file::write(file, text)?;
+    }
+    note_replaced(copy, None)
 }
 
 /// Returns whether the file was written before the version that was copied, and put in place after it. The copy has that version's
@@ -102,6 +143,31 @@ mod tests {
             assert_eq!(read(&file, Some(&copy)).unwrap(), text.as_bytes());
             assert_eq!(fs::read(&file).unwrap(), text.as_bytes());
             assert_eq!(generation(&copy).unwrap(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_restore_keeps_the_patterns_of_both_times_and_the_newer_ones_win() {
+        for is_read_first in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let (file, copy) = (dir.path().join("ignore"), dir.path().join("copy"));
+            fs::write(&file, "*.key\n/new/\n").unwrap();
+            read(&file, Some(&copy)).unwrap();
+            fs::write(&file, "*.key\r\n!a.key\r\n/old/").unwrap();
+            File::open(&file)
+                .unwrap()
+                .set_modified(SystemTime::UNIX_EPOCH)
+                .unwrap();
+            if is_read_first {
+                read(&file, Some(&copy)).unwrap();
+            }
+            for _ in 0..2 {
+                recover(&file, &copy).unwrap();
+                assert_eq!(
+                    read(&file, Some(&copy)).unwrap(),
+                    b"!a.key\n/old/\n*.key\n/new/\n"
+                );
+            }
         }
     }
 

@@ -154,6 +154,12 @@ impl Renewal {
         self.has_changed = true;
     }
 
+    /// Renews the stamp at once, after a change that leaves no other record in the journal. Internal.
+    #[doc(hidden)]
+    pub fn renew_now(&self) -> Result<(), StampError> {
+        self.stamp.renew()
+    }
+
     /// Returns when [`renew`](Self::renew) next has work.
     #[must_use]
     pub fn due(&self) -> Option<Instant> {

@@ -14,6 +14,7 @@ use tracing::info;
 use super::{EventLoop, LoopError};
 use crate::sync::api::{GROUP_RULES_UNKNOWN, RulesCommand, Warning};
 use crate::sync::history::group_rules::CurrentRules;
+use crate::sync::tasks::install::DiskCommand;
 use crate::sync::tasks::scan::ScanCommand;
 
 /// The number of moved patterns that get a warning each.
@@ -91,7 +92,10 @@ impl EventLoop {
         self.rule_feed.read_at = Some(read_at);
         match &self.rules {
             Some(old) if old.is_same_as(&rules) => return Ok(()),
-            Some(_) => info!("The ignore patterns have changed"),
+            Some(_) => {
+                info!("The ignore patterns have changed");
+                self.to_disk(DiskCommand::RulesChanged);
+            }
             None => self.restore_kept_back(),
         }
         self.rule_problems = rules.problems().to_vec();

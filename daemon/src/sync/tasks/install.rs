@@ -13,7 +13,7 @@ use p2p_sync_core::engine::{InstallContext, InstallJob, InstallResult, OwnLogSiz
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{InstallToken, Installer, RestoreJob, RestoreOutcome};
-use p2p_sync_folder::journal::{OwnLog, Renewal};
+use p2p_sync_folder::journal::{OwnLog, Renewal, StampError};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::{debug, error, warn};
@@ -55,6 +55,8 @@ pub(crate) enum DiskCommand {
     Drop(Vec<ContentHash>),
     /// This device has made so many events.
     OwnLog(OwnLog, OwnLogSize),
+    /// The ignore rules have changed, so every earlier backup is outdated.
+    RulesChanged,
     /// Whatever the last run left half done was looked at.
     EndRecovery,
 }
@@ -200,6 +202,10 @@ impl Installing {
                     error!(error = %p2p_sync_folder::error_chain(&error), "Cannot record this device's event count");
                 }
             }
+            DiskCommand::RulesChanged => self
+                .stamp
+                .renew_now()
+                .unwrap_or_else(|error| warn_of_stamp(&error)),
             DiskCommand::EndRecovery => {
                 if let Err(error) = self.installer.end_recovery() {
                     debug!(error = %p2p_sync_folder::error_chain(&error), "Cannot clear the list of paths in use; they will be rescanned at the next start");
@@ -246,9 +252,13 @@ impl Installing {
             self.versions.wake_by_ref();
         }
         if let Err(error) = self.stamp.renew(Instant::now()) {
-            warn!(error = %p2p_sync_folder::error_chain(&error), "Cannot update the folder's stamp; a restore from backup may go undetected");
+            warn_of_stamp(&error);
         }
     }
+}
+
+fn warn_of_stamp(error: &StampError) {
+    warn!(error = %p2p_sync_folder::error_chain(error), "Cannot update the folder's stamp; a restore from backup may go undetected");
 }
 
 #[cfg(test)]
