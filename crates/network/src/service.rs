@@ -87,6 +87,8 @@ pub struct NetworkService {
     markers: watch::Sender<pausing::Markers>,
     /// Keeps the protocols of the markers on offer.
     marker_streams: Vec<libp2p_stream::IncomingStreams>,
+    /// The number of ticks that still repeat the markers.
+    marker_repeats: u8,
     host: watch::Receiver<HostState>,
     /// The last state of the host that was applied.
     host_state: HostState,
@@ -192,6 +194,7 @@ impl NetworkService {
             slot: attachment.slot.clone(),
             markers: watch::Sender::default(),
             marker_streams: Vec::new(),
+            marker_repeats: 0,
             host: attachment.host.state(),
             host_state: HostState::default(),
             own_host: None,
@@ -473,6 +476,7 @@ impl NetworkService {
         self.relay_tick(now);
         self.publish_doors();
         self.share_addresses(now);
+        self.repeat_markers();
         self.keep_book(now);
         if now >= self.next_lan_question {
             self.next_lan_question = now + LAN_QUESTION_INTERVAL;

@@ -7,6 +7,9 @@ use super::NetworkService;
 use crate::Omitted;
 use crate::behaviour::{BLOCKED_PROTOCOL, PAUSED_PROTOCOL};
 
+/// The first tick may follow a change at once.
+const REPEATS: u8 = 3;
+
 /// Why a folder does not catch up by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[doc(hidden)] // Internal.
@@ -43,6 +46,16 @@ impl NetworkService {
         }
         // An idle connection would not notice that its protocols have changed.
         self.push_addresses();
+        self.marker_repeats = REPEATS;
+    }
+
+    /// Identify messages are neither ordered nor acknowledged, and the push that wakes a connection still has the old markers. It
+    /// can be handled after the one with the new markers, so those are sent again.
+    pub(super) fn repeat_markers(&mut self) {
+        if self.marker_repeats > 0 {
+            self.marker_repeats -= 1;
+            self.push_addresses();
+        }
     }
 
     /// The handshake refuses new connections. This closes those that have already passed it.

@@ -88,6 +88,25 @@ pub(super) fn paused_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> Op
     ))
 }
 
+pub(super) fn blocked_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> Option<Finding> {
+    let blocked = report
+        .devices
+        .iter()
+        .filter(|(_, device)| device.identity.is_blocked);
+    // A mass change is a question on every device, and is already listed here.
+    let blocked = blocked.filter(|_| snapshot.engine.mass_changes.is_empty());
+    let names = listed(
+        blocked
+            .map(|(id, _)| device_text(&named(*id, snapshot)))
+            .collect(),
+    )?;
+    Some(Check("peers").warning(
+        "BLOCKED_ELSEWHERE",
+        format!("The folder needs attention on {names}, so some changes do not sync there"),
+        "to see why, run there: syncctl status",
+    ))
+}
+
 fn is_paused(peer: &v1::Peer, paused: &PausedDevices) -> bool {
     paused
         .keys()

@@ -83,6 +83,11 @@ impl Monitor {
         }
     }
 
+    fn announce(&self, halt: Option<Halt>) {
+        self.markers
+            .send_if_modified(|markers| std::mem::replace(&mut markers.halt, halt) != halt);
+    }
+
     fn save(&mut self, is_stopping: bool) {
         if self.saving.as_ref().is_none_or(JoinHandle::is_finished)
             && let Some(text) = self.presence.take_unsaved(Instant::now(), is_stopping)
@@ -195,6 +200,7 @@ impl EventLoop {
     pub(super) fn update_health(&mut self, status: &Status) -> Vec<Warning> {
         if self.fatal.is_some() {
             Arc::make_mut(&mut self.services.monitor.health.lock().report).is_live = false;
+            self.services.monitor.announce(Some(Halt::Blocked));
             return Vec::new();
         }
         self.read_log_ends();
@@ -218,9 +224,7 @@ impl EventLoop {
             true => Some(Halt::Paused),
             false => is_blocked.then_some(Halt::Blocked),
         };
-        monitor
-            .markers
-            .send_if_modified(|markers| std::mem::replace(&mut markers.halt, halt) != halt);
+        monitor.announce(halt);
         let paused = monitor
             .health
             .lock()
