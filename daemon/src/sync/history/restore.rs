@@ -1,6 +1,6 @@
 //! Restores a single path or a directory tree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -291,13 +291,17 @@ impl History {
         Ok(held)
     }
 
-    async fn put_all(&self, jobs: &[RestoreJob]) -> Result<Vec<RestoreOutcome>, ControlError> {
+    async fn put_all(self: &Arc<Self>, jobs: &[RestoreJob]) -> Result<Vec<RestoreOutcome>, ControlError> {
         if jobs.is_empty() {
             return Ok(Vec::new());
         }
+        let wanted = jobs.iter().map(|job| job.path.clone()).collect();
+        let parents = self
+            .blocking(move |this| this.read(|view| Ok(private_parents(view, &this.installer, &wanted))))
+            .await?;
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Restore {
-            jobs: jobs.to_vec(),
+            jobs: [&parents, jobs].concat(),
             reply,
         })?;
         let outcomes = answer
@@ -306,8 +310,32 @@ impl History {
             .map_err(ControlError::Read)?;
         let paths = jobs.iter().map(|job| job.path.clone()).collect();
         self.ask(Ask::Rescan(paths))?;
-        Ok(outcomes)
+        Ok(outcomes.into_iter().skip(parents.len()).collect())
     }
+}
+
+/// Returns jobs for the deleted directories above these paths that a default mode would open to other users.
+fn private_parents(view: &StoreView, installer: &Installer, paths: &BTreeSet<RelPath>) -> Vec<RestoreJob> {
+    let parents: BTreeSet<RelPath> = paths
+        .iter()
+        .flat_map(|path| std::iter::successors(path.parent(), RelPath::parent))
+        .collect();
+    let job = |path: &RelPath| {
+        let versions = view.versions_of(path).into_iter();
+        let entry = versions
+            .filter(|it| it.entry.as_ref().is_some_and(|entry| entry.node.is_dir()))
+            .max_by_key(Version::order)?
+            .entry?;
+        (entry.mode & 0o055 != 0o055).then(|| RestoreJob {
+            path: path.clone(),
+            entry,
+        })
+    };
+    parents
+        .difference(paths)
+        .filter(|dir| !installer.is_taken(dir))
+        .filter_map(job)
+        .collect()
 }
 
 fn fail(total: &mut RestoreStep, path: RelPath, not_at_hand: bool, reason: String) {
