@@ -146,6 +146,9 @@ impl Rpcs {
                 return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
             }
         }
+        if of_group {
+            self.check_group_lock().await?;
+        }
         let allowed = added.iter().filter_map(|pattern| pattern.strip_prefix('!'));
         let waived = allowed
             .chain(removed.iter().map(String::as_str))
@@ -188,6 +191,24 @@ impl Rpcs {
             }
         }
         Ok(changed)
+    }
+
+    /// Fails if a lock policy would keep an edit of the group's rules on this device, while the others publish what it ignores.
+    async fn check_group_lock(&self) -> Result<(), Status> {
+        let Some(path) = convert::rel_path(GROUP_FILE.into())? else {
+            return Ok(());
+        };
+        let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
+        let why = convert::why(answer, &self.backend.status.borrow());
+        if why.needs_lock && why.present {
+            return Err(refused(
+                reason::LOCKED,
+                format!(
+                    "The rules were not changed, because this folder requires locks. Lock the file {GROUP_FILE} first"
+                ),
+            ));
+        }
+        Ok(())
     }
 
     /// Reads the patterns, and returns once the engine applies them. `waived` are those whose end is consent.
