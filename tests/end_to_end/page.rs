@@ -9,6 +9,7 @@ mod pausing;
 mod rule_editor;
 mod selection;
 mod settings;
+mod tasks;
 mod wording;
 
 use std::fs;

@@ -4,11 +4,12 @@
 
 use super::frame::{self, Reply};
 use super::guard::Refusal;
+use super::ignoring::withheld;
 use super::query::Query;
 use super::routes::Call;
 use super::{
-    Site, attention, backlog, doctor, ignoring, invites, leaving, limits, lock_list, members, overriding,
-    parts, recovery, settings, storage, ui,
+    Site, attention, backlog, controls, doctor, ignoring, invites, leaving, limits, lock_list, lock_settings,
+    members, overriding, parts, recovery, settings, storage, ui,
 };
 
 pub(super) const MEMBERS: &str = "/members";
@@ -38,6 +39,11 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             LOCKS,
             lock_list::breaking(site, visitor, query).await?,
         ),
+        withheld::RELEASE => (
+            "Share",
+            frame::QUESTIONS,
+            withheld::confirmation(site, visitor, query).await?,
+        ),
         HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
         SETTINGS => ("Settings", SETTINGS, settings::view(site, visitor).await),
         "/ignore/remove" => (
@@ -59,7 +65,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             doctor::reverted_edits(site, visitor).await?,
         ),
         "/leave-group" => (
-            "Leave the group",
+            "Leave the folder",
             SETTINGS,
             leaving::preview(site, visitor).await?,
         ),
@@ -76,6 +82,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
 
 pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
+    let listing = super::files::back(query);
     let (back, outcome) = match &*call.path {
         "/invite" => match invites::create(site, visitor, form).await {
             Ok(view) => return Ok(Reply::view("Invite", MEMBERS, view)),
@@ -88,13 +95,17 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         LOCKS => (LOCKS, lock_list::acquire(site, form).await),
         "/locks/release" => (LOCKS, lock_list::release(site, query).await),
         "/locks/break" => (LOCKS, lock_list::break_lock(site, query, form).await),
+        lock_settings::POLICY => (SETTINGS, lock_settings::set_policy(site, query, form).await),
+        lock_settings::VOTERS => (SETTINGS, lock_settings::set_voters(site, form).await),
+        controls::FETCH => (&*listing, controls::fetch(site, query).await),
         "/rename" => (SETTINGS, settings::rename(site, form).await),
         "/ignore" if form.text("pattern").starts_with('!') => {
             return Ok(ignoring::editor::append(site, visitor, form).await?);
         }
+        withheld::KEEP => (frame::QUESTIONS, withheld::keep_private(site, query).await),
         "/ignore" => (SETTINGS, ignoring::add(site, form).await),
         ignoring::editor::PATH => return Ok(ignoring::editor::submit(site, visitor, form).await?),
-        "/ignore/release" => (SETTINGS, ignoring::release(site, query).await),
+        withheld::RELEASE => (frame::QUESTIONS, withheld::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
 
         "/limits" => (SETTINGS, limits::save(site, form).await),

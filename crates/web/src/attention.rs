@@ -24,16 +24,17 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         | "MASS_CHANGES"
         | "MASS_CHANGE_APPLIED"
         | "JOIN_HELD"
+        | "FILES_WITHHELD"
         | "CONFLICTS" => (QUESTIONS, "Review"),
         "SEND_ONLY_DIFFERS" => ("/override", "Review"),
         "RECOVERY_UNREAD" => ("/recovery", "Back up"),
-        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "PAUSED_ELSEWHERE" | "RELAY_DOWN" => {
-            (MEMBERS, "Members")
-        }
+        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "PAUSED_ELSEWHERE" | "BLOCKED_ELSEWHERE"
+        | "RELAY_DOWN" => (MEMBERS, "Members"),
         "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
         "DEVICE_PAUSED" => (MEMBERS, "Resume\u{2026}"),
         "BAD_PATTERN" | "PATTERN_MOVED" => (SETTINGS, "Edit rules"),
-        "FILES_WITHHELD" => ("/settings#withheld", "Review"),
+        // Its conflict is what Pending counts.
+        "SAVED_UNDER_LOCK" => ("/questions#", "Compare"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
         "PATH_STUCK" => ("/#stuck", "Show why"),
@@ -74,6 +75,12 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
     };
     let mood = mood(finding);
     let text = match remedy {
+        // The daemon counts attempts, so one new file can be several changes.
+        _ if finding.code == "CHANGES_REJECTED"
+            && let Some((_, why)) = finding.message.split_once(": ") =>
+        {
+            format!("Changes made here are not sent, because {why}")
+        }
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         // Such a message ends with its own advice.
         _ if finding.code == "FOLDER_FAILED" && finding.message.contains(" resumes ") => {

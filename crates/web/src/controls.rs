@@ -1,16 +1,19 @@
-//! The buttons that pause, resume and rescan a folder.
+//! The buttons that pause, resume and rescan a folder, and reorder its downloads.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::FolderState;
+use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
 
 use super::adding::JOIN_HERE;
 use super::lifecycle::REMOVE;
+use super::query::Query;
 use super::sessions::Visitor;
 use super::ui::icon;
 use super::{Site, pausing};
 
+pub(super) const FETCH: &str = "/fetch";
 /// The form field that leads back to the overview of all folders.
 pub(super) const FROM_DASHBOARD: &str = "dashboard";
 
@@ -49,4 +52,25 @@ pub(super) async fn rescan(site: &Site) -> Result<String, Status> {
         .rescan(Request::new(v1::RescanRequest::default()))
         .await?;
     Ok("Rescan started.".to_owned())
+}
+
+pub(super) async fn fetch(site: &Site, query: &Query) -> Result<String, Status> {
+    let path = query.get("path").unwrap_or_default().to_vec();
+    let name = escape(&path);
+    let fetched = site
+        .rpcs
+        .fetch(Request::new(v1::FetchRequest { path }))
+        .await?
+        .into_inner();
+    match &fetched.stuck {
+        _ if fetched.state() == v1::FetchState::Paused => Err(Status::failed_precondition(
+            "The folder is paused. Resume it first.",
+        )),
+        Some(stuck) => Err(Status::failed_precondition(format!(
+            "Cannot download {name}: {}",
+            stuck.reason
+        ))),
+        None if fetched.files_needed == 0 => Ok(format!("{name} is not waiting to be downloaded.")),
+        None => Ok(format!("{name} is downloaded before other files.")),
+    }
 }

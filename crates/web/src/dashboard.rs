@@ -40,10 +40,10 @@ struct Row<'a> {
     report: Report,
 }
 
-/// Another device, with its most notable standing and the names of the folders that it shares.
+/// Another device, with its most notable standing and its state in each folder that it shares.
 struct Shared {
     standing: Standing,
-    folders: Vec<String>,
+    folders: Markup,
 }
 
 pub(super) async fn page(folders: &Folders, list: &List, visitor: &Visitor) -> Reply {
@@ -114,7 +114,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
             @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.label), now)) }
         }
         @if !rows.is_empty() {
-            dl.stats {
+            dl.stats.wide[needed == 0 && rates == (0, 0)] {
                 (ui::stat("Devices online", &format!("{online} of {}", devices.len())))
                 (ui::stat("To download", &size(needed)))
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
@@ -132,13 +132,15 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
             }
             div {
                 section {
-                    h2 { (counted(devices.len() as u64, "other device", "other devices")) }
-                    @if devices.is_empty() {
+                    h2 { @if devices.is_empty() { "Other devices" } @else { (counted(devices.len() as u64, "other device", "other devices")) } }
+                    @if devices.is_empty() && !rows.iter().all(|row| row.now().is_some_and(|now| now.folder().failure.is_empty())) {
+                        p { "They are shown while sync is running." }
+                    } @else if devices.is_empty() {
                         (ui::empty("device", "Not shared yet", "Open a folder and invite a device under Members."))
                     } @else {
                         ul.rows {
                             @for it in devices.iter().take(MAX_DEVICES) {
-                                (it.standing.row(&html! { dt { "Folders" } dd { (it.folders.join(", ")) } }, &it.standing.pause_form(visitor, DASHBOARD)))
+                                (it.standing.row(&it.folders, &it.standing.pause_form(visitor, DASHBOARD)))
                             }
                         }
                         @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
@@ -152,7 +154,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
 
 /// Lists each member of any folder once, by name.
 fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
-    let mut by_id: BTreeMap<String, Vec<(Standing, &str)>> = BTreeMap::new();
+    let mut by_id: BTreeMap<String, Vec<(Standing, &Row<'_>)>> = BTreeMap::new();
     for row in rows {
         for standing in row
             .now()
@@ -160,17 +162,12 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
             .unwrap_or_default()
         {
             let id = standing.device.id.clone();
-            by_id.entry(id).or_default().push((standing, &row.label));
+            by_id.entry(id).or_default().push((standing, row));
         }
     }
     let devices = by_id.into_values().filter_map(|all| {
-        let differs = all.iter().any(|(it, _)| it.label() != all[0].0.label());
-        let label = |(it, name): &(Standing, &str)| match differs && !it.is_complete() {
-            true => format!("{name} ({})", it.label().to_lowercase()),
-            false => (*name).to_owned(),
-        };
-        let folders = all.iter().map(label).collect();
-        let standing = Standing::merge(all.into_iter().map(|(it, _)| it).collect())?;
+        let folders = html! { @for (it, row) in &all { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { (it.in_folder()) } } };
+let standing = Standing::merge(all.into_iter().map(|(it, _)| it).collect())?;
         Some(Shared { standing, folders })
     });
     let mut devices: Vec<Shared> = devices.collect();
@@ -211,7 +208,7 @@ impl Row<'_> {
             .filter(|(_, text)| *text != state);
         let content = html! {
             div.title { h3 { a href=(self.visitor.at("/")) { (self.label) } } (ui::badge(mood, &state))
-                @if let Some((_, activity)) = activity { (ui::badge(Mood::Idle, &activity)) }
+                @if let Some((mood, activity)) = activity { (ui::badge(Mood::Idle, if mood == Mood::Well { "Otherwise up to date" } else { &activity })) }
             }
             p { (escape(&self.folder.path)) }
         };

@@ -11,8 +11,8 @@ use super::sessions::Visitor;
 use super::ui::{self, Mood};
 use super::{backlog, facts, pausing, time};
 
-pub(super) const BLOCKED: &str = "Needs attention there";
-pub(super) const PARTLY_CONNECTED: &str = "Connected in only some folders";
+pub(super) const BLOCKED: &str = "Has a problem";
+pub(super) const PARTLY_CONNECTED: &str = "Partly connected";
 const UP_TO_DATE: &str = "Up to date";
 const PAUSED_HERE: &str = "Folder paused here";
 
@@ -22,6 +22,9 @@ pub(super) struct Standing {
     pub(super) device: v1::Device,
     pub(super) mood: Mood,
     pub(super) state: &'static str,
+    /// In how many of its folders the state holds, and their total; `None` if in all.
+    extent: Option<(usize, usize)>,
+    role: Option<&'static str>,
     /// How it is connected; `None` if it is offline.
     way: Option<String>,
     health: v1::PeerHealth,
@@ -70,17 +73,17 @@ impl Standing {
         let omitted = details.and_then(|it| Some((it.omitted_files?, it.omitted_bytes)));
         let (mood, state) = match progress.holds() {
             _ if details.is_some_and(|it| it.paused) => (Mood::Look, "Paused"),
-            _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused there"),
+            _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused on that device"),
             _ if connected.is_some() && now.progress.state() == v1::FolderState::Paused => {
                 (Mood::Idle, PAUSED_HERE)
             }
-            Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Changes await confirmation"),
-            Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Differs"),
+            Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Waiting for your decision"),
+            Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Has different files"),
             _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
-            Holds::Chosen if omitted.is_none() => (Mood::Well, "Up to date, without some directories"),
+            Holds::Chosen if omitted.is_none() => (Mood::Well, "Up to date, except some directories"),
             Holds::All | Holds::Chosen => (Mood::Well, UP_TO_DATE),
             Holds::Lacks => (Mood::Busy, "Syncing"),
-            Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Catching up"),
+            Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Checking"),
             Holds::Away if details.is_some_and(|it| it.online_elsewhere) => {
                 (Mood::Idle, "Not syncing this folder")
             }
@@ -101,6 +104,8 @@ impl Standing {
         Self {
             mood,
             state,
+            extent: None,
+            role: peer.and_then(|it| words::role(it.role())),
             omitted: omitted.filter(|(files, _)| *files > 0),
             shared: now
                 .facts
@@ -133,6 +138,7 @@ impl Standing {
                 .filter_map(pair)
                 .reduce(|sum, one| (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1)))
         };
+        let states: Vec<_> = all.iter().map(|it| it.state).collect();
         let is_partial = all.iter().any(|it| !it.is_connected());
         let has_pause = all.iter().any(|it| it.state == PAUSED_HERE);
         let mut merged = Self {
@@ -145,11 +151,13 @@ impl Standing {
             lists: all.iter_mut().flat_map(|it| it.lists.drain(..)).collect(),
             ..all.into_iter().max_by_key(Self::weight)?
         };
+        let alike = states.iter().filter(|state| **state == merged.state).count();
         match merged.mood {
+            Mood::Look | Mood::Busy if alike < states.len() => merged.extent = Some((alike, states.len())),
             Mood::Well if is_partial => {
                 (merged.mood, merged.state) = (Mood::Look, PARTLY_CONNECTED);
             }
-            Mood::Well if has_pause => merged.state = "Up to date in running folders",
+            Mood::Well if has_pause => merged.state = "Up to date, except paused folders",
             _ => {}
         }
         Some(merged)
@@ -159,7 +167,25 @@ impl Standing {
     pub(super) fn label(&self) -> String {
         match self.omitted.filter(|_| self.state == UP_TO_DATE) {
             Some((files, _)) => format!("{UP_TO_DATE}, except {}", counted(files, "file", "files")),
-            None => self.state.to_owned(),
+            None => match self.extent {
+                Some((some, all)) if self.details.folder_paused => {
+                    format!("Paused {some} of its {all} folders")
+                }
+                Some((some, all)) => format!("{} in {some} of {all} folders", self.state),
+                None => self.state.to_owned(),
+            },
+        }
+    }
+
+    /// Returns its state, progress and role in one folder.
+    pub(super) fn in_folder(&self) -> Markup {
+        let missed = backlog::amount(&self.backlogs.iter().flatten().collect::<Vec<_>>());
+        html! {
+            (ui::badge(self.mood, &self.label()))
+            @if let Some(role) = self.role { " \u{b7} " (role) }
+            @if let Some(lacks) = &self.lacks { ", " (lacks.percent) "% done" }
+            @else if let Some(missed) = missed { ", needs " (missed) }
+            @else if let Some((files, _)) = self.shared { ", " (counted(files.saturating_sub(self.omitted.unwrap_or_default().0), "file", "files")) }
         }
     }
 
@@ -184,7 +210,7 @@ impl Standing {
         match (backlog::amount(&known), known.len() == self.backlogs.len()) {
             (Some(amount), true) => amount,
             (Some(amount), false) => format!("{amount}; not all folders are counted"),
-            (None, true) => "No file changes".to_owned(),
+            (None, true) => "None".to_owned(),
             (None, false) => "Not counted yet".to_owned(),
         }
     }
@@ -227,25 +253,34 @@ impl Standing {
                     @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
                     @else { "Never connected to this device" }
                 }
-                @if let Some(holdings) = self.holdings() { dt { "Synced there" } dd { (holdings) } }
-                @if let Some((files, bytes)) = self.omitted { dt { "Left out there" } dd { (facts::amount(files, bytes)) " (ignored or excluded)" } }
-                @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Waiting for it" } dd { (self.unconfirmed()) } }
+                @if let Some(holdings) = self.holdings() { dt { "Synced files" } dd { (holdings) } }
+                @if let Some((files, bytes)) = self.omitted { dt { "Ignored or excluded" } dd { (facts::amount(files, bytes)) } }
+                @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Changes to send" } dd { (self.unconfirmed()) } }
                 @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                     dt { "Last attempt" }
                     dd {
                         @if let Some(at) = error.time { (time::recent(at)) ", " }
-                        @if error.message.contains("Connection refused") { "p2p-sync is not listening at its address" } @else { "could not connect" }
+                        @if error.message.contains("Connection refused") { "p2p-sync was not running at its address" } @else { "could not connect" }
                     }
                 }
-                @if let Some(address) = &self.address { dt { @if self.way.is_some() { "Address" } @else { "Last address" } } dd { (escape(address.as_bytes())) } }
-                @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
-                    @let rates = self.rates.filter(|_| self.is_connected()).unzip();
-                    dt { "Received" } dd { (traffic(received, rates.0)) }
-                    dt { "Sent" } dd { (traffic(sent, rates.1)) }
-                }
-                @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
                 (more)
-                dt { "ID" } dd { (words::short(&self.device.id)) }
+            }
+            details {
+                summary id={ "traffic-" (self.device.id) } {
+                    @if let Some((down, up)) = self.rates.filter(|rates| self.is_connected() && *rates != (0, 0)) {
+                        "Receiving " (size(down)) "/s, sending " (size(up)) "/s"
+                    } @else { "Address, traffic and version" @if !self.details.version.is_empty() { " (" (self.details.version) ")" } }
+                }
+                dl.facts {
+                    @if let Some(address) = &self.address { dt { @if self.way.is_some() { "Address" } @else { "Last address" } } dd { (escape(address.as_bytes())) } }
+                    @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
+                        @let rates = self.rates.filter(|_| self.is_connected()).unzip();
+                        dt { "Received" } dd { (traffic(received, rates.0)) }
+                        dt { "Sent" } dd { (traffic(sent, rates.1)) }
+                    }
+                    @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
+                    dt { "ID" } dd { (words::short(&self.device.id)) }
+                }
             }
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
             @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why some changes do not sync." } }

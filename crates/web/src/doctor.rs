@@ -26,6 +26,9 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let mut findings = checked.into_inner().findings;
     sort(&mut findings);
     let about = match Kind::Problem.count(&findings) {
+        0 if findings.iter().any(|it| it.code == "BLOCKED_ELSEWHERE") => {
+            "This device is fine, but another one needs attention.".to_owned()
+        }
         0 => "No problems found.".to_owned(),
         count => format!("{} found.", counted(count, "problem", "problems")),
     };

@@ -51,17 +51,17 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             dd { a href=(visitor.at(LOCKS)) { (locks) } }
         }
         @if folder.conflicts > 0 {
-            dt { "Also here" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
+            dt { "Conflicts" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
         }
         @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (ui::message(&escape(now.progress.local_only.as_bytes()))) } }
         dt { "To download" } dd { (size(now.bytes_to_download())) }
-        @if let Some(unsent) = unsent(now) { dt { "Not confirmed" } dd { (unsent) } }
+        @if let Some(unsent) = unsent(now) { dt { "Not sent yet" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
         @if let Some((_, mode, _)) = mode.filter(|_| !is_removed) { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
         @if let Some(kept) = list.device.retention.get(&listed.name) {
             dt { "Old versions" } dd { a href=(visitor.at(SETTINGS)) { "Kept for up to " (storage::period(kept.as_secs())) } }
         }
-        dt { "Role" } dd { (role(now.status.role()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
+        dt { "Your role" } dd { (role(now.status.role()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
         dt { "Shared with" } dd { (members(now)) }
         @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
             dt { "Last change" } dd { (change.markup(visitor)) }
@@ -159,7 +159,7 @@ pub(super) fn amount(files: u64, bytes: u64) -> String {
 
 fn members(now: &Now) -> String {
     if now.folder().state() == v1::FolderState::Failed && now.progress.devices.is_empty() {
-        return "Members unknown while stopped".to_owned();
+        return "Members are shown once sync resumes".to_owned();
     }
     if now.folder().state() == v1::FolderState::Removed {
         return "No longer shared".to_owned();

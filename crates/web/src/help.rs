@@ -12,6 +12,8 @@ use super::sessions::Visitor;
 /// The start of the pages' URL paths. The file name follows, so that the manual's relative links work.
 pub(super) const HELP: &str = "/help/";
 
+const TASKS: &str = "web-tasks.md";
+
 macro_rules! pages {
     ($($name:literal),* $(,)?) => {
         &[$(($name, include_str!(concat!("../../../docs/", $name)))),*]
@@ -50,6 +52,7 @@ const PAGES: &[(&str, &str)] = pages![
     "upgrading.md",
     "versions.md",
     "web-files.md",
+    "web-tasks.md",
     "web-ui.md"
 ];
 
@@ -68,7 +71,7 @@ pub(super) fn topic(place: &str) -> &'static str {
         "/locks" => "web-ui.md#locks",
         "/settings" => "web-ui.md#folder-settings",
         "/log" => "web-files.md#log",
-        "/health" => "troubleshooting.md",
+        "/health" => "web-ui.md#health",
         "/" | "/folders" => "web-ui.md#dashboard-and-overview",
         _ => "web-ui.md",
     }
@@ -96,6 +99,7 @@ pub(super) fn page(path: &str, query: &Query) -> Option<Reply> {
         form.acts.filter role="search" method="get" action="#" {
             input type="search" name="q" value=(words) aria-label="Search the manual" placeholder="Search the manual";
             button.quiet { "Search" }
+            a.button.quiet href=(TASKS) { "How do I\u{2026}?" }
         }
         @if words.is_empty() { section.manual { (PreEscaped(render(text))) } }
         @else { (search::results(&words)) }

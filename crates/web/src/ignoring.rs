@@ -1,21 +1,22 @@
-//! Lists, adds and removes ignore rules, and releases withheld entries.
+//! Lists, adds and removes ignore rules.
 
 pub(super) mod editor;
 mod matches;
 mod preview;
 mod walk;
+pub(super) mod withheld;
 
 use std::ffi::OsStr;
 use std::path::Path;
 use std::time::Duration;
 
 use maud::{Markup, html};
-use p2p_sync_core::rel_path::RelPath;
+
 use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_folder::ignore_rules;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::{counted, escape, escape_line};
+use p2p_sync_proto::words::{counted, escape_line};
 use tonic::{Request, Status};
 
 use self::matches::Matches;
@@ -40,10 +41,6 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     let (built_in, own): (Vec<_>, Vec<_>) = listed.into_inner().patterns.into_iter().partition(is_built_in);
     let texts = own.iter().map(|it| it.text.clone()).collect();
     let counts = matches::count(site.rpcs.root(), texts, PAGE_SEARCH).await;
-    let withheld = site
-        .rpcs
-        .list_withheld(Request::new(v1::ListWithheldRequest {}))
-        .await?;
     let fields = html! {
         label for="pattern" { "New rule" }
         div.acts {
@@ -72,62 +69,13 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
             a.button.quiet href=(visitor.at(editor::PATH)) { "Edit this device's rules as text" }
             @if super::files::may_write(site) { a.button.quiet href=(visitor.at(editor::GROUP_PATH)) { "Edit the rules of all devices" } }
         }
-        (withheld_table(visitor, withheld.get_ref()))
+        (withheld::table(site, visitor).await?)
         @if !built_in.is_empty() {
             details {
                 summary { (counted(built_in.len() as u64, "built-in rule", "built-in rules")) }
                 p { @for pattern in &built_in { code { (pattern.text) } " " } }
             }
         }
-    })
-}
-
-fn withheld_table(visitor: &Visitor, withheld: &v1::ListWithheldResponse) -> Markup {
-    let more = withheld.total.saturating_sub(withheld.paths.len() as u64);
-    html! {
-        @if withheld.total > 0 {
-            h3 #withheld { "Not shared yet" }
-            p.faint { "A rule applied to these items earlier, so they are withheld. Share them, or add a rule to keep them private." }
-            table {
-                thead { tr { th { "Item" } th { span.unseen { "Action" } } } }
-                tbody {
-                    @for path in &withheld.paths {
-                        @let button = html! { button.quiet aria-label={ "Share " (escape(path)) } { "Share" } };
-                        tr { td { code { (escape(path)) } } td.right { (visitor.form(&link("/ignore/release", "path", path), &button)) (keep_private(visitor, path)) } }
-                    }
-                }
-            }
-            @if more > 0 { p.faint { "and " (more) " more" } }
-        }
-    }
-}
-
-/// Returns a button that adds a rule for exactly this entry, if a rule can name it.
-fn keep_private(visitor: &Visitor, path: &[u8]) -> Markup {
-    let pattern = RelPath::parse(path)
-        .ok()
-        .as_ref()
-        .and_then(ignore_rules::pattern_of);
-    html! {
-        @if let Some(pattern) = pattern {
-            (visitor.form("/ignore", &html! {
-                button.quiet name="pattern" value=(pattern.trim_end_matches('/')) { "Keep private" }
-            }))
-        }
-    }
-}
-
-pub(super) async fn release(site: &Site, query: &Query) -> Result<String, Status> {
-    let path = query.get("path").filter(|path| !path.is_empty());
-    let paths = path.map(<[u8]>::to_vec).into_iter().collect();
-    let released = site
-        .rpcs
-        .release_withheld(Request::new(v1::ReleaseWithheldRequest { paths }))
-        .await?;
-    let name = escape(path.unwrap_or_default());
-    Ok(match released.get_ref().total {
-        0 => format!("{name} is no longer withheld."),
-        _ => format!("Sharing {name}"),
     })
 }
 
@@ -159,7 +107,7 @@ pub(super) fn initial_field(entered: &Query) -> Markup {
             (entered.text("ignore"))
         }
         p.hint id="ignore-hint" {
-            "One per line, such as /Private/ or *.iso. Name private files now: a later rule does not withdraw them."
+            "One per line, such as /Private/ or *.iso. Name private files now: a later rule cannot unshare them."
         }
         @if !entered.text("ignore").is_empty() {
             label.check { input type="checkbox" name="unmatched" value="1"; "Allow rules that match nothing yet" }
@@ -207,7 +155,7 @@ pub(super) async fn initial_patterns(
     {
         None => Ok(patterns),
         Some(rules) => Err(Status::invalid_argument(format!(
-            "Perhaps nothing matches {rules} ({hint}). Correct the rules, or allow them below."
+            "Found nothing that matches {rules} ({hint}). Correct the rules, or allow them below."
         ))),
     }
 }

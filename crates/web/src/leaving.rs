@@ -17,7 +17,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
     let is_only_owner =
         status.role() == v1::Role::Owner && others.iter().all(|it| it.role() != v1::Role::Owner);
     let fields = html! {
-        p { "The group is the devices that share this folder. Your other folders are not affected." }
+        p { "The other members keep syncing this folder. Your other folders are not affected." }
         ul.effects {
             li { "This device first sends its remaining changes to another member, and releases its locks." }
             li { "It then stops being a member. Its files are kept, but no longer sync." }
@@ -42,10 +42,10 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
             }
             p.hint id="successor-hint" { "It gets full control of this folder. A viewer also starts to share its own files in it." }
         }
-        (ui::confirm("Leave group", &visitor.at(SETTINGS)))
+        (ui::confirm("Leave folder", &visitor.at(SETTINGS)))
     };
     Ok(ui::dialog(
-        "Leave the group",
+        "Leave the folder",
         None,
         &visitor.form("/leave-group", &fields),
     ))
@@ -57,7 +57,7 @@ pub(super) async fn leave(site: &Site, form: &Query) -> Result<String, Status> {
         successor: form.text("successor"),
     };
     let left = site.rpcs.leave(Request::new(request)).await?.into_inner();
-    let mut lines = vec!["This device left the group. Its files were kept.".to_owned()];
+    let mut lines = vec!["This device left the folder. Its files were kept.".to_owned()];
     if !left.new_owner.is_empty() {
         lines.push(format!("{} is now an owner.", escape(left.new_owner.as_bytes())));
     }

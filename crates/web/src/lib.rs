@@ -42,6 +42,7 @@ mod ledger_facts;
 mod lifecycle;
 mod limits;
 mod lock_list;
+mod lock_settings;
 mod locks;
 mod log;
 mod login;

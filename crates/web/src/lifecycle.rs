@@ -151,7 +151,7 @@ impl Subject<'_> {
             input type="hidden" name="path" value=(String::from_utf8_lossy(&self.folder.path));
             ul.effects {
                 li { "Wait until your backup program has finished." }
-                li { "Newer and missing files then come back from the other devices. Files that they never had are shared." }
+                li { "Newer and missing files then come back from the other devices, and files that were deleted since are deleted again. Files that they never had are shared." }
                 li {
                     strong { "Unless the folder was paused, some old files may already have replaced newer ones on all devices." }
                     " The Log lists them, and their History has the newer versions."
@@ -184,6 +184,7 @@ impl Subject<'_> {
     }
 
     async fn relocate(&self, form: &Query) -> Result<Reply, Status> {
+        let had_failed = self.failure().is_some();
         let request = v1::MoveFolderRequest {
             name: self.folder.name.clone(),
             path: adding::folder_path(form)?,
@@ -196,7 +197,11 @@ impl Subject<'_> {
         let path = moved.into_inner().folder.unwrap_or_default().path;
         Ok(Reply::Done {
             back: self.visitor.at("/"),
-            notice: format!("The folder is now at {}.", escape(&path)),
+            notice: if had_failed && path == self.folder.path {
+                "Done. Newer and missing files come back as the folder syncs.".to_owned()
+            } else {
+                format!("The folder is now at {}.", escape(&path))
+            },
         })
     }
 
@@ -209,7 +214,7 @@ impl Subject<'_> {
                 @if is_shared {
                     li {
                         "Changes that have not synced yet stay on this device. It remains a member and keeps its locks; "
-                        "to end that, " a href=(self.visitor.at("/leave-group")) { "leave the group" } " first."
+                        "to end that, " a href=(self.visitor.at("/leave-group")) { "leave the folder" } " first."
                     }
                 }
                 li { "If you add the directory again, it resumes where it stopped." }

@@ -105,8 +105,9 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
                 }
                 section {
                     h2 { "Devices that grant locks" }
-                    p.faint { "To lock a file, more than half of these lock voters must be online." }
+                    p.faint { "To lock a file, more than half of these devices must be online." }
                     ul.devices { @for voter in &listed.voters { (voter_row(voter)) } }
+                    div.acts { a.button.quiet href={ (visitor.at(super::admin::SETTINGS)) "#locking" } { "Lock settings" } }
                 }
             }
         }
@@ -189,7 +190,7 @@ pub(super) async fn acquire(site: &Site, form: &Query) -> Result<String, Status>
     })
 }
 
-async fn is_missing(site: &Site, path: &[u8]) -> bool {
+pub(super) async fn is_missing(site: &Site, path: &[u8]) -> bool {
     let Ok(path) = RelPath::parse(path) else {
         return false;
     };

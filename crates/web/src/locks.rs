@@ -166,7 +166,7 @@ pub(super) async fn release(site: &Site, path: v1::LockedPath) -> Result<String,
     let delay = if released.by_majority {
         ""
     } else {
-        " Other devices can lock it once the lock voters learn of this."
+        " Other devices can lock it once enough devices are online."
     };
     Ok(format!("Unlocked {name}.{delay}"))
 }

@@ -42,6 +42,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         Err(status) => (Vec::new(), String::new(), Some(status)),
     };
     members::name_former(site, devices_in(&mut found)).await;
+    mark_additions(site, &mut found).await;
     let filtered = |view: &str| {
         let fields = FIELDS.iter().filter_map(|name| Some((name, query.get(name)?)));
         fields.fold(visitor.at(view), |url, (name, value)| link(&url, name, value))
@@ -56,14 +57,27 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 @if !found.is_empty() {
                     ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, files::may_write(site))) } }
                 }
-                @else if next.is_empty() { (ui::empty("log", "No matching events", "Change or clear the filters.")) }
-                @else { (ui::empty("log", "No matches so far", "Older events have not been searched yet.")) }
+                @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters.")) }
+                @else { (ui::empty("log", "No matches so far", "Older changes have not been searched yet.")) }
                 @if !next.is_empty() {
-                    div.pager { a.button.quiet href=(link(&filtered("/log"), "from", next.as_bytes())) { "Older events" } }
+                    div.pager { a.button.quiet href=(link(&filtered("/log"), "from", next.as_bytes())) { "Older changes" } }
                 }
             }
         }
     })
+}
+
+/// Shows a file that replaces only its own deletion as added. Each check reads an event, so large changes are not checked.
+async fn mark_additions(site: &Site, found: &mut Found) {
+    let small = found.iter_mut().filter(|(_, changes)| changes.len() <= FEW);
+    for change in small.flat_map(|(_, changes)| changes).take(ENOUGH * FEW) {
+        if let Some(What::Put(put)) = &mut change.item.what
+            && let [base] = &put.base[..]
+            && let Some(What::Del(_)) = filter::item(&*site.rpcs, base).await
+        {
+            put.base.clear();
+        }
+    }
 }
 
 /// Returns the authors of events, and the devices that they remove.
@@ -160,7 +174,7 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         (list(visitor, &notable, may_write))
         @if routine.len() <= FEW { (list(visitor, &routine, may_write)) }
         @else { details { summary { (bursts::summary(&routine)) } (list(visitor, &routine, may_write)) } }
-        @if changes.is_empty() { p { "acknowledged earlier events" } }
+        @if changes.is_empty() { p { "confirmed that it received earlier changes" } }
     };
     ui::row(&ui::tile(mood, symbol), &content, &html! {})
 }
@@ -230,22 +244,22 @@ fn sentence(change: &Change) -> Sentence<'_> {
             return Sentence("resolved a conflict in ".to_owned(), &it.path, String::new());
         }
         Some(What::DirMove(moved)) => format!("moved {}/ to {}/", escape(&moved.from), escape(&moved.to)),
-        Some(What::Genesis(genesis)) => format!("created the group {}", escape(genesis.name.as_bytes())),
+        Some(What::Genesis(_)) => "created this folder".to_owned(),
         Some(What::Grant(grant)) => format!("gave {} the role {}", of(&grant.device), role(grant.role())),
         Some(What::Revoke(it)) => format!("revoked the access of {}{}", of(&it.device), because(&it.reason)),
-        Some(What::Invite(invite)) => format!("created an invite: {}", role(invite.role())),
+        Some(What::Invite(invite)) => format!("created an invite for the role {}", role(invite.role())),
         Some(What::Cancel(_)) => "revoked an invite".to_owned(),
         Some(What::Name(name)) => format!("set its name to {}", escape(name.name.as_bytes())),
         Some(What::Person(person)) => format!("set the person for {}", of(&person.device)),
         Some(What::LockGrant(_)) => format!("locked {locked}"),
         Some(What::LockEnd(_)) => format!("unlocked {locked}"),
         Some(What::LockBreak(broken)) => format!("broke the lock on {locked}{}", because(&broken.reason)),
-        Some(What::Voters(_)) => "changed the lock voters".to_owned(),
+        Some(What::Voters(_)) => "updated which devices grant locks".to_owned(),
         Some(What::Reviewed(item)) => {
             let verb = if item.restore { "undid" } else { "allowed" };
-            format!("{verb} a mass change by {}", of(&item.device))
+            format!("{verb} a large change by {}", of(&item.device))
         }
-        Some(What::Policy(_)) => "changed the lock policy".to_owned(),
+        Some(What::Policy(it)) => format!("made locks {}", super::lock_settings::describe(it)),
         Some(What::Other(item)) if !item.description.is_empty() => item.description.clone(),
         Some(What::Other(_)) | None => "recorded an event that this release does not support".to_owned(),
     };

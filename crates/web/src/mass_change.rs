@@ -22,7 +22,7 @@ pub(super) fn question(site: &Site, visitor: &Visitor, change: &v1::MassChange) 
             h2 { (mass_change(change)) }
             p {
                 "Waiting for your decision: " (held_changes(std::slice::from_ref(change))) ". "
-                "Held files stay as they are until then. "
+                "Until you decide, the remaining files stay as they are. "
                 "Restoring brings back all of the files. Your answer applies only to these files; all other work keeps syncing."
             }
             ul.effects {

@@ -257,7 +257,7 @@ pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
                 @if !member.connected { " " strong { "It is offline, and may have changes that have not synced." } }
             }
             @if held > 0 { li { "Its " (counted(held as u64, "lock ends", "locks end")) "." } }
-            @if is_voter { li { "It is a lock voter. Locking may be unavailable until it is replaced." } }
+            @if is_voter { li { "It helps grant locks, so locking may be unavailable until another device takes over." } }
             li { "It needs a new invite to come back." }
         }
         label for="reason" { "Reason (optional, visible to all members)" }

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
 use p2p_sync_proto::findings::{Kind, is_about_absence};
+use p2p_sync_proto::words::{device_text, listed};
 use p2p_sync_proto::{v1, v1::Elsewhere, v1::FolderState};
 use tonic::{Request, Status};
 
@@ -15,7 +16,7 @@ use super::site::Report;
 use super::ui::Mood;
 use super::{Site, attention, locked};
 
-const PARTLY_ELSEWHERE: &str = "Up to date, except what others exclude or ignore";
+const PARTLY_ELSEWHERE: &str = "Up to date here";
 pub(super) const HUNG: &str = "The folder is very busy, or its disk hangs.";
 
 /// What the rpcs say at a moment.
@@ -235,13 +236,30 @@ impl Now {
                 .all(|it| self.details(it).is_some_and(|it| it.folder_paused))
     }
 
+    fn names(&self, test: fn(&v1::PeerDetails) -> bool) -> String {
+        let devices = self
+            .progress
+            .devices
+            .iter()
+            .filter(|it| self.details(it).is_some_and(test));
+        listed(devices.flat_map(|it| &it.device).map(device_text).collect())
+            .unwrap_or_else(|| "another device".to_owned())
+    }
+
+    fn paused_devices(&self) -> String {
+        format!(
+            "Sync with {} is paused",
+            self.names(|it| it.paused || it.folder_paused)
+        )
+    }
+
     /// Says in a few words how things are.
     fn verdict(&self) -> (Mood, String) {
         let folder = self.folder();
 
         match folder.state() {
             FolderState::Failed => (Mood::Bad, "Sync stopped".to_owned()),
-            FolderState::Removed => (Mood::Bad, "Removed from the group".to_owned()),
+            FolderState::Removed => (Mood::Bad, "Access removed".to_owned()),
             FolderState::Paused => (
                 Mood::Look,
                 folder.paused_until.map_or_else(
@@ -267,25 +285,21 @@ impl Now {
             FolderState::Syncing if self.is_waiting() => (Mood::Idle, "Waiting".to_owned()),
             FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
             FolderState::InSync => match self.progress.elsewhere() {
-                _ if self.overview.peers.iter().any(|it| it.folder_blocked) => {
-                    (Mood::Look, "Another device needs attention".to_owned())
-                }
-                Elsewhere::Everywhere if self.has_pause() => {
-                    (Mood::Idle, "Another device is paused".to_owned())
-                }
+                _ if self.overview.peers.iter().any(|it| it.folder_blocked) => (
+                    Mood::Look,
+                    format!("Needs attention on {}", self.names(|it| it.folder_blocked)),
+                ),
+                Elsewhere::Everywhere if self.has_pause() => (Mood::Idle, self.paused_devices()),
                 Elsewhere::Everywhere if self.all_omit_files() => (Mood::Idle, PARTLY_ELSEWHERE.to_owned()),
                 Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
                 Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
-                Elsewhere::NobodyConnected if self.has_pause() => {
-                    (Mood::Idle, "Other devices are paused or offline".to_owned())
-                }
-                Elsewhere::NobodyConnected if self.overview.peers.iter().any(|it| it.online_elsewhere) => {
-                    (Mood::Idle, "No other device is syncing it".to_owned())
-                }
+                Elsewhere::NobodyConnected if self.has_pause() => (Mood::Idle, self.paused_devices()),
+                Elsewhere::NobodyConnected if self.overview.peers.iter().any(|it| it.online_elsewhere) => (
+                    Mood::Idle,
+                    format!("Not running on {}", self.names(|it| it.online_elsewhere)),
+                ),
                 Elsewhere::NobodyConnected => (Mood::Idle, "All other devices are offline".to_owned()),
-                Elsewhere::NotYet if self.waits_only_for_paused() => {
-                    (Mood::Idle, "Waiting for a paused device".to_owned())
-                }
+                Elsewhere::NotYet if self.waits_only_for_paused() => (Mood::Idle, self.paused_devices()),
                 Elsewhere::NotYet
                     if !self.progress.local_only.is_empty() && self.behind().next().is_none() =>
                 {
@@ -299,8 +313,8 @@ impl Now {
                 Elsewhere::NotYet if self.lacks_only_exclusions() => {
                     (Mood::Idle, PARTLY_ELSEWHERE.to_owned())
                 }
-                Elsewhere::NotYet => (Mood::Busy, "Other devices are syncing".to_owned()),
-                Elsewhere::Unspecified => (Mood::Well, "In sync".to_owned()),
+                Elsewhere::NotYet => (Mood::Busy, "Syncing".to_owned()),
+                Elsewhere::Unspecified => (Mood::Well, "Up to date".to_owned()),
             },
             _ => return None,
         })

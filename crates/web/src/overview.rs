@@ -44,15 +44,17 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     let offered = list.offers.iter().filter(|_| list.is_single());
     rows.extend(offered.map(|offer| offers::row(&visitor.outside(), offer)));
     html! {
-        (verdict(report, &explanation(now), &controls::buttons(visitor, folder.state(), None)))
+        (verdict(report, &explanation(now), &html! {
+            @if !folder.failure.contains(super::lifecycle::RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
+        }))
         (attention::section(&rows))
         (attention::reverted(visitor, None, now))
-        (stuck(&folder))
+        (stuck(visitor, &folder))
         @if now.is_loaded() {
             @if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
             dl.stats {
                 div {
-                    dt { "Size of all files" }
+                    dt { "Total size" }
                     dd { (now.facts.as_ref().map_or_else(|| "\u{2026}".to_owned(), |facts| size(facts.bytes))) }
                     @if let Some(facts) = &now.facts { dd.hint { (counted(facts.files, "file", "files")) } }
                 }
@@ -73,7 +75,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                 section {
                     h2 { "This folder" }
                     dl.facts {
-                        @if list.label(listed) != listed.name { dt { "In commands" } dd { (listed.name) } }
+                        @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
                         dt { "Path" } dd { (escape(&folder.path)) }
                         @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
                     }
@@ -109,18 +111,18 @@ fn explanation(now: &Now) -> String {
         }
         _ if folder.deletions_held > 0 => "Deletions wait for your answer. Other files keep syncing.",
         (FolderState::InSync, _) if now.all_omit_files() => {
-            "No connected device syncs all of this folder's files."
+            "The connected devices ignore or exclude some files, and have no copy of those."
         }
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) if now.is_waiting() && now.has_connection() => {
-            "The remaining changes are not being applied; the reasons are below."
+            "Some files cannot be synced. See why below."
         }
         (FolderState::Syncing, _) if now.is_waiting() => {
             "Some changes are missing, and no other device is connected."
         }
-        (FolderState::Syncing, _) if !now.has_connection() => "Local changes are being recorded.",
-        (FolderState::Syncing, _) => "Changes are being sent or received.",
-        (FolderState::InSync, _) if now.needs_attention() => "This device has all known changes.",
+        (FolderState::Syncing, _) if !now.has_connection() => "Reading your changes.",
+        (FolderState::Syncing, _) => "Sending or receiving changes.",
+        (FolderState::InSync, _) if now.needs_attention() => "There is nothing to download.",
         (FolderState::InSync, _) if now.has_pause() => {
             "A paused device may have changes that are not here yet."
         }
@@ -129,7 +131,7 @@ fn explanation(now: &Now) -> String {
         (FolderState::InSync, Elsewhere::NobodyConnected) => {
             "Changes will sync when another device connects."
         }
-        (FolderState::InSync, Elsewhere::NotYet) => "This device has all known changes.",
+        (FolderState::InSync, Elsewhere::NotYet) => "There is nothing to download.",
         _ => "",
     };
     text.to_owned()
@@ -218,7 +220,7 @@ fn stuck_paths(folder: &v1::FolderStatus) -> String {
     counted(folder.stuck_total, "item is not synced", "items are not synced")
 }
 
-fn stuck(folder: &v1::FolderStatus) -> Markup {
+fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     let shown = folder.stuck.iter().take(MAX_ROWS);
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
     html! {
@@ -227,7 +229,7 @@ fn stuck(folder: &v1::FolderStatus) -> Markup {
                 h2 { (stuck_paths(folder)) }
                 ul.effects {
                     @for stuck in shown {
-                        li { strong { (escape(&stuck.path)) } ": " (ui::message(&escape(stuck.reason.as_bytes()))) }
+                        li { a href=(super::query::link(&visitor.at("/file"), "path", &stuck.path)) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes()))) }
                     }
                     @if more > 0 { li { "and " (number(more)) " more" } }
                 }

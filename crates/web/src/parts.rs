@@ -143,9 +143,17 @@ pub(super) async fn leave_out(site: &Site, query: &Query) -> Result<String, Stat
         last = step;
     }
     if last.obstacles_total > 0 {
-        let obstacles = last.obstacles.iter().take(MAX_NAMED);
-        let reasons = obstacles.map(|it| format!("{}: {}", escape(&it.path), it.reason));
-        let reasons: Vec<String> = reasons.collect();
+        let mut by_reason = std::collections::BTreeMap::<&str, Vec<String>>::new();
+        for obstacle in last.obstacles.iter().take(MAX_NAMED) {
+            by_reason
+                .entry(&obstacle.reason)
+                .or_default()
+                .push(escape(&obstacle.path));
+        }
+        let reasons: Vec<String> = by_reason
+            .iter()
+            .map(|(reason, paths)| format!("{}: {reason}", paths.join(", ")))
+            .collect();
         let why = format!("Nothing was removed. {}.", reasons.join("; "));
         return Err(Status::failed_precondition(why));
     }

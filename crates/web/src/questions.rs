@@ -34,6 +34,11 @@ async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
     Ok((status.folder.unwrap_or_default(), has_applied))
 }
 
+fn withheld_warning(site: &Site) -> Option<String> {
+    let mut warnings = site.rpcs.last_status().warnings.into_iter();
+    Some(warnings.find(|it| it.code == "FILES_WITHHELD")?.message)
+}
+
 /// Returns the view.
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     if !query.text("device").is_empty() {
@@ -59,7 +64,7 @@ async fn state(site: &Site) -> Result<String, Status> {
     let (folder, has_applied) = status(site).await?;
     let mut hasher = DefaultHasher::new();
     (folder.deletions_held, folder.join_held, folder.conflicts).hash(&mut hasher);
-    (site.rpcs.joining_devices(), has_applied).hash(&mut hasher);
+    (site.rpcs.joining_devices(), has_applied, withheld_warning(site)).hash(&mut hasher);
     for change in folder.mass_changes.iter().chain(&folder.applied_mass_changes) {
         (
             change.device.as_ref().map(|it| &it.id),
@@ -81,17 +86,20 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
     let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
     // Accepting would also confirm the device's held changes.
     let may_accept = folder.mass_changes.is_empty() && has_applied;
-    let is_nothing = !may_accept && requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
+    let has_withheld = withheld_warning(site).is_some();
+    let is_nothing =
+        !has_withheld && !may_accept && requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
     Ok(html! {
         span hidden data-state=(state) {}
         (ui::heading("Pending", "", &html! {}))
         @if is_nothing {
-            section { (ui::empty("inbox", "Nothing pending", "Join requests, large deletions and conflicts appear here when they need your decision.")) }
+            section { (ui::empty("inbox", "Nothing pending", "Join requests, large deletions, conflicts and formerly ignored files appear here when they need your decision.")) }
         }
         @for request in &requests { (newcomer(visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
+        @if has_withheld { section { (super::ignoring::withheld::table(site, visitor).await?) } }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
         (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept, may_write))
     })
@@ -104,7 +112,7 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     html! {
         section {
             h2 { (name) " wants to join" }
-            p { "Device id: " (id) ". To approve it, enter the six digits shown on that device." }
+            p { "Device ID: " (id) ". To approve it, enter the six digits shown on that device." }
             (visitor.form("/approve", &html! {
                 input type="hidden" name="device" value=(device.id);
                 label for=(field) { "Six-digit code" }
@@ -148,11 +156,11 @@ fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
 fn held(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     html! {
         section {
-            h2 { (counted(folder.join_held, "local file differs", "local files differ")) " from the group's version" }
+            h2 { (counted(folder.join_held, "local file differs", "local files differ")) " from the shared version" }
             p { "These files existed before this device joined. Replaced files are kept as old versions." }
             (visitor.form("/held", &html! {
                 button name="answer" value="both" { "Keep both" }
-                button.quiet name="answer" value="group" { "Use the group's version" }
+                button.quiet name="answer" value="group" { "Use the shared version" }
             }))
         }
     }
@@ -168,7 +176,7 @@ pub(super) async fn approve(site: &Site, form: &Query) -> Result<String, Status>
     };
     let approved = site.rpcs.approve_join(Request::new(request)).await?.into_inner();
     let device = approved.device.unwrap_or_default();
-    Ok(format!("{} joined the group.", escape(device.name.as_bytes())))
+    Ok(format!("{} joined the folder.", escape(device.name.as_bytes())))
 }
 
 /// Turns a device down.

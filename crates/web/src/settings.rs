@@ -11,7 +11,7 @@ use super::device::DEVICE;
 use super::lifecycle::{MOVE, REMOVE};
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{Site, help, ignoring, storage, sync_settings, ui};
+use super::{Site, help, ignoring, lock_settings, storage, sync_settings, ui};
 
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
     let status = site.rpcs.last_status();
@@ -30,6 +30,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
             }
             div {
                 (section("Old versions", "versions.md#retention", versions))
+                (section("Locking", "web-ui.md#locks", lock_settings::section(site, visitor).await))
                 (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
@@ -81,7 +82,7 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
             a.button href=(visitor.at(sync_settings::EDIT)) { "Label, direction and options\u{2026}" }
             a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
             @if status.peers.is_some_and(|peers| peers.total > 0) {
-                a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave group\u{2026}" }
+                a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave folder\u{2026}" }
             }
             a.button.quiet.danger href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" }
         }

@@ -136,6 +136,11 @@ fn a_refused_form_keeps_its_input_except_passwords() -> Result<()> {
             "web.listen=127.0.0.1:9&password=swordfish",
             r#"value="127.0.0.1:9""#,
         ),
+        (
+            "remote",
+            "web.listen=127.0.0.1:9&password=swordfish&again=swordfish",
+            "to use this password",
+        ),
         ("limits", "download=3MB/s&upload=fast", r#"value="3MB/s""#),
         ("network", "network.port=70000", r#"value="70000""#),
     ] {

@@ -19,16 +19,18 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
     // The confirmation arrives after the files.
     wait_for(&["Everything is up to date"], || browser.get("/folders"))?;
     group[1].stop()?;
-    wait_for(&["Offline since", "No file changes"], || browser.get("/folders"))?;
+    wait_for(&["Offline since", "to send</dt><dd>None"], || {
+        browser.get("/folders")
+    })?;
 
     group[0].ctl_ok(["pause"])?;
     group[0].write("edited", [1; 100])?;
-    ensure!(!browser.get("/folders")?.contains("No file changes"));
+    ensure!(!browser.get("/folders")?.contains("to send</dt><dd>None"));
     group[0].ctl_ok(["resume"])?;
     wait_for(&["1 file (100 B)"], || browser.get("/folders"))?;
     group[0].write("edited", [2; 200])?;
     fs::remove_file(group[0].path("deleted"))?;
-    wait_for(&["any device: up to 1 file (200 B), 1 deletion"], || {
+    wait_for(&["Not sent yet: up to 1 file (200 B), 1 deletion"], || {
         browser.get("/folders")
     })?;
     fs::rename(group[0].path("dir"), group[0].path("other"))?;
@@ -68,7 +70,9 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     wait_for(&["Needs attention on ben", "1 file (100 B)"], || {
         anna.get("/folders")
     })?;
-    wait_for(&["1 problem needs", "not being applied"], || ben.get("/"))?;
+    wait_for(&["1 problem needs", "Some files cannot be synced"], || {
+        ben.get("/")
+    })?;
     ben.answer("/settings/sync", "folder.mode=send-receive")?;
     wait_for(&["Everything is up to date"], || anna.get("/folders"))?;
 
@@ -93,7 +97,7 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     let anna = Browser::open(&group[0])?;
     group[0].write("later", "text")?;
     wait_for(
-        &["Waiting for it</dt><dd>about 2 changes", "about 210 of these"],
+        &["Changes to send</dt><dd>about 2 changes", "about 210 of these"],
         || anna.get("/folders"),
     )
     .map(drop)
@@ -147,7 +151,7 @@ fn an_interrupted_download_waits_and_the_offline_device_is_counted() -> Result<(
     let ben = Browser::open(&group[1])?;
     wait_for(&["Downloading 1 file"], || ben.get("/folders"))?;
     group[0].kill()?;
-    wait_for(&["Waiting to download 1 file", "No file changes"], || {
+    wait_for(&["Waiting to download 1 file", "to send</dt><dd>None"], || {
         ben.get("/folders")
     })
     .map(drop)
@@ -173,7 +177,7 @@ fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
     group[0].write("later.iso", [1; 10])?;
     shows(&["Up to date, except 2 files", "3 of 5 files"])?;
     group[1].stop()?;
-    shows(&["Offline since", "Left out there</dt><dd>2 files"])?;
+    shows(&["Offline since", "Ignored or excluded</dt><dd>2 files"])?;
     group[1].start()?;
     group[1].ctl_ok(["ignore", "remove", "*.iso"])?;
     shows(&["Everything is up to date", "5 of 5 files (100%)"])

@@ -225,7 +225,7 @@ fn each_file_shows_its_state_even_if_it_is_not_on_this_device() -> Result<()> {
     get(&browser, "/file?path=mine.own")?.expect(200, "no synced versions")?;
     group[0].stop()?;
     group[1].write("new.txt", "new")?;
-    wait_for_state(&browser, "/files", "new.txt", "not confirmed by anna")
+    wait_for_state(&browser, "/files", "new.txt", "may not have reached anna")
 }
 
 #[test]

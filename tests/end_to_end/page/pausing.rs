@@ -54,13 +54,13 @@ fn members_see_that_a_device_has_paused_the_folder() -> Result<()> {
     group[0].write("new", "text")?;
     for _connection in 0..2 {
         let browser = Browser::open(&group[0])?;
-        wait_for(&["Paused there", "Waiting for a paused device"], || {
+        wait_for(&["Paused on that device", "Sync with ben is paused"], || {
             browser.get("/")
         })?;
         group[0].restart()?;
     }
     let browser = Browser::open(&group[0])?;
-    wait_for(&["Paused there"], || browser.get("/"))?;
+    wait_for(&["Paused on that device"], || browser.get("/"))?;
     group[1].ctl_ok(["resume"])?;
     wait_for(
         &[

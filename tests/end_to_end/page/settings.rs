@@ -195,7 +195,7 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         for (rules, error) in [
             ("[a", "Invalid ignore rule"),
             ("Private,+*.key", "a comma does not"),
-            ("*.key%0A/private/", "nothing matches /private/ ("),
+            ("*.key%0A/private/", "nothing that matches /private/ ("),
             ("[x]", r"written \["),
             ("./Private", "paths start at"),
         ] {
@@ -249,7 +249,7 @@ fn rules_that_come_with_an_invite_hide_files_that_were_already_scanned() -> Resu
     ensure!(page.contains("would share"), "{page}");
     ensure!(ben.ctl_ok(["ignore", "list"])?.contains("/Private/"));
     let annas = Browser::open(&anna)?;
-    wait_for(&["except what others exclude", "No problems found"], || {
+    wait_for(&["Up to date here", "No problems found"], || {
         annas.get("/folders")
     })?;
     Ok(())
@@ -320,5 +320,30 @@ fn permissions_stay_local_once_only_the_executable_bit_is_synced() -> Result<()>
     fs::write(group[1].path("file"), "second")?;
     wait_for(&["second"], || Ok(fs::read_to_string(group[0].path("file"))?))?;
     ensure!(group[0].path("file").metadata()?.permissions().mode() & 0o777 == 0o640);
+    Ok(())
+}
+
+#[test]
+fn a_rename_keeps_permissions_that_are_not_synced() -> Result<()> {
+    use std::os::unix::fs::PermissionsExt as _;
+    let group = Group::of(2)?;
+    for name in ["file", "dir/file"] {
+        group[0].write(name, name)?;
+        fs::set_permissions(group[0].path(name), fs::Permissions::from_mode(0o600))?;
+    }
+    fs::set_permissions(group[0].path("dir"), fs::Permissions::from_mode(0o700))?;
+    group.settle()?;
+    Browser::open(&group[1])?.answer(EDIT, "folder.modes=exec")?;
+    group[1].wait_in_sync()?;
+    fs::rename(group[1].path("file"), group[1].path("renamed"))?;
+    fs::rename(group[1].path("dir"), group[1].path("moved"))?;
+    for name in ["renamed", "moved/file"] {
+        wait_for(&["file"], || Ok(fs::read_to_string(group[0].path(name))?))?;
+    }
+    group[1].ctl_ok(["wait", "--for", "others"])?;
+    for (name, expected) in [("renamed", 0o600), ("moved/file", 0o600), ("moved", 0o700)] {
+        let mode = group[0].path(name).metadata()?.permissions().mode() & 0o777;
+        ensure!(mode == expected, "{name}: {mode:o}");
+    }
     Ok(())
 }

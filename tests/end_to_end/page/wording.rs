@@ -119,3 +119,101 @@ fn a_rule_says_how_many_files_it_matches() -> Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn the_main_views_use_no_internal_terms() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].write("plan", "text")?;
+    group.settle()?;
+    let browser = Browser::open(&group[1])?;
+    let check = || -> Result<()> {
+        for view in [
+            "/folders",
+            "/",
+            "/files",
+            "/questions",
+            "/members",
+            "/locks",
+            "/log",
+            "/health",
+            "/settings",
+        ] {
+            let page = browser.get(view)?;
+            for term in [
+                "voter",
+                "ledger",
+                "the group",
+                "daemon",
+                "syncctl",
+                "bookkeeping",
+                "publish",
+            ] {
+                let mut texts = page.split('<').filter_map(|tag| Some(tag.split_once('>')?.1));
+                let found = texts.find(|text| text.contains(term));
+                ensure!(found.is_none(), "{view}: {found:?}");
+            }
+        }
+        Ok(())
+    };
+    check()?;
+    group[0].stop()?;
+    wait_for(&["Offline since"], || browser.get("/"))?;
+    check()
+}
+
+#[test]
+fn a_file_that_is_no_longer_ignored_is_pending() -> Result<()> {
+    let group = Group::of(2)?;
+    group[0].ctl_ok(["ignore", "add", "--group", "diary"])?;
+    group.settle()?;
+    group[1].write("diary", "secret")?;
+    group[1].ctl_ok(["wait", "--for", "in-sync"])?;
+    group[0].ctl_ok(["ignore", "remove", "--group", "diary"])?;
+    let browser = Browser::open(&group[1])?;
+    wait_for(&["Share diary"], || browser.get("/questions"))?;
+    wait_for(&["1 item used to be ignored"], || browser.get("/"))?;
+    browser.answer("/ignore/keep?path=diary", "")?;
+    wait_for(&["Nothing pending"], || browser.get("/questions"))?;
+    ensure!(!group[0].path("diary").exists());
+    Ok(())
+}
+
+#[test]
+fn the_log_does_not_call_an_undeleted_file_changed() -> Result<()> {
+    let group = Group::of(2)?;
+    group[0].write("plan", "text")?;
+    group.settle()?;
+    std::fs::remove_file(group[0].path("plan"))?;
+    group.settle()?;
+    group[1].ctl_ok(["restore", "plan"])?;
+    group.settle()?;
+    let page = Browser::open(&group[1])?.get("/log")?;
+    ensure!(
+        page.matches("added <a").count() == 2 && !page.contains("changed <a"),
+        "{page}"
+    );
+    Ok(())
+}
+
+#[test]
+fn other_devices_show_a_problem_until_a_restore_is_finished() -> Result<()> {
+    let group = Group::of(2)?;
+    let journal = group[0].path(".p2p-sync/journal");
+    let backup = std::fs::read(&journal)?;
+    group[1].write("plan", "text")?;
+    group.settle()?;
+    std::fs::write(journal, backup)?;
+    group[0].write("plan", "older")?;
+    let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
+    wait_for(&["Needs attention on anna"], || ben.get("/"))?;
+    wait_for(&["needs attention on anna"], || group[1].ctl_ok(["status"]))?;
+    wait_for(&["Finish restore", "shown while sync is running"], || {
+        anna.get("/folders")
+    })?;
+    std::fs::remove_file(group[0].path("plan"))?;
+    let page = anna.answer("/move", &format!("path={}", group[0].folder().display()))?;
+    ensure!(page.contains("Newer and missing files come back"), "{page}");
+    wait_for(&["Everything is up to date"], || anna.get("/folders"))
+        .map_err(|error| error.context("on anna"))?;
+    wait_for(&["Everything is up to date"], || ben.get("/folders")).map(drop)
+}

@@ -48,9 +48,9 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
             "Not shared yet",
             folders(|now| now.progress.elsewhere() == Elsewhere::Alone).filter(|_| problems == 0),
         ),
-        ("Not yet confirmed by any device", listed(unsent.collect())),
+        ("Not sent yet", listed(unsent.collect())),
         (
-            "Files cannot be locked in",
+            "Locking is unavailable in",
             folders(|now| {
                 now.findings(Kind::Problem)
                     .any(|it| it.code == "LOCKS_UNAVAILABLE")
@@ -79,7 +79,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
         {
             (
                 Mood::Look,
-                "A device is connected in only some folders".to_owned(),
+                "Some folders are not running on another device".to_owned(),
             )
         }
         0 if all(|mood| mood == Mood::Well) && notes.iter().all(|(_, names)| names.is_none()) => {

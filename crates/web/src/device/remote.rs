@@ -65,6 +65,11 @@ pub(super) async fn save(device: &dyn FolderSource, visitor: &Visitor, form: &Qu
         .filter(|it| !it.is_empty())
         .map(|it| String::from_utf8_lossy(it).into_owned());
     let listen = form.get("enabled").map(|_| form.text(LISTEN)).unwrap_or_default();
+    if password.is_some() && listen.is_empty() {
+        return Err(Status::invalid_argument(
+            "Nothing was saved. Tick \"Allow signing in with a password\" to use this password.",
+        ));
+    }
     let changes =
         BTreeMap::from_iter((listen != form.text(&original(LISTEN))).then(|| (LISTEN.to_owned(), listen)));
     let is_change = password.is_some() || !changes.is_empty();

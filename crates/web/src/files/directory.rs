@@ -40,6 +40,7 @@ struct ViewParams<'a> {
     at: Option<Timestamp>,
     locks: Locks,
     may_change: bool,
+    has_downloads: bool,
 }
 
 struct Row {
@@ -82,6 +83,12 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         wanted,
         at,
         locks,
+        has_downloads: at.is_none()
+            && site
+                .rpcs
+                .last_status()
+                .folder
+                .is_some_and(|it| it.bytes_needed > 0),
         may_change: at.is_none() && may_write(site),
     };
     let may_add = place.may_change && place.wanted.filter.is_empty();
@@ -321,6 +328,9 @@ impl ViewParams<'_> {
         };
         let items = html! {
             @if self.has_bytes(row) { (menu::item(&self.of("/download", path), "download", "Download")) }
+            @if self.has_downloads && (row.details.kind == Kind::Directory || row.state.as_ref().is_some_and(|it| it.mood == ui::Mood::Busy)) {
+                (self.visitor.form(&super::from_listing(crate::controls::FETCH, &row.path, self.query), &html! { button.item { (ui::icon("download")) "Download first" } }))
+            }
             (menu::item(&history, "clock", "History"))
             @if self.may_change && row.details.is_on_disk {
                 (menu::changes(self.visitor, self.query, &self.locks, &row.path, row.details))

@@ -38,8 +38,8 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
         (ui::heading(&format!("Restore {}", name(path)), &format!("As of {}", time::exact(at)), &html! {}))
         @if !held.is_empty() {
             section.narrow {
-                h2 { "A mass change awaits confirmation" }
-                p { "Restoring by date does not undo changes that are held. Restore those files under Pending." }
+                h2 { "A large change is waiting for your decision" }
+                p { "Restoring by date does not undo it. Restore those files under Pending." }
                 @for warning in &held { p { (ui::message(&escape(warning.message.as_bytes()))) } }
                 a.button href=(visitor.at(QUESTIONS)) { "Review" }
             }
@@ -124,6 +124,17 @@ async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
 
 async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> {
     let at = time::parse(&query.text("at"))?;
+    if let Some(path) = path_of(query)?
+        && site
+            .rpcs
+            .path_state(path.clone())
+            .await
+            .is_ok_and(|why| why.needs_lock && why.present)
+    {
+        return Err(Status::failed_precondition(format!(
+            "Nothing was restored, because this directory requires locks. Lock {path} first."
+        )));
+    }
     let request = v1::RestoreRequest {
         path: path.to_vec(),
         pick: Some(match at {

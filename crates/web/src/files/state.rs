@@ -47,8 +47,14 @@ pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<Stat
 pub(super) async fn copies(site: &Site, path: &[u8]) -> Result<Markup, tonic::Status> {
     let request = tonic::Request::new(v1::WhyRequest { path: path.to_vec() });
     let holders = site.rpcs.why(request).await?.into_inner().holders;
+    let peers = site.rpcs.last_peers().peers.into_iter();
+    let offline = peers.filter(|it| {
+        it.role() != v1::Role::Unspecified
+            && !matches!(it.state(), v1::PeerState::Connected | v1::PeerState::ThisDevice)
+    });
     Ok(html! {
         @if holders.is_empty() { p { "No other device could be asked." } }
+        @for device in offline.filter_map(|it| it.device) { p { (device_text(&device)) ": not checked, because it is not connected" } }
         @for copy in holders {
             p {
                 (copy.device.as_ref().map(device_text).unwrap_or_default()) ": "
@@ -72,7 +78,7 @@ fn describe(why: v1::WhyResponse) -> State {
         (true, true) => None,
     };
     let lacking = listed(why.behind.iter().chain(&why.offline).map(device_text).collect());
-    let lacking = lacking.map(|names| format!("This version is not confirmed by {names}."));
+    let lacking = lacking.map(|names| format!("This version may not have reached {names} yet."));
     let (mood, label, detail) = match why.cause() {
         _ if !why.failure.is_empty() => (Mood::Bad, "Not syncing", &*why.failure),
         PathCause::InSync if !why.copy_of.is_empty() => (Mood::Look, "Conflict copy", ""),

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use pulldown_cmark::{Event, Options, Parser, TagEnd};
 
-use super::{PAGES, anchor, title};
+use super::{PAGES, TASKS, anchor, title};
 
 const MAX_RESULTS: usize = 20;
 /// The length of an excerpt in words, and how many of them precede the match.
@@ -80,8 +80,10 @@ fn search(stems: &[String]) -> Vec<Section> {
                 .max()
                 .unwrap_or(0);
             // In a browser, the pages about the web UI help most, and the command reference least.
-            let score =
-                2 * hits(heading, stems) + in_one_sentence + 2 * usize::from(page.starts_with("web-"));
+            let score = 2 * hits(heading, stems)
+                + in_one_sentence
+                + 2 * usize::from(page.starts_with("web-"))
+                + 2 * usize::from(*page == TASKS) * hits(heading, stems);
             let rank = (
                 hits(&format!("{heading} {body}"), stems),
                 *page != "commands.md",
@@ -160,5 +162,23 @@ mod tests {
     fn a_search_needs_every_word_and_prefers_headings() {
         assert_eq!(search(&stems("BANDWIDTH limits"))[0].heading, "Bandwidth limits");
         assert!(search(&stems("bandwidth xyzzy")).is_empty() && search(&stems("?")).is_empty());
+    }
+
+    #[test]
+    fn everyday_questions_lead_to_steps_in_the_web_ui() {
+        for (query, heading) in [
+            ("deleted photo", "Get back"),
+            ("How do I add a laptop?", "Add a device"),
+            ("disk full", "Free up"),
+            ("conflict", "Resolve a"),
+            ("stolen laptop", "Remove a"),
+        ] {
+            let best = &search(&stems(query))[0];
+            assert!(
+                best.page == TASKS && best.heading.starts_with(heading),
+                "{query}: {}",
+                best.heading
+            );
+        }
     }
 }

@@ -15,7 +15,9 @@ use super::{FORM_SEARCH, NOT_WITHDRAWN, advice, matches};
 use crate::Site;
 
 /// Files that are named; the rest is counted.
-const MAX_NAMED: usize = 10;
+const MAX_NAMED: usize = 2_000;
+/// The others are collapsed.
+const MAX_VISIBLE: usize = 10;
 
 #[derive(Default)]
 struct Files {
@@ -36,9 +38,15 @@ impl Files {
         html! {
             @if self.count > 0 {
                 p.notice.look { span { strong { (counted(self.count, "file", "files")) " will be " (fate) "." } " " (note) } }
-                ul.effects {
-                    @for path in &self.named { li { (escape(path.as_bytes())) } }
-                    @if more > 0 { li { "and " (number(more)) " more" } }
+                ul.effects { @for path in self.named.iter().take(MAX_VISIBLE) { li { (escape(path.as_bytes())) } } }
+                @if self.named.len() > MAX_VISIBLE {
+                    details {
+                        summary { "Show " (number((self.named.len() - MAX_VISIBLE) as u64)) " more" }
+                        ul.effects {
+                            @for path in self.named.iter().skip(MAX_VISIBLE) { li { (escape(path.as_bytes())) } }
+                            @if more > 0 { li { "and " (number(more)) " more" } }
+                        }
+                    }
                 }
             }
         }
@@ -75,9 +83,9 @@ pub(super) struct Preview {
 }
 
 impl Preview {
-    /// Returns whether it shares more than an earlier preview that named all of its files.
+    /// Returns whether it shares more than an earlier preview that showed all of its files.
     pub(super) const fn exceeds(&self, earlier: u64) -> bool {
-        earlier <= MAX_NAMED as u64 && self.shared > earlier
+        earlier <= MAX_VISIBLE as u64 && self.shared > earlier
     }
 }
 
@@ -104,20 +112,20 @@ pub(super) async fn view(site: &Site, edit: &RuleEdit) -> Result<Preview, Status
     let is_complete = effect.is_complete && !(has_exception && withheld.total > withheld.paths.len() as u64);
     let markup = html! {
         h2.group { "Effect on this device" }
-        (effect.shared.view("shared", "All members get access, if they have none yet, and no later rule takes that back."))
+        (effect.shared.view("shared", "All members can then read them. A later rule cannot undo that."))
         (effect.ignored.view("ignored", NOT_WITHDRAWN))
         @if !is_complete {
             p.notice.look { span { "The folder is too large to check completely, so more files may be affected." } }
         } @else if shared + effect.ignored.count == 0 {
             p { "No existing file is affected." @if has_exception { " A ! rule must follow the rule that it overrides, and has no effect inside an ignored directory." } }
         }
-        @for path in &released { p.notice.look { span { strong { (escape(path.as_bytes())) " will be shared." } " It was withheld so far." } } }
-        @if has_exception || !removed.is_empty() { p { "Other devices' files, edits and deletions arrive wherever no rule applies any more." } }
+        @for path in &released { p.notice.look { span { strong { (escape(path.as_bytes())) " will be shared." } " It was kept private so far." } } }
+        @if has_exception || !removed.is_empty() { p { "Files that are no longer ignored also receive other devices' edits and deletions." } }
         @for problem in &problems { p.notice.look { span { (escape_line(problem.as_bytes())) } } }
         @for rule in &removed { p { "Removes " code { (escape_line(rule.as_bytes())) } } }
         @for (rule, found) in added.iter().zip(counts) {
             p {
-                "Adds " code { (escape_line(rule.as_bytes())) } ", which matches " (found.text())
+                "Adds " code { (escape_line(rule.as_bytes())) } @if found.is_empty() || !rule.starts_with('!') { ", which matches " (found.text()) }
                 @if found.is_empty() { " (" (advice(rule, &folder)) ")" }
             }
         }

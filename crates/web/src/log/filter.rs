@@ -23,7 +23,7 @@ pub(super) const KINDS: [(&str, &str); 8] = [
     ("lock", "Locks"),
     ("member", "Members and invites"),
     ("rejected", "Rejected"),
-    ("all", "With bookkeeping"),
+    ("all", "All, with technical entries"),
 ];
 /// Events in one request.
 const PAGE: i32 = 50;
@@ -199,9 +199,9 @@ async fn paths(rpcs: &dyn FolderApi, item: &v1::EventItem) -> Vec<Vec<u8>> {
     paths
 }
 
-/// Looks up a grant by its id, `DEVICE-EVENT-ITEM`.
-async fn locked_paths(rpcs: &dyn FolderApi, grant: &str) -> Option<Vec<Vec<u8>>> {
-    let (event, index) = grant.rsplit_once('-')?;
+/// Looks up an item by its id, `DEVICE-EVENT-ITEM`.
+pub(super) async fn item(rpcs: &dyn FolderApi, id: &str) -> Option<What> {
+    let (event, index) = id.rsplit_once('-')?;
     let request = v1::GetEventRequest {
         event: event.replace('-', ":"),
     };
@@ -212,7 +212,11 @@ async fn locked_paths(rpcs: &dyn FolderApi, grant: &str) -> Option<Vec<Vec<u8>>>
         .into_inner()
         .event?;
     let mut items = event.items.into_iter();
-    match items.find(|item| index.parse() == Ok(item.index))?.what? {
+    items.find(|item| index.parse() == Ok(item.index))?.what
+}
+
+async fn locked_paths(rpcs: &dyn FolderApi, grant: &str) -> Option<Vec<Vec<u8>>> {
+    match item(rpcs, grant).await? {
         What::LockGrant(lock) => Some(lock.resources),
         _ => None,
     }

@@ -51,7 +51,7 @@ const GENERAL: &[Field] = &[
     Field {
         key: LABEL,
         label: "Label",
-        hint: "What these pages call the folder. Its directory and its name in commands do not change.",
+        hint: "What these pages call the folder. Its directory is not renamed.",
         input: Input::Text,
     },
     Field {
@@ -139,7 +139,7 @@ const DISK: &[Field] = &[
             (
                 "exec",
                 "Sync only whether a file is executable",
-                "For a directory that several users share. Its group can read and change all received files. Files that you create or rename here are readable by every user of the other devices.",
+                "For a directory that several users share. Its Unix group can read and change all received files. Files that you create, restore or rename here can become readable by every user of the other devices.",
             ),
         ]),
     },
