@@ -6,7 +6,9 @@ mod opt_in;
 mod withholding;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, StateView as _, SyncEngine};
+use p2p_sync_core::engine::{
+    Command, CommandId, FolderState, FoundBy, Input, LocalChange, Observed, StateView as _, SyncEngine,
+};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{GroupVersions, RuleSource};
 use p2p_sync_sim::device;
@@ -395,6 +397,47 @@ fn a_joiner_waits_for_the_group_rules_and_keeps_its_own_until_they_are_stored() 
         let ledger = rig.0.devices[NAS].store.durable();
         assert!(ledger.has_history(&path("app/main")) && !ledger.has_history(&path("app/.env")));
     }
+}
+
+#[test]
+fn a_joiner_withholds_a_file_that_was_sighted_before_it_learned_of_deleted_rules() {
+    let mut plan = Plan::quiet(2);
+    plan.devices[LAPTOP].join_ms = Some(300_000);
+    let mut rig = Rig(World::with_plan(plan, Sink::Drop, Vec::new()));
+    rig.write(NAS, ".p2psyncignore=.env");
+    rig.write(LAPTOP, ".env=secret");
+    rig.0.pass(20_000).unwrap();
+    rig.engine(LAPTOP).track_group_rules();
+    let folder = tempfile::tempdir().unwrap();
+    let rules = RuleSource::new(false, Vec::new(), folder.path()).read().unwrap();
+    rig.0.ignore(LAPTOP, rules.into()).unwrap();
+    rig.write(NAS, "notes=n");
+    rig.rest();
+    rig.0.devices[NAS].disk.remove_all(&path(".p2psyncignore"));
+    rig.rest();
+    while !(rig.engine(LAPTOP).is_group_file_deleted() && rig.engine(LAPTOP).group_rule_versions().is_some())
+    {
+        assert!(rig.0.time_ms() < 400_000, "The laptop has not joined");
+        rig.0.pass(1).unwrap();
+    }
+
+    // The report of a scan that began before the ledger arrived.
+    let laptop = &rig.0.devices[LAPTOP];
+    let file = laptop.disk.lstat(&path(".env")).unwrap();
+    let report = LocalChange {
+        path: path(".env"),
+        seen_at: laptop.now(rig.0.time_ms()).boot,
+        after: Some(Observed {
+            entry: file.entry(),
+            fingerprint: file.fingerprint(),
+            manifest: None,
+        }),
+        found_by: FoundBy::Scan,
+    };
+    rig.0.tell(LAPTOP, Input::LocalChanges(vec![report])).unwrap();
+    assert!(rig.engine(LAPTOP).is_withheld(&path(".env")));
+    rig.rest();
+    assert_eq!(rig.files(NAS), ["notes=n"]);
 }
 
 #[test]

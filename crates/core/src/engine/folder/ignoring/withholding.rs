@@ -158,7 +158,7 @@ impl Ignoring {
         let carried = known
             .as_ref()
             .and_then(|known| self.carry(known, found, cx.store()));
-        let kind = if !self.rules.withholds() || path.is_own() || path.as_bytes() == GROUP_FILE.as_bytes() {
+        let kind = if !self.can_keep_back(path) {
             None
         } else if self.rules.is_ignored(path, found.is_dir) {
             self.record_ignored(found, carried)
@@ -266,13 +266,8 @@ impl Ignoring {
             return None;
         } else if self.has_lost_rule(path, is_dir) || self.is_covered(path, is_new) {
             own_verdict()
-        } else if self.missed_deleted_rules(cx.now.wall_ms) && is_new() {
-            None
-        } else if self.is_partial() && is_new() {
-            // A missing pattern may ignore it. If none does, complete rules are consent.
-            Some(OwnVerdict::Ignored)
         } else {
-            return None;
+            self.awaiting_rules(path, is_dir, cx)?.verdict
         };
         // An entry that only waits for rules does so under any name.
         let is_private = verdict == own_verdict() || carried.is_some();
@@ -289,6 +284,29 @@ impl Ignoring {
             self.restart_walk(cx);
         }
         is_private.then_some(kind)
+    }
+
+    /// Returns the record for a new entry that unknown rules may ignore.
+    fn awaiting_rules(&self, path: &RelPath, is_dir: bool, cx: &Context<'_>) -> Option<Kept> {
+        let verdict = if self.missed_deleted_rules(cx.now.wall_ms) {
+            None
+        } else if self.is_partial() {
+            // A missing pattern may ignore it. If none does, complete rules are consent.
+            Some(OwnVerdict::Ignored)
+        } else {
+            return None;
+        };
+        let kind = KeptKind::Matched;
+        let is_new = !self.consent.released.contains(path) && synced_row(path, cx.store()).is_none();
+        is_new.then_some(Kept {
+            is_dir,
+            kind,
+            verdict,
+        })
+    }
+
+    fn can_keep_back(&self, path: &RelPath) -> bool {
+        self.rules.withholds() && !path.is_own() && path.as_bytes() != GROUP_FILE.as_bytes()
     }
 
     /// Returns whether an entry is kept back as part of a recorded directory.
@@ -318,6 +336,14 @@ impl Ignoring {
         }
         if after.is_none() && !self.record.is_empty() {
             self.note_hidden(path, cx.store());
+        }
+        // The ledger can reveal unknown rules between an entry's sighting and its report.
+        if let Some(kept) = after.and_then(|_| self.awaiting_rules(path, is_dir, cx))
+            && self.kind_at(path).is_none()
+            && self.can_keep_back(path)
+            && !self.rules.is_ignored(path, is_dir)
+        {
+            self.record.paths.see(path.clone(), kept);
         }
         let Some(after) = after.filter(|_| self.kind_at(path).is_some()) else {
             self.set_withheld(path, false);
