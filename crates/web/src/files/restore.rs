@@ -46,7 +46,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
         }
         section.narrow {
             @if preview.locked > 0 {
-                p { (counted(preview.locked, "locked item", "locked items")) " cannot be restored:" }
+                p { (counted(preview.locked, "item", "items")) " cannot be restored because of locks:" }
                 ul.effects {
                     @for (path, reason) in &preview.problems { li { (escape(path.as_bytes())) ": " (reason) } }
                 }
@@ -124,17 +124,6 @@ async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
 
 async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> {
     let at = time::parse(&query.text("at"))?;
-    if let Some(path) = path_of(query)?
-        && site
-            .rpcs
-            .path_state(path.clone())
-            .await
-            .is_ok_and(|why| why.needs_lock && why.present)
-    {
-        return Err(Status::failed_precondition(format!(
-            "Nothing was restored, because this directory requires locks. Lock {path} first."
-        )));
-    }
     let request = v1::RestoreRequest {
         path: path.to_vec(),
         pick: Some(match at {

@@ -137,8 +137,8 @@ impl History {
         };
         // The engine checks the locks of a merge.
         if plan.merge.is_none()
-            && plan.node.is_some()
-            && let Some(why) = self.write_refusal(choice.path.clone()).await?
+            && let Some(node) = &plan.node
+            && let Some(why) = self.write_refusal(choice.path.clone(), node).await?
         {
             let path = choice.path.clone();
             return Err(ControlError::NotChanged { path, why });

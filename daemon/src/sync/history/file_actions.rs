@@ -105,7 +105,10 @@ impl History {
             if rules.is_ignored(&path, is_dir_fingerprint(found)) {
                 return Err(refusal(&from, format!("{path} would be ignored")));
             }
-            self.check_writable(&path, &path).await?;
+            // Unlike a new file, a move needs a required lock at its destination too.
+            if self.check_writable(&path, &path).await?.needs_lock {
+                return Err(UploadError::NeedsLock(path));
+            }
         }
         // This is the form of `InstallJob::untracked_source`: one atomic rename that replaces nothing.
         let action = InstallAction::Move {

@@ -1,9 +1,12 @@
 //! Finds paths that a command must not write. Under another device's lock, the result would only become a conflict copy. A
-//! withheld file would become an old version, whose restore publishes it.
+//! withheld file would become an old version, whose restore publishes it. Without a required lock, the result would stay local.
+
+use std::sync::Arc;
 
 use futures::future::try_join_all;
-use p2p_sync_core::engine::Cause;
+use p2p_sync_core::engine::{Cause, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 use p2p_sync_folder::installer::RestoreJob;
 use p2p_sync_proto::words::escape;
 use tokio::sync::oneshot;
@@ -15,8 +18,12 @@ use crate::sync::api::{ControlError, WITHHELD_REASON};
 pub(super) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
 
 impl History {
-    /// Returns the reason for refusing a write if the path is withheld, or locked by another device.
-    pub(super) async fn write_refusal(&self, path: RelPath) -> Result<Option<String>, ControlError> {
+    /// Returns the reason for refusing a write of `node`, if there is one.
+    pub(super) async fn write_refusal(
+        self: &Arc<Self>,
+        path: RelPath,
+        node: &Node,
+    ) -> Result<Option<String>, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Why { path, reply })?;
         let report = answer.await.map_err(|_| ControlError::Stopping)??.report;
@@ -26,7 +33,13 @@ impl History {
         // A write waits for a lease to end, so only durable locks are refused.
         let lock = report.locks.iter().find(|lock| lock.durable && !lock.is_own);
         let Some(device) = lock.map(|lock| lock.holder) else {
-            return Ok(None);
+            if !report.needs_lock {
+                return Ok(None);
+            }
+            // Neither a new file nor discarding an unpublished edit needs the lock.
+            let installed = self.query(move |view| view.installed(&report.path)).await?;
+            let is_change = installed.is_some_and(|row| row.copy_of.is_none() && row.entry.node != *node);
+            return Ok(is_change.then(|| "it requires a lock; lock it or its directory first".to_owned()));
         };
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Name { device, reply })?;
@@ -36,10 +49,14 @@ impl History {
 
     /// Removes the jobs whose writes are refused, and returns them as problems.
     pub(super) async fn take_refused(
-        &self,
+        self: &Arc<Self>,
         jobs: &mut Vec<RestoreJob>,
     ) -> Result<Vec<RestoreProblem>, ControlError> {
-        let refusals = try_join_all(jobs.iter().map(|job| self.write_refusal(job.path.clone()))).await?;
+        let refusals = try_join_all(
+            jobs.iter()
+                .map(|job| self.write_refusal(job.path.clone(), &job.entry.node)),
+        )
+        .await?;
         let mut problems = Vec::new();
         for (job, refusal) in std::mem::take(jobs).into_iter().zip(refusals) {
             match refusal {

@@ -349,7 +349,17 @@ fn fail(total: &mut RestoreStep, path: RelPath, not_at_hand: bool, reason: Strin
 
 /// Returns whether exactly this stands at a path, on disk too.
 fn stands(view: &StoreView, installer: &Installer, path: &RelPath, entry: &Entry) -> bool {
-    let installed = view.installed(path).filter(|installed| installed.entry == *entry);
+    // A lock or a lock policy installs a version without its write permission.
+    let read_only = Entry {
+        mode: entry.mode & !0o222,
+        ..entry.clone()
+    };
+    let installed = view.installed(path).filter(|installed| {
+        let is_installed =
+            |it: &Version| installed.dots.contains(&it.dot) && it.entry.as_ref() == Some(entry);
+        installed.entry == *entry
+            || (installed.entry == read_only && view.versions_of(path).iter().any(is_installed))
+    });
     installed.is_some_and(|installed| installer.stands(path, &installed.fingerprint))
 }
 

@@ -173,7 +173,7 @@ impl History {
         let report = explain(target).await?.report;
         match report.locks.iter().find(|lock| !lock.is_own).cloned() {
             Some(lock) => Err(UploadError::Locked(report.path, Box::new(lock))),
-            None if report.needs_lock => Err(UploadError::NeedsLock(report.path)),
+            None if report.needs_lock && report.present => Err(UploadError::NeedsLock(report.path)),
             None => Ok(report),
         }
     }
