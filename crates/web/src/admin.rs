@@ -103,7 +103,10 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             return Ok(ignoring::editor::append(site, visitor, form).await?);
         }
         withheld::KEEP => (frame::QUESTIONS, withheld::keep_private(site, query).await),
-        "/ignore" => (SETTINGS, ignoring::add(site, form).await),
+        "/ignore" => match ignoring::add(site, form).await {
+            Ok(notice) => (SETTINGS, Ok(notice)),
+            Err(error) => return Ok(settings::refused(site, visitor, form, &error).await),
+        },
         ignoring::editor::PATH => return Ok(ignoring::editor::submit(site, visitor, form).await?),
         withheld::RELEASE => (frame::QUESTIONS, withheld::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),

@@ -32,7 +32,7 @@ pub(super) const NOT_WITHDRAWN: &str = "A new rule does not hide files that were
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
 const FORM_SEARCH: Duration = Duration::from_secs(2);
 
-pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> Result<Markup, Status> {
     let listed = site
         .rpcs
         .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
@@ -45,10 +45,10 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         label for="pattern" { "New rule" }
         div.acts {
             input id="pattern" name="pattern" type="text" placeholder="*.iso or node_modules/" required autocomplete="off"
-                autocapitalize="none" spellcheck="false";
+                autocapitalize="none" spellcheck="false" value=(entered.text("pattern"));
             select name="group" aria-label="Applies to" {
                 option value="0" { "This device" }
-                @if super::files::may_write(site) { option value="1" { "All devices" } }
+                @if super::files::may_write(site) { option value="1" selected[entered.number("group") == 1] { "All devices" } }
             }
             button.quiet { "Add rule" }
         }

@@ -7,16 +7,34 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
 
+use super::admin::SETTINGS;
 use super::device::DEVICE;
+use super::frame::Reply;
 use super::lifecycle::{MOVE, REMOVE};
 use super::query::Query;
 use super::sessions::Visitor;
 use super::{Site, help, ignoring, lock_settings, storage, sync_settings, ui};
 
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
+    filled(site, visitor, &Query::default()).await
+}
+
+/// Shows the page again with the ignore rule that was refused.
+pub(super) async fn refused(site: &Site, visitor: &Visitor, entered: &Query, error: &Status) -> Reply {
+    let view = filled(site, visitor, entered).await;
+    Reply::view(
+        "Settings",
+        SETTINGS,
+        html! { (ui::notice(&ui::failure(error))) (view) },
+    )
+}
+
+async fn filled(site: &Site, visitor: &Visitor, entered: &Query) -> Markup {
     let status = site.rpcs.last_status();
-    let (rules, versions) =
-        futures::join!(ignoring::section(site, visitor), storage::section(site, visitor),);
+    let (rules, versions) = futures::join!(
+        ignoring::section(site, visitor, entered),
+        storage::section(site, visitor),
+    );
     let section = |title, topic, content| section(title, &help::link(visitor, topic), content);
     html! {
         (ui::heading("Settings", "These apply to this folder.", &html! {

@@ -1,5 +1,7 @@
 //! RPCs for ignore rules.
 
+mod group_file;
+
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
@@ -124,7 +126,7 @@ impl RuleFiles for Rpcs {
 
 impl Rpcs {
     /// Runs `write`, which adds and removes these patterns, and applies the result. Returns whether anything changed.
-    async fn edit_rules(
+    async fn write_rules(
         &self,
         of_group: bool,
         added: &[String],
@@ -146,9 +148,7 @@ impl Rpcs {
                 return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
             }
         }
-        if of_group {
-            self.check_group_lock().await?;
-        }
+
         let allowed = added.iter().filter_map(|pattern| pattern.strip_prefix('!'));
         let waived = allowed
             .chain(removed.iter().map(String::as_str))
@@ -185,30 +185,12 @@ impl Rpcs {
             .group_file()
             .filter(|_| changed && of_group && !added.is_empty())
         {
-            // Only a published rule outlasts the deletion of its file. A paused or read-only device cannot publish it.
+            // Only a published rule outlasts the deletion of its file. A paused device cannot publish it.
             while Instant::now() < deadline && !self.rules().await?.has_group_version(&file) {
                 tokio::time::sleep(PUBLISH_POLL).await;
             }
         }
         Ok(changed)
-    }
-
-    /// Fails if a lock policy would keep an edit of the group's rules on this device, while the others publish what it ignores.
-    async fn check_group_lock(&self) -> Result<(), Status> {
-        let Some(path) = convert::rel_path(GROUP_FILE.into())? else {
-            return Ok(());
-        };
-        let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
-        let why = convert::why(answer, &self.backend.status.borrow());
-        if why.needs_lock && why.present {
-            return Err(refused(
-                reason::LOCKED,
-                format!(
-                    "The rules were not changed, because this folder requires locks. Lock the file {GROUP_FILE} first"
-                ),
-            ));
-        }
-        Ok(())
     }
 
     /// Reads the patterns, and returns once the engine applies them. `waived` are those whose end is consent.

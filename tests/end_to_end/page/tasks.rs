@@ -114,24 +114,74 @@ fn a_restored_file_is_back_in_a_private_directory() -> Result<()> {
 }
 
 #[test]
-fn a_change_that_a_required_lock_would_keep_local_is_refused() -> Result<()> {
+fn required_locks_refuse_only_the_changes_that_would_stay_local() -> Result<()> {
     let group = Group::of(2)?;
-    group[0].ctl_ok(["ignore", "add", "--group", "*.iso"])?;
-    group[0].write("plan", "text")?;
-    group.settle()?;
-    let browser = Browser::open(&group[0])?;
-    browser.answer("/locks/policy", "directory=/&policy=2")?;
-    for (action, fields) in [
-        ("/ignore", "pattern=*.bank&group=1"),
-        ("/restore?path=plan&at=2200-01-01", ""),
-    ] {
-        let page = browser.answer(action, fields)?;
-        ensure!(page.contains("requires locks"), "{page}");
+    let (anna, ben) = (&group[0], &group[1]);
+    for name in ["plan", "same", "deleted"] {
+        anna.write(name, name)?;
     }
-    ensure!(!group[0].ctl_ok(["ignore", "list"])?.contains("*.bank"));
-    group[0].ctl_ok(["lock", ".p2psyncignore"])?;
-    browser.answer("/ignore", "pattern=*.bank&group=1")?;
-    wait_for(&["*.bank"], || group[1].ctl_ok(["ignore", "list"]))?;
-    group[0].ctl_ok(["policy", "set", "gone", "required"])?;
+    group.settle()?;
+    let then = crate::history::between()?;
+    anna.write("plan", "second")?;
+    fs::remove_file(anna.path("deleted"))?;
+    until("the changes", || {
+        Ok(!ben.path("deleted").exists() && fs::read(ben.path("plan"))? == b"second")
+    })?;
+    group.settle()?;
+    // The automatic lock of the last save would satisfy the policy.
+    until("the end of the locks", || {
+        Ok(!p2p_sync_tests::harness::has_locks(anna))
+    })?;
+    let browser = Browser::open(anna)?;
+    browser.answer("/locks/policy", "directory=/&policy=2")?;
+    until("a read-only file", || {
+        Ok(anna.path("same").metadata()?.permissions().readonly())
+    })?;
+    browser.wait_for("/restore?path=&at=2200-01-01", "Nothing to restore")?;
+
+    let restore = ["restore", ".", "--before", &then];
+    let refused = anna.ctl(restore)?;
+    ensure!(
+        refused.code != Some(0) && format!("{refused:?}").contains("requires a lock"),
+        "{refused:?}"
+    );
+    ensure!(fs::read(anna.path("plan"))? == b"second");
+    browser.send("/mkdir?path=", "name=new")?;
+    until("the new entries", || {
+        Ok(ben.path("deleted").exists() && ben.path("new").exists())
+    })?;
+    anna.ctl_ok(["lock", "plan"])?;
+    anna.ctl_ok(restore)?;
+    until("the restored file", || Ok(fs::read(ben.path("plan"))? == b"plan"))?;
+    anna.ctl_ok(["policy", "set", "gone", "required"])?;
     wait_for(&["not found here"], || browser.get("/settings")).map(drop)
+}
+
+#[test]
+fn a_rule_for_all_devices_reaches_them_or_is_refused() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.ctl_ok(["ignore", "add", "--group", "*.iso"])?;
+    group.settle()?;
+    let browser = Browser::open(ben)?;
+    let expect_refusal = |why: &str| {
+        let page = browser.send("/ignore", "pattern=*.tax&group=1")?;
+        ensure!(page.contains(why) && page.contains(r#"value="*.tax""#), "{page}");
+        ensure!(!ben.ctl_ok(["ignore", "list"])?.contains("*.tax"));
+        Ok(())
+    };
+    anna.ctl_ok(["lock", ".p2psyncignore", "--note", "tidying"])?;
+    wait_for(&["tidying"], || ben.ctl_ok(["locks"]))?;
+    expect_refusal("locked by")?;
+    anna.ctl_ok(["unlock", ".p2psyncignore"])?;
+
+    Browser::open(anna)?.answer("/locks/policy", "directory=/&policy=2")?;
+    wait_for(&["required"], || ben.ctl_ok(["policy", "list"]))?;
+    browser.answer("/ignore", "pattern=*.bank&group=1")?;
+    wait_for(&["*.bank"], || anna.ctl_ok(["ignore", "list"]))?;
+    ensure!(!ben.ctl_ok(["locks"])?.contains(".p2psyncignore"));
+
+    anna.ctl_ok(["member", "role", &ben.name, "editor", "--scope", "docs"])?;
+    wait_for(&["docs"], || ben.ctl_ok(["member", "list"]))?;
+    expect_refusal("cannot change the rules of all devices")
 }

@@ -48,7 +48,7 @@ fn a_viewer_is_offered_neither_locks_nor_rules_for_all_devices() -> Result<()> {
     wait_for(&["Ask anna or an admin", "Only editors"], || {
         browser.get("/locks")
     })?;
-    let page = browser.answer("/ignore", "pattern=*.key&group=1")?;
+    let page = browser.send("/ignore", "pattern=*.key&group=1")?;
     ensure!(
         page.contains("cannot change the rules of all") && !nas.path(".p2psyncignore").exists(),
         "{page}"

@@ -139,6 +139,8 @@ pub(crate) enum RulesCommand {
         waived: Vec<Arc<dyn IgnoreRules>>,
         reply: ReplyTo<()>,
     },
+    /// Fail if this device's role or mode keeps it from publishing the group's ignore file, which has this path.
+    CheckWritable(RelPath, ReplyTo<()>),
     Withheld(ReplyTo<Vec<RelPath>>),
     /// Release the withheld entries within these paths, or all.
     Release(Option<Vec<RelPath>>, ReplyTo<Vec<RelPath>>),

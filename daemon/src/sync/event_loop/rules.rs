@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use p2p_sync_core::engine::Input;
+use p2p_sync_core::engine::{CommandError, Input};
 use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
@@ -19,6 +19,8 @@ use crate::sync::tasks::scan::ScanCommand;
 
 /// The number of moved patterns that get a warning each.
 const MAX_WARNINGS: usize = 20;
+const MAY_NOT_WRITE: &str = "This device may not write at the top of the folder, so it cannot change the rules of all devices. \
+    Use a rule for this device, or ask an owner";
 
 /// The engine's inputs to the rules, as they were last passed on.
 #[derive(Debug, Default)]
@@ -78,6 +80,14 @@ impl EventLoop {
                 // The caller reads the problems of its patterns from the status.
                 self.publish_status();
                 let _ = reply.send(Ok(()));
+            }
+            RulesCommand::CheckWritable(path, reply) => {
+                let is_barred = self.engine.status().role.is_some() && !self.engine.may_write(&path);
+                let _ = reply.send(if is_barred {
+                    Err(CommandError::Invalid(MAY_NOT_WRITE).into())
+                } else {
+                    Ok(())
+                });
             }
             RulesCommand::Withheld(reply) => drop(reply.send(Ok(self.engine.withheld().cloned().collect()))),
             RulesCommand::Release(paths, reply) => drop(reply.send(Ok(self.release_withheld(paths)?))),

@@ -1,0 +1,96 @@
+//! Ensures that an edit of the group's ignore file can be published. If it stayed local or became a conflict copy, the other
+//! devices would go on sharing the files that it ignores.
+
+use std::io;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::rule_files::{RuleFiles as _, patterns};
+use p2p_sync_folder::ignore_rules::GROUP_FILE;
+use p2p_sync_proto::v1::lock_service_server::LockService as _;
+use p2p_sync_proto::words::device_text;
+use p2p_sync_proto::{reason, v1};
+use tonic::{Request, Status};
+
+use crate::control::convert;
+use crate::control::service::Rpcs;
+use crate::control::status::{cannot_run, refused};
+use crate::sync::api::{ControlCommand, RulesCommand};
+
+/// Ends the lock of an edit that was interrupted.
+const LOCK_FOR: Duration = Duration::from_secs(60);
+
+fn locked_path() -> v1::LockedPath {
+    v1::LockedPath {
+        path: GROUP_FILE.into(),
+        directory: false,
+    }
+}
+
+impl Rpcs {
+    /// Runs [`Self::write_rules`], under a lock if the file requires one.
+    pub(super) async fn edit_rules(
+        &self,
+        of_group: bool,
+        added: &[String],
+        removed: &[String],
+        write: impl FnOnce(&Path) -> io::Result<bool> + Send + 'static,
+    ) -> Result<bool, Status> {
+        let took_lock = of_group
+            && match self.prepare_group_edit().await {
+                Ok(took_lock) => took_lock,
+                Err(_) if self.is_in_effect(added, removed).await? => return Ok(false),
+                Err(error) => return Err(error),
+            };
+        let written = self.write_rules(of_group, added, removed, write).await;
+        if took_lock {
+            let path = Some(locked_path());
+            self.release_lock(Request::new(v1::ReleaseLockRequest { path }))
+                .await?;
+        }
+        written
+    }
+
+    /// Returns whether the group's rules already are as requested, as when a setup script runs on every device.
+    async fn is_in_effect(&self, added: &[String], removed: &[String]) -> Result<bool, Status> {
+        self.rules().await?;
+        let text = self.rule_text(true).await?;
+        let has = |pattern: &String| patterns(&text).any(|(_, line)| line == pattern);
+        Ok(added.len() + removed.len() > 0 && added.iter().all(has) && !removed.iter().any(has))
+    }
+
+    /// Fails unless this device can publish the file. Returns whether it took a lock for that.
+    async fn prepare_group_edit(&self) -> Result<bool, Status> {
+        let path = RelPath::parse(GROUP_FILE).map_err(|error| cannot_run(&error.to_string()))?;
+        self.ask_rules(|reply| RulesCommand::CheckWritable(path.clone(), reply))
+            .await?;
+        let report = self
+            .ask(|reply| ControlCommand::Why { path, reply })
+            .await?
+            .report;
+        if let Some(lock) = report.locks.iter().find(|lock| lock.durable && !lock.is_own) {
+            let holder = device_text(&convert::named(lock.holder, &self.backend.status.borrow()));
+            let why =
+                format!("The rules were not changed, because their file {GROUP_FILE} is locked by {holder}");
+            return Err(refused(reason::LOCKED, why));
+        }
+        if !(report.needs_lock && report.present) {
+            return Ok(false);
+        }
+        let request = v1::AcquireLockRequest {
+            path: Some(locked_path()),
+            until: Some((SystemTime::now() + LOCK_FOR).into()),
+            note: "Changing the ignore rules".to_owned(),
+            wait: None,
+        };
+        self.acquire_lock(Request::new(request)).await.map_err(|error| {
+            let why = format!(
+                "The rules were not changed, because this folder requires locks. {}",
+                error.message()
+            );
+            refused(reason::LOCKED, why)
+        })?;
+        Ok(true)
+    }
+}
