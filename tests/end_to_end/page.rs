@@ -5,6 +5,7 @@ mod device;
 mod facts;
 mod files;
 mod folders;
+mod new_device;
 mod pausing;
 mod rule_editor;
 mod selection;

@@ -18,7 +18,7 @@ use super::frame::{self, Reply};
 use super::guard::Refusal;
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{ignoring, sync_settings, ui};
+use super::{bundle, ignoring, sync_settings, ui};
 
 pub(super) const ADD: &str = "/add";
 pub(super) const JOIN: &str = "/join";
@@ -152,7 +152,7 @@ fn confirm_resuming(
             (ui::notice(&ui::warning(ignoring::NOT_WITHDRAWN)))
             p { "To start without that history, move the files to a new directory, leave out " code { ".p2p-sync" } ", and add that." }
         }
-        @for name in ["path", "name", "ignore", "unmatched"] { input type="hidden" name=(name) value=(form.text(name)); }
+        @for name in ["path", "name", "ignore", "unmatched", bundle::REMAINING] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
         (direction(suggested.into()))
@@ -171,7 +171,7 @@ fn ticket_field(entered: &Query) -> Markup {
         label for="ticket" { "Invite" }
         textarea id="ticket" name="ticket" rows="3" placeholder="p2ps1\u{2026}" required autocapitalize="none"
             spellcheck="false" aria-describedby="ticket-hint" { (entered.text("ticket")) }
-        p.hint id="ticket-hint" { "Create it on the other device, under Members. That device must be online." }
+        p.hint id="ticket-hint" { "Create it on the other device, with Add a device or under Members. That device must be online." }
     }
 }
 
@@ -219,7 +219,7 @@ pub(super) async fn answer(
     };
     let fields = html! {
         @if is_join { (ticket_field(entered)) }
-        (fields(entered, is_join))
+        fieldset id="destination" { (fields(entered, is_join)) }
         (ui::submit(button, "/"))
     };
     Reply::view(

@@ -20,7 +20,7 @@ use super::pausing::{self, PAUSE_ALL, RESUME_ALL};
 use super::sessions::Visitor;
 use super::site::Report;
 use super::ui::{self, Mood, icon};
-use super::{attention, controls, facts, offers, overview};
+use super::{attention, controls, facts, new_device, offers, overview};
 
 pub(super) const DASHBOARD: &str = "/folders";
 /// The part that the script refreshes.
@@ -132,11 +132,14 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
             }
             div {
                 section {
-                    h2 { @if devices.is_empty() { "Other devices" } @else { (counted(devices.len() as u64, "other device", "other devices")) } }
+                    div.heading {
+                        h2 { @if devices.is_empty() { "Other devices" } @else { (counted(devices.len() as u64, "other device", "other devices")) } }
+                        @if !rows.is_empty() { a.button.quiet href=(new_device::PATH) { "Add a device" } }
+                    }
                     @if devices.is_empty() && !rows.iter().all(|row| row.now().is_some_and(|now| now.folder().failure.is_empty())) {
                         p { "They are shown while sync is running." }
                     } @else if devices.is_empty() {
-                        (ui::empty("device", "Not shared yet", "Open a folder and invite a device under Members."))
+                        (ui::empty("device", "Not shared yet", "Add a device, and choose the folders that it gets."))
                     } @else {
                         ul.rows {
                             @for it in devices.iter().take(MAX_DEVICES) {
@@ -166,7 +169,8 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
         }
     }
     let devices = by_id.into_values().filter_map(|all| {
-        let folders = html! { @for (it, row) in &all { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { (it.in_folder()) } } };
+        let differs = all.windows(2).any(|pair| pair[0].0.label() != pair[1].0.label());
+let folders = html! { @for (it, row) in &all { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { (it.in_folder(differs)) } } };
 let standing = Standing::merge(all.into_iter().map(|(it, _)| it).collect())?;
         Some(Shared { standing, folders })
     });

@@ -177,15 +177,17 @@ impl Standing {
         }
     }
 
-    /// Returns its state, progress and role in one folder.
-    pub(super) fn in_folder(&self) -> Markup {
+    /// Returns its role and progress in one folder, and its state if that differs between its folders.
+    pub(super) fn in_folder(&self, shows_state: bool) -> Markup {
         let missed = backlog::amount(&self.backlogs.iter().flatten().collect::<Vec<_>>());
         html! {
-            (ui::badge(self.mood, &self.label()))
-            @if let Some(role) = self.role { " \u{b7} " (role) }
+            @if shows_state && !self.is_complete() { (ui::badge(self.mood, &self.label())) " " }
+            (self.role.unwrap_or("member"))
             @if let Some(lacks) = &self.lacks { ", " (lacks.percent) "% done" }
-            @else if let Some(missed) = missed { ", needs " (missed) }
-            @else if let Some((files, _)) = self.shared { ", " (counted(files.saturating_sub(self.omitted.unwrap_or_default().0), "file", "files")) }
+            @else if let Some(missed) = missed { ", " span.together { "needs " (missed) } }
+            @else if let Some((files, _)) = self.shared {
+                ", has " (counted(files.saturating_sub(self.omitted.unwrap_or_default().0), "file", "files"))
+            }
         }
     }
 

@@ -20,7 +20,7 @@ use super::folders::List;
 use super::guard::Refusal;
 use super::sessions::Visitor;
 use super::ui::{self, icon};
-use super::{Server, help, questions};
+use super::{Server, help, new_device, questions};
 
 /// The navigation of a folder: each view's path, name and icon.
 const VIEWS: &[(&str, &str, &str)] = &[
@@ -156,6 +156,7 @@ impl Frame<'_> {
                     @for folder in &self.list.folders { li { (self.folder_link(folder, place)) } }
                     li.apart { a href=(ADD) { (icon("plus")) "Add a folder" } }
                     li { a href=(JOIN) { (icon("join")) "Join a folder" } }
+                    li { a href=(new_device::PATH) { (icon("device")) "Add a device" } }
                 }
             }
         }

@@ -13,6 +13,7 @@ use super::headers::{cookie_name, only};
 use super::ignoring::editor;
 use super::query::Query;
 use super::sessions::Visitor;
+use super::{adding, bundle};
 use crate::config::Origin;
 
 /// Bytes of a form: a few fields.
@@ -111,6 +112,8 @@ pub(super) async fn form(
     check_origin(headers, own)?;
     let limit = if path.ends_with(editor::PATH) {
         editor::MAX_FORM
+    } else if [adding::JOIN, adding::JOIN_HERE].contains(&path) {
+        bundle::MAX_FORM
     } else {
         MAX_FORM
     };

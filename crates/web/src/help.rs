@@ -101,6 +101,11 @@ pub(super) fn page(path: &str, query: &Query) -> Option<Reply> {
             button.quiet { "Search" }
             a.button.quiet href=(TASKS) { "How do I\u{2026}?" }
         }
+        @if words.is_empty() && path.ends_with(TASKS) {
+            nav aria-label="Tasks" { section { ul.topics {
+                @for task in text.lines().filter_map(|line| line.strip_prefix("## ")) { li { a href={ "#" (anchor(task)) } { (task) } } }
+            } } }
+        }
         @if words.is_empty() { section.manual { (PreEscaped(render(text))) } }
         @else { (search::results(&words)) }
         section { h2 { "All topics" } ul.topics { @for (title, name) in contents { li { a href=(name) { (title) } } } } }

@@ -38,6 +38,20 @@ pub(super) fn roles(id: &str, default: v1::Role) -> Markup {
     }
 }
 
+/// Returns the fields for an invite's lifetime and address.
+pub(super) fn options(entered: &Query) -> Markup {
+    html! {
+        label for="hours" { "Expires after" }
+        select id="hours" name="hours" { @for (hours, label) in LIFETIMES { option value=(hours) selected[entered.number("hours") == hours] { (label) } } }
+        details {
+            summary { "The other device is on another network" }
+            label for="public" { "Public address of this device" }
+            input id="public" name="address" type="text" value=(entered.text("address")) placeholder="home.example.org:22010" autocapitalize="none";
+            p.hint { "Needed only if you forward a port on your router and use no relay." }
+        }
+    }
+}
+
 pub(super) fn role_of(form: &Query) -> i32 {
     i32::try_from(form.number("role")).unwrap_or(i32::MAX)
 }
@@ -56,14 +70,7 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
         .filter(|role| *role != v1::Role::Unspecified);
     let fields = html! {
         (roles("role", default.unwrap_or(v1::Role::Editor)))
-        label for="hours" { "Expires after" }
-        select id="hours" name="hours" { @for (hours, label) in LIFETIMES { option value=(hours) { (label) } } }
-        details {
-            summary { "The other device is on another network" }
-            label for="public" { "Public address of this device" }
-            input id="public" name="address" type="text" placeholder="home.example.org:22010" autocapitalize="none";
-            p.hint { "Needed only if you forward a port on your router and use no relay." }
-        }
+        (options(&Query::default()))
         div.acts {
             button { (icon("plus")) "Create invite" }
             @if !visitor.base.is_empty() {
@@ -103,11 +110,11 @@ fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
     )
 }
 
-/// Creates an invite, and shows its ticket this once.
-pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
+/// Reads a form with [`roles`] and [`options`].
+pub(super) fn request(form: &Query) -> Request<v1::CreateInviteRequest> {
     let chosen = LIFETIMES.iter().find(|(hours, _)| *hours == form.number("hours"));
     let (hours, _) = chosen.unwrap_or(&LIFETIMES[0]);
-    let request = v1::CreateInviteRequest {
+    Request::new(v1::CreateInviteRequest {
         role: role_of(form),
         valid_for: Some(prost_types::Duration {
             seconds: i64::from(*hours) * 3_600,
@@ -120,8 +127,18 @@ pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
             .map(str::to_owned)
             .collect(),
         ..Default::default()
-    };
-    let invite = site.rpcs.create_invite(Request::new(request)).await?.into_inner();
+    })
+}
+
+/// Creates an invite, and shows its ticket this once.
+pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
+    let invite = site.rpcs.create_invite(request(form)).await?.into_inner();
+    let back = html! { div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } } };
+    show(&invite, &back)
+}
+
+/// An invite without a short ticket gets no QR code.
+pub(super) fn show(invite: &v1::CreateInviteResponse, footer: &Markup) -> Result<Markup, Status> {
     let until = invite.expires_at.map(time::local).unwrap_or_default();
     let content = html! {
         p {
@@ -129,7 +146,7 @@ pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
             span.nowrap { (until) } ". Share it privately: anyone who has it can join. It is shown only once."
         }
         div.ticket {
-            (code(&invite.short_ticket)?)
+            @if !invite.short_ticket.is_empty() { (code(&invite.short_ticket)?) }
             div {
                 label for="ticket" { "Invite" }
                 textarea id="ticket" rows="8" readonly { (invite.ticket) }
@@ -142,7 +159,7 @@ pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
         @if invite.private_only {
             p.faint { "The invite has only private addresses. A device on another network needs a forwarded port or a relay." }
         }
-        div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } }
+        (footer)
     };
     Ok(ui::dialog("Single-use invite", None, &content))
 }

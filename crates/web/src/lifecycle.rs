@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, escape, role, short};
+use p2p_sync_proto::words::{device_text, escape, short};
 use tonic::{Request, Status};
 
 use super::admin::{MEMBERS, SETTINGS};
@@ -13,7 +13,7 @@ use super::folders::{Folders, List};
 use super::frame::Reply;
 use super::query::{Query, encoded};
 use super::sessions::Visitor;
-use super::{adding, invites, sync_settings, ui};
+use super::{adding, bundle, invites, new_device, sync_settings, ui};
 
 pub(super) const SHARE: &str = "/share";
 /// Part of the failure of a folder that awaits the end of a restore.
@@ -30,10 +30,25 @@ pub(super) struct Subject<'a> {
     pub(super) visitor: &'a Visitor,
 }
 
+/// Returns the other members of a folder by id, without waiting for it.
+pub(super) fn members(folders: &Folders, folder: &v1::Folder) -> BTreeMap<String, v1::Peer> {
+    let peers = folders
+        .site(&folder.name)
+        .map(|site| site.rpcs.last_peers().peers);
+    let peers = peers.into_iter().flatten();
+    peers
+        .filter(|peer| peer.role() != v1::Role::Unspecified && peer.state() != v1::PeerState::ThisDevice)
+        .filter_map(|peer| Some((peer.device.as_ref()?.id.clone(), peer)))
+        .collect()
+}
+
 impl Subject<'_> {
     /// Returns `None` for other paths. A refused form is shown again with the reason.
     pub(super) async fn answer(&self, path: &str, form: Option<&Query>) -> Option<Reply> {
         let outcome = match (path, form) {
+            (adding::JOIN | adding::JOIN_HERE, Some(form)) if bundle::is_in(form) => {
+                return Some(bundle::answer(self.folders, self.list, self.visitor, form).await);
+            }
             (adding::JOIN_HERE, _) => {
                 return Some(adding::join_here(self.folders, self.folder, self.visitor, form).await);
             }
@@ -83,22 +98,13 @@ impl Subject<'_> {
         Some(Reply::view(title, place, view))
     }
 
-    /// Returns the other members of a folder by id, without waiting for it.
-    fn members(&self, folder: &v1::Folder) -> BTreeMap<String, v1::Peer> {
-        let peers = self
-            .folders
-            .site(&folder.name)
-            .map(|site| site.rpcs.last_peers().peers);
-        let peers = peers.into_iter().flatten();
-        peers
-            .filter(|peer| peer.role() != v1::Role::Unspecified && peer.state() != v1::PeerState::ThisDevice)
-            .filter_map(|peer| Some((peer.device.as_ref()?.id.clone(), peer)))
-            .collect()
-    }
-
     fn share_fields(&self) -> Markup {
-        let own = self.members(self.folder);
-        let known = self.list.folders.iter().flat_map(|folder| self.members(folder));
+        let own = members(self.folders, self.folder);
+        let known = self
+            .list
+            .folders
+            .iter()
+            .flat_map(|folder| members(self.folders, folder));
         let candidates: BTreeMap<String, v1::Device> = known
             .filter(|(id, peer)| !own.contains_key(id) && peer.state() == v1::PeerState::Connected)
             .filter_map(|(id, peer)| Some((id, peer.device?)))
@@ -122,17 +128,9 @@ impl Subject<'_> {
     }
 
     async fn share(&self, form: &Query) -> Result<Reply, Status> {
-        let request = Request::new(v1::ShareFolderRequest {
-            name: self.folder.name.clone(),
-            device: form.text("device"),
-            role: invites::role_of(form),
-        });
-        let shared = self.folders.service()?.share_folder(request).await?.into_inner();
-        let role = role(shared.role()).unwrap_or("member");
-        let device = device_text(&shared.device.unwrap_or_default());
         Ok(Reply::Done {
             back: self.visitor.at(MEMBERS),
-            notice: format!("Offered {} to {device} as {role}.", self.list.label(self.folder)),
+            notice: new_device::offer_one(self.folders, self.list, self.folder, form).await?,
         })
     }
 
@@ -206,7 +204,7 @@ impl Subject<'_> {
     }
 
     fn removal_fields(&self) -> Markup {
-        let is_shared = !self.members(self.folder).is_empty();
+        let is_shared = !members(self.folders, self.folder).is_empty();
         html! {
             ul.effects {
                 li { "This device stops syncing " strong { (escape(&self.folder.path)) } "." }

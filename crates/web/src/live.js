@@ -152,6 +152,18 @@
   field.addEventListener("input", suggest);
 })();
 
+// An invite to several folders asks for their directories on the next pages.
+(() => {
+  const invite = document.getElementById("ticket");
+  const destination = document.getElementById("destination");
+  if (invite instanceof HTMLTextAreaElement && destination instanceof HTMLFieldSetElement) {
+    invite.addEventListener("input", () => {
+      destination.hidden = invite.value.trimStart().startsWith("[");
+      destination.querySelector("#path")?.toggleAttribute("required", !destination.hidden);
+    });
+  }
+})();
+
 // Closes the folder menu on Escape or a click elsewhere.
 (() => {
   const menu = document.querySelector(".switcher");

@@ -39,6 +39,12 @@ impl Query {
         fields.find_map(|(key, value)| (key == name.as_bytes()).then_some(value.as_slice()))
     }
 
+    /// Returns a copy in which a field has this value.
+    pub(super) fn with(&self, name: &str, value: &str) -> Self {
+        let others = self.0.iter().filter(|(key, _)| key != name.as_bytes());
+        Self(others.cloned().chain([(name.into(), value.into())]).collect())
+    }
+
     pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         self.0
             .iter()

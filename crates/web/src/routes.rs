@@ -5,6 +5,7 @@
 //! | `/folders`, `/folders/...` | the overview of all folders, and offers |
 //! | `/this-device`, `/this-device/...` | this device's settings, and pauses of others |
 //! | `/add`, `/join` | the forms for a new folder |
+//! | `/add-device` | the form that shares several folders |
 //! | `/folder/NAME/...` | the views of that folder |
 //! | `/` | the first view of the only folder, else the overview |
 //! | any other | the views of the default folder |
@@ -27,7 +28,7 @@ use super::login::{self, LOGIN};
 use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, adding, device, help, offers, origin, pausing, views};
+use super::{Server, adding, bundle, device, help, new_device, offers, origin, pausing, views};
 use crate::config::Origin;
 
 const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
@@ -199,6 +200,10 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?
         }
         (offers::DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
+        (new_device::PATH, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
+        (adding::JOIN, Some(form)) if bundle::is_in(form) => {
+            bundle::answer(&server.folders, list, visitor, form).await
+        }
         (path @ (adding::ADD | adding::JOIN), form) => {
             adding::answer(&server.folders, list, visitor, path, form.as_ref()).await
         }

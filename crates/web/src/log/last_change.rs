@@ -55,9 +55,17 @@ impl LastChange {
 
     pub(crate) fn markup(&self, visitor: &Visitor) -> Markup {
         let Self(event, change) = self;
+        let mut sentence = sentence(change);
+        if let Some(What::Put(v1::PutItem {
+            merge: Some(merge), ..
+        })) = &change.item.what
+        {
+            // The file's page has the way to undo it.
+            sentence.2 = format!(": {}", merge.summary());
+        }
         html! {
             @if let Some(at) = event.time { (time::recent(at)) ", " }
-            (event.author.as_ref().map(device_text).unwrap_or_default()) " " (sentence(change).markup(visitor))
+            (event.author.as_ref().map(device_text).unwrap_or_default()) " " (sentence.markup(visitor))
         }
     }
 }

@@ -1,0 +1,183 @@
+//! Shares several folders with one device: by a [`bundle`] of invites if it is new, and by offers otherwise.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{device_text, escape, role, short};
+use tonic::{Request, Status};
+
+use super::dashboard::DASHBOARD;
+use super::folders::{Folders, List};
+use super::frame::Reply;
+use super::query::Query;
+use super::sessions::Visitor;
+use super::{bundle, invites, lifecycle, ui};
+
+pub(super) const PATH: &str = "/add-device";
+const TITLE: &str = "Add a device";
+
+/// A refused form is shown again with the reason.
+pub(super) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, form: Option<&Query>) -> Reply {
+    let mut error = None;
+    if let Some(form) = form {
+        let chosen: Vec<_> = list
+            .folders
+            .iter()
+            .filter(|folder| is_ticked(form, folder))
+            .collect();
+        let shared = if chosen.is_empty() {
+            Err(Status::invalid_argument("Tick at least one folder."))
+        } else if form.text("device").is_empty() {
+            invite(folders, list, &chosen, form).await
+        } else {
+            offer(folders, list, &chosen, form).await
+        };
+        match shared {
+            Ok(reply) => return reply,
+            Err(status) => error = Some(status),
+        }
+    }
+    let fields = fields(folders, list, form.unwrap_or(&Query::default()));
+    Reply::view(
+        TITLE,
+        DASHBOARD,
+        ui::dialog(TITLE, error.as_ref(), &visitor.form(PATH, &fields)),
+    )
+}
+
+fn is_ticked(form: &Query, folder: &v1::Folder) -> bool {
+    form.all("share").any(|name| name == folder.name.as_bytes())
+}
+
+fn fields(folders: &Folders, list: &List, entered: &Query) -> Markup {
+    let members = list
+        .folders
+        .iter()
+        .flat_map(|folder| lifecycle::members(folders, folder));
+    let known: BTreeMap<_, _> = members
+        .filter_map(|(id, peer)| Some((id, peer.device?)))
+        .collect();
+    let role = v1::Role::try_from(invites::role_of(entered))
+        .ok()
+        .filter(|role| *role != v1::Role::Unspecified);
+    html! {
+        @if !known.is_empty() {
+            label for="device" { "Device" }
+            select id="device" name="device" {
+                option value="" { "A new device" }
+                @for (id, device) in &known {
+                    option value=(id) selected[entered.text("device") == *id] { (device_text(device)) " (" (short(id)) ")" }
+                }
+            }
+            p.hint { "A new device gets one invite for all folders. A known one gets offers on its dashboard, for a week." }
+        }
+        fieldset {
+            legend { "Folders to share" }
+            @for folder in &list.folders {
+                @let role = folders.site(&folder.name).map(|site| site.rpcs.last_status().role());
+                @let may_invite = matches!(role, Some(v1::Role::Owner | v1::Role::Admin));
+                label.check {
+                    input type="checkbox" name="share" value=(folder.name) checked[is_ticked(entered, folder)] disabled[!may_invite];
+                    span {
+                        (list.label(folder)) " "
+                        span.hint { @if may_invite { (escape(&folder.path)) } @else { "Only its owners and admins can share it." } }
+                    }
+                }
+            }
+        }
+        (invites::roles("role", role.unwrap_or(v1::Role::Editor)))
+        (invites::options(entered))
+        (ui::submit("Share", DASHBOARD))
+    }
+}
+
+/// Leaves out the folders that fail, and says so.
+async fn invite(
+    folders: &Folders,
+    list: &List,
+    chosen: &[&v1::Folder],
+    form: &Query,
+) -> Result<Reply, Status> {
+    let (mut created, mut failures) = (Vec::new(), Vec::new());
+    for folder in chosen {
+        match create(folders, folder, form).await {
+            Ok(invite) => created.push((list.label(folder), invite)),
+            Err(error) => failures.push(format!(
+                "{} is not included: {}",
+                list.label(folder),
+                error.message()
+            )),
+        }
+    }
+    let failure = Status::failed_precondition(failures.join("\n"));
+    let Some((_, mut shown)) = created.first().cloned() else {
+        return Err(failure);
+    };
+    if created.len() > 1 {
+        shown.ticket = bundle::text(created.iter().map(|(label, invite)| (&**label, &*invite.ticket)));
+        shown.short_ticket.clear();
+    }
+    let labels: Vec<&str> = created.iter().map(|(label, _)| &**label).collect();
+    let footer = html! {
+        p { "It is for " strong { (labels.join(", ")) } "." }
+        @if !failures.is_empty() { (ui::notice(&ui::failure(&failure))) }
+        div.acts { a.button.quiet href=(DASHBOARD) { "Back to the dashboard" } }
+    };
+    Ok(Reply::view(TITLE, DASHBOARD, invites::show(&shown, &footer)?))
+}
+
+async fn create(
+    folders: &Folders,
+    folder: &v1::Folder,
+    form: &Query,
+) -> Result<v1::CreateInviteResponse, Status> {
+    let site = folders
+        .site(&folder.name)
+        .ok_or_else(|| Status::unavailable("It is not running."))?;
+    let (own, request) = (Arc::clone(&site), invites::request(form));
+    let created = site.run(async move { own.rpcs.create_invite(request).await });
+    Ok(created.await??.into_inner())
+}
+
+async fn offer(
+    folders: &Folders,
+    list: &List,
+    chosen: &[&v1::Folder],
+    form: &Query,
+) -> Result<Reply, Status> {
+    let (mut lines, mut failed) = (Vec::new(), 0);
+    for folder in chosen {
+        let offered = offer_one(folders, list, folder, form).await;
+        failed += usize::from(offered.is_err());
+        lines.push(offered.unwrap_or_else(|error| error.message().to_owned()));
+    }
+    let (back, notice) = (DASHBOARD.to_owned(), lines.join("\n"));
+    match failed {
+        0 => Ok(Reply::Done { back, notice }),
+        _ if failed == chosen.len() => Err(Status::failed_precondition(notice)),
+        _ => Ok(Reply::Done {
+            back,
+            notice: ui::warning(&notice),
+        }),
+    }
+}
+
+/// Offers a folder to the form's device, and returns the notice.
+pub(super) async fn offer_one(
+    folders: &Folders,
+    list: &List,
+    folder: &v1::Folder,
+    form: &Query,
+) -> Result<String, Status> {
+    let request = Request::new(v1::ShareFolderRequest {
+        name: folder.name.clone(),
+        device: form.text("device"),
+        role: invites::role_of(form),
+    });
+    let shared = folders.service()?.share_folder(request).await?.into_inner();
+    let role = role(shared.role()).unwrap_or("member");
+    let device = device_text(&shared.device.unwrap_or_default());
+    Ok(format!("Offered {} to {device} as {role}.", list.label(folder)))
+}
