@@ -40,7 +40,10 @@ fn a_paused_member_does_not_use_up_the_grace_period() -> Result<()> {
 fn a_second_signal_abandons_an_upload() -> Result<()> {
     let mut group = Group::of(2)?;
     group[0].ctl_ok(["limit", "--up", "50kB/s"])?;
-    fill_file(&group[0].path("video"), 8 << 20, 1)?;
+    // If this thread stalled while writing in the folder, the file would sync while it is still empty.
+    let finished = group[0].folder().with_file_name("video");
+    fill_file(&finished, 8 << 20, 1)?;
+    fs::rename(finished, group[0].path("video"))?;
     until("the upload", || {
         Ok(group[0].status()?.0["bytes_out"].as_u64() > Some(0))
     })?;
