@@ -184,7 +184,7 @@
     // The results above stay correct if the listing cannot be loaded.
     await refresh().catch(() => {});
     if (!running) {
-      summary.textContent = chooser.multiple ? `Uploaded ${stored} of ${done}.` : stored ? "Uploaded." : "Not uploaded.";
+      summary.textContent = chooser.multiple ? `Uploaded ${stored} of ${done}.` : stored ? "Uploaded." : "";
     }
   };
 

@@ -50,6 +50,22 @@ pub(super) fn describe(it: &v1::PathPolicy) -> String {
     format!("{} in {}", label(it.policy()).to_lowercase(), place(&it.path))
 }
 
+/// Returns a note if locks are required in a directory.
+pub(super) async fn requirement(site: &Site, dir: &[u8]) -> Markup {
+    let listed = site
+        .rpcs
+        .list_policies(Request::new(v1::ListPoliciesRequest {}))
+        .await;
+    let policies = listed.into_iter().flat_map(|it| it.into_inner().policies);
+    let above = policies
+        .filter(|it| it.path.is_empty() || matches!(dir.strip_prefix(&it.path[..]), Some([] | [b'/', ..])));
+    html! {
+        @if above.max_by_key(|it| it.path.len()).is_some_and(|it| it.policy() == LockPolicy::Required) {
+            p.faint { (ui::icon("lock")) " Locks are required here. Choose Lock in a file's menu before you change it." }
+        }
+    }
+}
+
 fn names(voters: &v1::ListVotersResponse) -> String {
     listed(
         voters

@@ -179,9 +179,33 @@ fn a_rule_for_all_devices_reaches_them_or_is_refused() -> Result<()> {
     wait_for(&["required"], || ben.ctl_ok(["policy", "list"]))?;
     browser.answer("/ignore", "pattern=*.bank&group=1")?;
     wait_for(&["*.bank"], || anna.ctl_ok(["ignore", "list"]))?;
+    ben.ctl_ok(["pause"])?;
+    expect_refusal("Resume it first")?;
     ensure!(!ben.ctl_ok(["locks"])?.contains(".p2psyncignore"));
+    ben.ctl_ok(["resume"])?;
 
     anna.ctl_ok(["member", "role", &ben.name, "editor", "--scope", "docs"])?;
     wait_for(&["docs"], || ben.ctl_ok(["member", "list"]))?;
     expect_refusal("cannot change the rules of all devices")
+}
+
+#[test]
+fn undoing_a_merge_needs_a_required_lock() -> Result<()> {
+    let group = crate::merges::merged()?;
+    let (anna, ben) = (&group[0], &group[1]);
+    let merged = fs::read(anna.path("plan.txt"))?;
+    until("the end of the locks", || {
+        Ok(!p2p_sync_tests::harness::has_locks(anna))
+    })?;
+    let browser = Browser::open(anna)?;
+    browser.answer("/locks/policy", "directory=/&policy=2")?;
+    browser.wait_for("/files", "Locks are required here")?;
+    let page = browser.answer("/unmerge?path=plan.txt", "")?;
+    ensure!(
+        page.contains("requires a lock") && fs::read(anna.path("plan.txt"))? == merged,
+        "{page}"
+    );
+    anna.ctl_ok(["lock", "plan.txt"])?;
+    let page = browser.answer("/unmerge?path=plan.txt", "")?;
+    until(&page, || Ok(fs::read(ben.path("plan.txt"))? != merged))
 }

@@ -106,6 +106,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         @if let Some(at) = at { (place.past(at, may_write(site))) }
         section #dropzone {
             @if may_add { (upload::progress()) }
+            @if may_add { (crate::lock_settings::requirement(site, dir).await) }
             (place.toolbar())
             div #listing {
                 @if rows.is_empty() { (place.empty()) }

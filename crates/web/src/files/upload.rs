@@ -127,7 +127,7 @@ async fn unlock(site: &Site, path: RelPath, node: Node, uploaded: Uploaded) -> R
     }
     if !site.rpcs.wait_until_published(path.clone(), node).await? {
         return Err(Status::aborted(format!(
-            "The upload is stored but not synced yet, so {path} stays locked."
+            "The upload is stored but not synced yet, so {path} stays locked. If sync is paused, resume it, then unlock."
         )));
     }
     locks::release(site, locks::file(path.as_bytes())).await

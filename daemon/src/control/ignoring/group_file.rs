@@ -46,8 +46,13 @@ impl Rpcs {
         let written = self.write_rules(of_group, added, removed, write).await;
         if took_lock {
             let path = Some(locked_path());
-            self.release_lock(Request::new(v1::ReleaseLockRequest { path }))
-                .await?;
+            // The edit is in effect, so it must not be reported as failed.
+            if let Err(error) = self
+                .release_lock(Request::new(v1::ReleaseLockRequest { path }))
+                .await
+            {
+                tracing::warn!("The lock on {GROUP_FILE} is left to expire: {}", error.message());
+            }
         }
         written
     }
@@ -77,6 +82,10 @@ impl Rpcs {
         }
         if !(report.needs_lock && report.present) {
             return Ok(false);
+        }
+        if report.paused {
+            let why = "The rules were not changed, because this folder requires locks and is paused. Resume it first";
+            return Err(refused(reason::LOCKED, why.to_owned()));
         }
         let request = v1::AcquireLockRequest {
             path: Some(locked_path()),

@@ -135,13 +135,9 @@ impl History {
             self.blocking(move |this| this.read(|view| plan(view, &this.installer, &choice)))
                 .await?
         };
-        // The engine checks the locks of a merge.
-        if plan.merge.is_none()
-            && let Some(node) = &plan.node
-            && let Some(why) = self.write_refusal(choice.path.clone(), node).await?
-        {
-            let path = choice.path.clone();
-            return Err(ControlError::NotChanged { path, why });
+        if let Some(node) = &plan.node {
+            self.check_write(choice.path.clone(), node, plan.merge.is_some())
+                .await?;
         }
         let bytes = match &choice.file {
             NewFile::Content(bytes) => Some(Arc::from(bytes.as_slice())),

@@ -17,9 +17,24 @@ use crate::sync::api::{ControlError, WITHHELD_REASON};
 
 pub(super) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
 
+const NEEDS_LOCK: &str = "it requires a lock; lock it or its directory first";
+
 impl History {
+    /// Fails if a write of `node` is refused. For a merge, the engine checks everything but required locks.
+    pub(super) async fn check_write(
+        self: &Arc<Self>,
+        path: RelPath,
+        node: &Node,
+        is_merge: bool,
+    ) -> Result<(), ControlError> {
+        match self.write_refusal(path.clone(), node).await? {
+            Some(why) if !is_merge || why == NEEDS_LOCK => Err(ControlError::NotChanged { path, why }),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the reason for refusing a write of `node`, if there is one.
-    pub(super) async fn write_refusal(
+    async fn write_refusal(
         self: &Arc<Self>,
         path: RelPath,
         node: &Node,
@@ -39,7 +54,7 @@ impl History {
             // Neither a new file nor discarding an unpublished edit needs the lock.
             let installed = self.query(move |view| view.installed(&report.path)).await?;
             let is_change = installed.is_some_and(|row| row.copy_of.is_none() && row.entry.node != *node);
-            return Ok(is_change.then(|| "it requires a lock; lock it or its directory first".to_owned()));
+            return Ok(is_change.then(|| NEEDS_LOCK.to_owned()));
         };
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Name { device, reply })?;

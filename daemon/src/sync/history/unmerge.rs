@@ -78,6 +78,9 @@ impl History {
             self.ask_engine(|reply| MergeAsk::MayWrite(file.clone(), reply))
                 .await??;
         }
+        if let Some(change) = &plan.restore {
+            self.check_write(path.clone(), change.node(), true).await?;
+        }
         // Nothing is written unless every version is available.
         let restored = plan.restore.as_ref().map(|change| change.node().clone());
         let mut nodes: Vec<_> = plan
