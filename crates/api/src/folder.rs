@@ -78,6 +78,8 @@ pub struct LocalSize {
     pub files: u64,
     pub directories: u64,
     pub bytes: u64,
+    /// The files and bytes that were shared before a rule of the group ignored them. They are not among the above.
+    pub group_ignored: (u64, u64),
 }
 
 /// Read-only queries that have no RPC. Those that are not `async` read the last published status, so they answer even if the

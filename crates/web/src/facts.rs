@@ -40,6 +40,9 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
                     " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
                 }
             }
+            @if let (files @ 1.., _) = facts.local.group_ignored {
+                dt { "No longer synced" } dd { (counted(files, "file", "files")) ", shared before a rule for all devices" }
+            }
             dt { "Directories" } dd { (number(facts.local.directories)) }
         }
         @if let Some(patterns) = now.facts.as_ref().and_then(|facts| abridged(facts.ignore_patterns.iter().map(|it| escape_line(it.as_bytes())))) {

@@ -16,7 +16,7 @@ use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_folder::ignore_rules;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::{counted, escape_line};
+use p2p_sync_proto::words::{counted, device_text, escape_line, listed};
 use tonic::{Request, Status};
 
 use self::matches::Matches;
@@ -211,7 +211,7 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     let doubt = doubt(&pattern, &site.rpcs.root());
     let is_new = change(site, form, vec![pattern.clone()], Vec::new()).await?;
     let found = matches_of(site, pattern).await;
-    Ok(match is_new {
+    let notice = match is_new {
         true if doubt.is_some() => ui::warning(&format!(
             "Added the rule {text}, but it may match nothing: {}.",
             doubt.unwrap_or_default()
@@ -222,7 +222,36 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
         )),
         true => format!("Added the rule {text}, which matches {} here.", found.text()),
         false => format!("The rule {text} already exists."),
+    };
+    Ok(if is_new && of_group(site, form)? {
+        with_unaware(site, notice)
+    } else {
+        notice
     })
+}
+
+/// Adds a warning about the members that do not get a change of the group's rules now.
+fn with_unaware(site: &Site, notice: String) -> String {
+    let is_paused = site
+        .rpcs
+        .last_status()
+        .folder
+        .is_some_and(|it| it.state() == v1::FolderState::Paused);
+    let unaware = site.rpcs.last_peers().peers.into_iter().filter(|it| {
+        it.health.is_some()
+            && it.role() > v1::Role::Viewer
+            && (is_paused || it.state() != v1::PeerState::Connected)
+    });
+    match listed(
+        unaware
+            .filter_map(|it| it.device.as_ref().map(device_text))
+            .collect(),
+    ) {
+        Some(names) => ui::warning(&format!(
+            "{notice}\nThis has not reached {names} yet, where matching files may still be shared."
+        )),
+        None => notice,
+    }
 }
 
 async fn matches_of(site: &Site, pattern: String) -> Matches {

@@ -32,6 +32,20 @@ pub(super) struct LedgerFacts {
     pub(super) basis: Basis,
 }
 
+impl LedgerFacts {
+    /// Subtracts the files that the group ignores from those that a member leaves out. If the amounts do not fit, the member
+    /// overrides the group's rules or does not have them yet.
+    pub(super) fn discount_group_ignored(&self, member: &mut v1::PeerDetails) {
+        let (files, bytes) = self.local.group_ignored;
+        if let Some(files) = member.omitted_files.and_then(|all| all.checked_sub(files))
+            && let Some(bytes) = member.omitted_bytes.checked_sub(bytes)
+            && (files > 0 || bytes == 0)
+        {
+            (member.omitted_files, member.omitted_bytes) = (Some(files), bytes);
+        }
+    }
+}
+
 /// What the facts depend on.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Basis {
@@ -103,14 +117,18 @@ async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
     let patterns = patterns
         .into_iter()
         .flat_map(|listed| listed.into_inner().patterns);
+    let local = rpcs.local_size().await.ok()?;
+    let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
     Some(LedgerFacts {
         ignore_patterns: patterns
             .filter(|it| it.source() != v1::IgnoreSource::BuiltIn)
             .map(|it| it.text)
             .collect(),
-        files: listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>(),
-        bytes: sizes.fold(listed.loose_bytes, u64::saturating_add),
-        local: rpcs.local_size().await.ok()?,
+        files: files.saturating_sub(local.group_ignored.0),
+        bytes: sizes
+            .fold(listed.loose_bytes, u64::saturating_add)
+            .saturating_sub(local.group_ignored.1),
+        local,
         last_change: LastChange::find(rpcs).await,
         backlogs: rpcs
             .backlogs(BacklogQuery {

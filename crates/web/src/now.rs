@@ -93,6 +93,12 @@ impl Now {
         let current = facts
             .as_ref()
             .filter(|facts| facts.basis == Basis::of(&status, &peers, &overview));
+        if let Some(facts) = &facts {
+            overview
+                .peers
+                .iter_mut()
+                .for_each(|it| facts.discount_group_ignored(it));
+        }
         if let Some(facts) = current {
             name_conflicts(&mut overview.findings, &facts.conflicts);
         }

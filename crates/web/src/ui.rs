@@ -128,7 +128,7 @@ pub(super) fn failure(status: &Status) -> String {
 }
 
 pub(super) fn warning(text: &str) -> String {
-    format!("{WARNING}{text}")
+    format!("{WARNING}{}", text.trim_start_matches(WARNING))
 }
 
 /// Returns the banner with an action's result, which is a success unless it comes from [`failure`] or [`warning`].

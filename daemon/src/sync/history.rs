@@ -28,6 +28,7 @@ mod quarantine;
 mod renames;
 mod restore;
 mod settling;
+mod sizes;
 pub(crate) mod tree;
 mod unmerge;
 mod uploads;

@@ -180,7 +180,28 @@ fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
     shows(&["Offline since", "Ignored or excluded</dt><dd>2 files"])?;
     group[1].start()?;
     group[1].ctl_ok(["ignore", "remove", "*.iso"])?;
-    shows(&["Everything is up to date", "5 of 5 files (100%)"])
+    shows(&["Everything is up to date", "5 of 5 files (100%)"])?;
+
+    group[0].ctl_ok(["ignore", "add", "--group", "*.iso"])?;
+    wait_for(&["*.iso"], || group[1].ctl_ok(["ignore", "list"]))?;
+    group[1].ctl_ok(["ignore", "add", "/d"])?;
+    shows(&[
+        "except 1 file",
+        "3 of 4 files",
+        "No longer synced</dt><dd>2 files",
+    ])?;
+    group[1].ctl_ok(["ignore", "remove", "/d"])?;
+    shows(&["Everything is up to date", "4 of 4 files (100%)"])?;
+    group[0].ctl_ok(["ignore", "add", "!a.iso"])?;
+    shows(&["except 1 file", "4 of 5 files"])?;
+    group[1].stop()?;
+    shows(&["Offline since"])?;
+    ensure!(
+        browser
+            .answer("/ignore", "pattern=*.tax&group=1")?
+            .contains("has not reached ben")
+    );
+    Ok(())
 }
 
 #[test]

@@ -50,9 +50,14 @@ pub(crate) async fn submit(site: &Site, visitor: &Visitor, form: &Query) -> Resu
     } else if form.text("previewed") == digest(&edit.new) {
         match save(site, &edit, form.number("shared").into()).await {
             Ok(()) => {
+                let notice = "Saved the rules.".to_owned();
                 return Ok(Reply::Done {
                     back: visitor.at(SETTINGS),
-                    notice: "Saved the rules.".to_owned(),
+                    notice: if edit.of_group {
+                        super::with_unaware(site, notice)
+                    } else {
+                        notice
+                    },
                 });
             }
             Err(error) => Some(error),

@@ -1,24 +1,16 @@
 //! Counts the shared files that this device ignores, excludes or withholds, for the members to display.
 
-use std::sync::Arc;
 use std::time::Instant;
 
-use p2p_sync_core::engine::{BatchNo, FolderState, StateView as _, Status};
-use p2p_sync_core::fold::Version;
-use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::engine::{BatchNo, FolderState, Status};
 use p2p_sync_folder::ignore_rules::Place;
 use tokio::task::JoinSet;
 
 use super::EventLoop;
 use crate::network::Omitted;
-use crate::store::StoreView;
-use crate::sync::api::ControlError;
-use crate::sync::history::History;
 
 /// The pause after a count, as a multiple of its duration. A count reads every path.
 const REST: u32 = 100;
-/// The paths of one query, for which other readers wait.
-const PAGE: usize = 1_000;
 
 #[derive(Default)]
 pub(super) struct Omissions {
@@ -57,38 +49,9 @@ impl EventLoop {
             let history = self.services.history.clone();
             own.counting.spawn(async move {
                 let start = Instant::now();
-                announce(count(history).await.ok());
+                announce(history.count_omitted(|_| true).await.ok());
                 tokio::time::sleep(start.elapsed() * REST).await;
             });
         }
     }
-}
-
-async fn count(history: Arc<History>) -> Result<Omitted, ControlError> {
-    let (mut omitted, mut after) = (Omitted::default(), None);
-    loop {
-        (omitted, after) = history.query(move |view| add_page(view, omitted, after)).await?;
-        if after.is_none() {
-            return Ok(omitted);
-        }
-    }
-}
-
-/// Returns the new sum, and the last path unless the end was reached.
-fn add_page(view: &StoreView, mut sum: Omitted, mut after: Option<RelPath>) -> (Omitted, Option<RelPath>) {
-    for _ in 0..PAGE {
-        after = view.next_live_below(None, after.as_ref());
-        let Some(path) = &after else { break };
-        if view.installed(path).is_none_or(|row| row.is_set_aside())
-            && let Some(state) = view.path_state(path)
-            && let Some(node) = state
-                .winner()
-                .and_then(Version::node)
-                .filter(|node| !node.is_dir())
-        {
-            sum.files += 1;
-            sum.bytes = sum.bytes.saturating_add(node.size());
-        }
-    }
-    (sum, after)
 }

@@ -10,7 +10,6 @@ use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Entry, Node};
-use p2p_sync_daemon_api::folder::LocalSize;
 use tokio::sync::oneshot;
 
 use super::events::Events;
@@ -35,7 +34,7 @@ impl History {
                     let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
                     answer(reply, this.query(list)).await;
                 }
-                FilesCommand::LocalSize(reply) => answer(reply, this.query(local_size)).await,
+                FilesCommand::LocalSize(reply) => answer(reply, this.local_size()).await,
                 FilesCommand::Backlogs(report, query, reply) => {
                     answer(reply, this.query(move |view| report.backlogs(view, &query))).await;
                 }
@@ -150,26 +149,6 @@ pub(super) async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<O
 pub(super) fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {
     let entries = entries.into_iter();
     entries.map(|(path, entry)| Listed { path, entry }).collect()
-}
-
-fn local_size(view: &StoreView) -> LocalSize {
-    const PAGE: usize = 1_000;
-    let (mut size, mut after) = (LocalSize::default(), None);
-    loop {
-        let page = view.installed_after(after.as_ref(), PAGE);
-        if page.is_empty() {
-            return size;
-        }
-        for (path, row) in page {
-            if row.copy_of.is_none() && !row.is_set_aside() {
-                let is_dir = row.entry.node.is_dir();
-                size.directories += u64::from(is_dir);
-                size.files += u64::from(!is_dir);
-                size.bytes = size.bytes.saturating_add(row.entry.node.size());
-            }
-            after = Some(path);
-        }
-    }
 }
 
 fn search(view: &StoreView, dir: Option<&RelPath>, filter: &NameFilter) -> Vec<Listed> {

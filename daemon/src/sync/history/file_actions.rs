@@ -274,7 +274,7 @@ impl History {
         Ok(tree)
     }
 
-    async fn ignore_rules(&self) -> Result<Arc<Rules>, ControlError> {
+    pub(super) async fn ignore_rules(&self) -> Result<Arc<Rules>, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Rules(reply))?;
         answer
