@@ -2,7 +2,6 @@
 
 use std::ffi::OsStr;
 use std::path::{Component, Path};
-use std::sync::Arc;
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::Caller;
@@ -240,10 +239,19 @@ pub(super) async fn join_here(
     if let Some(form) = form {
         let joined = async {
             let patterns = ignoring::initial_patterns(visitor, form, &folder.path).await?;
-            join(folders, &folder.name, ticket_of(form)?, patterns).await
+            if bundle::is_in(form) {
+                // The rules are for this directory, whichever of the folders is joined in it.
+                let notice = (!patterns.is_empty())
+                    .then(|| format!("Added the ignore rules to {}.", escape(&folder.path)));
+                add_rules(folders, &folder.name, patterns).await?;
+                return Ok(bundle::start(visitor, form, notice.unwrap_or_default()));
+            }
+            join(folders, &folder.name, ticket_of(form)?, patterns)
+                .await
+                .map(|()| added(folder))
         };
         match joined.await {
-            Ok(()) => return added(folder),
+            Ok(reply) => return reply,
             Err(status) => error = Some(status),
         }
     }
@@ -294,18 +302,27 @@ pub(super) async fn add(
     };
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
         let name = list.label(folder);
-        if request.mode != folder.mode
-            || !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
-        {
+        if request.mode != folder.mode {
             let mode = MODES
                 .iter()
                 .find(|(mode, ..)| *mode == folder.mode())
                 .map_or("", |(_, label, _)| label);
             return Err(Status::failed_precondition(format!(
-                "This directory is already synced as {name}. To join with it, choose \"{mode}\" and leave the label empty."
+                "This directory is already synced as {name}. To join with it, choose \"{mode}\"."
             )));
         }
         join(folders, &folder.name, request.ticket, patterns).await?;
+        if !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
+            && let Err(error) = set_label(folders, visitor, folder, label).await
+        {
+            return Ok(Reply::Done {
+                back: format!("{}/", base_of(&folder.name)),
+                notice: ui::warning(&format!(
+                    "Joined, but the label is still {name}. {}",
+                    error.message()
+                )),
+            });
+        }
         return Ok(added(folder));
     }
     if form.get("resume").is_none()
@@ -360,10 +377,7 @@ async fn add_and_join(
     let folder = service.add_ignoring(as_user(&visitor, request), patterns).await?;
     let finish = async {
         if has_label {
-            let change = [(sync_settings::LABEL.to_owned(), label)].into();
-            service
-                .edit_settings(&folder.name, as_user(&visitor, change), false)
-                .await?;
+            set_label(&folders, &visitor, &folder, label).await?;
         }
         if ticket.is_empty() {
             return Ok(());
@@ -378,26 +392,47 @@ async fn add_and_join(
     Ok(folder)
 }
 
+async fn set_label(
+    folders: &Folders,
+    visitor: &Visitor,
+    folder: &v1::Folder,
+    label: String,
+) -> Result<(), Status> {
+    let change = [(sync_settings::LABEL.to_owned(), label)].into();
+    folders
+        .service()?
+        .edit_settings(&folder.name, as_user(visitor, change), false)
+        .await
+}
+
 /// Adds the ignore rules first, so that the new group never learns of their files.
 async fn join(folders: &Folders, name: &str, ticket: String, patterns: Vec<String>) -> Result<(), Status> {
-    let slow = || Status::unavailable(format!("The folder {name} did not start in time; try again"));
-    let site = folders.site(name).ok_or_else(slow)?;
+    add_rules(folders, name, patterns).await?;
     let request = Request::new(v1::JoinRequest {
         ticket,
         ..v1::JoinRequest::default()
     });
-    let own = Arc::clone(&site);
-    site.run(async move {
-        if !patterns.is_empty() {
-            let rules = v1::ChangeIgnorePatternsRequest {
-                add: patterns,
-                ..Default::default()
-            };
-            own.rpcs.change_ignore_patterns(Request::new(rules)).await?;
-        }
-        own.rpcs.join(request).await.map(drop)
-    })
-    .await?
+    folders
+        .call(
+            name,
+            |site| async move { site.rpcs.join(request).await.map(drop) },
+        )
+        .await
+}
+
+async fn add_rules(folders: &Folders, name: &str, add: Vec<String>) -> Result<(), Status> {
+    if add.is_empty() {
+        return Ok(());
+    }
+    let request = Request::new(v1::ChangeIgnorePatternsRequest {
+        add,
+        ..Default::default()
+    });
+    folders
+        .call(name, |site| async move {
+            site.rpcs.change_ignore_patterns(request).await.map(drop)
+        })
+        .await
 }
 
 /// Returns the options that complete a path, for those who may add folders.

@@ -40,19 +40,28 @@ pub(super) fn is_in(form: &Query) -> bool {
 pub(super) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, form: &Query) -> Reply {
     let remaining = form.text(REMAINING);
     let Some((label, ticket, rest)) = split_first(&remaining) else {
-        // It was just pasted, so the user has not seen yet which folder the other fields would apply to.
-        return step(visitor, &form.text("ticket"), form, String::new(), None);
+        return start(visitor, form, String::new());
     };
-    let notice = if form.get("skip").is_some() {
-        format!("Skipped {}.", escape(label.as_bytes()))
-    } else {
-        match adding::add(folders, list, visitor, form, Some(ticket)).await {
-            Ok(Reply::Done { notice, .. }) => notice,
-            Ok(question) => return question,
-            Err(error) => return step(visitor, &remaining, form, String::new(), Some(&error)),
-        }
-    };
-    step(visitor, rest, &Query::default(), notice, None)
+    if form.get("skip").is_some() {
+        // The rules and the direction may be meant for the next folder.
+        return step(
+            visitor,
+            rest,
+            &form.with("path", ""),
+            format!("Skipped {}.", escape(label.as_bytes())),
+            None,
+        );
+    }
+    match adding::add(folders, list, visitor, form, Some(ticket)).await {
+        Ok(Reply::Done { notice, .. }) => step(visitor, rest, &Query::default(), notice, None),
+        Ok(question) => question,
+        Err(error) => step(visitor, &remaining, form, String::new(), Some(&error)),
+    }
+}
+
+/// Answers a pasted bundle. It joins nothing: the user has not seen yet which folder the other fields would apply to.
+pub(super) fn start(visitor: &Visitor, form: &Query, notice: String) -> Reply {
+    step(visitor, &form.text("ticket"), form, notice, None)
 }
 
 /// Asks where the first folder goes. No directory is suggested: the sender chooses the label, and could name a private one.

@@ -126,6 +126,18 @@ impl Folders {
         }
     }
 
+    /// Runs `work` on a folder's runtime.
+    pub(super) async fn call<T: Send + 'static, F: Future<Output = Result<T, Status>> + Send + 'static>(
+        &self,
+        name: &str,
+        work: impl FnOnce(Arc<Site>) -> F,
+    ) -> Result<T, Status> {
+        let site = self.site(name).ok_or_else(|| {
+            Status::unavailable(format!("The folder {name} has not started yet; try again"))
+        })?;
+        site.run(work(Arc::clone(&site))).await?
+    }
+
     /// Returns the folders that run.
     pub(super) fn running(&self, list: &List) -> Vec<Arc<Site>> {
         let sites = list.folders.iter().filter_map(|folder| self.site(&folder.name));

@@ -46,7 +46,7 @@ impl Subject<'_> {
     /// Returns `None` for other paths. A refused form is shown again with the reason.
     pub(super) async fn answer(&self, path: &str, form: Option<&Query>) -> Option<Reply> {
         let outcome = match (path, form) {
-            (adding::JOIN | adding::JOIN_HERE, Some(form)) if bundle::is_in(form) => {
+            (adding::JOIN, Some(form)) if bundle::is_in(form) => {
                 return Some(bundle::answer(self.folders, self.list, self.visitor, form).await);
             }
             (adding::JOIN_HERE, _) => {

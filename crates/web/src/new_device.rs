@@ -1,7 +1,6 @@
 //! Shares several folders with one device: by a [`bundle`] of invites if it is new, and by offers otherwise.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
@@ -20,6 +19,13 @@ const TITLE: &str = "Add a device";
 
 /// A refused form is shown again with the reason.
 pub(super) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, form: Option<&Query>) -> Reply {
+    if form.is_none() && !list.folders.iter().any(|folder| may_invite(folders, folder)) {
+        let advice = html! {
+            p { "Only a folder's owners and admins can share it. Ask one of them for an invite, or add a folder of your own." }
+            div.acts { a.button.quiet href=(DASHBOARD) { "Back to the dashboard" } }
+        };
+        return Reply::view(TITLE, DASHBOARD, ui::dialog(TITLE, None, &advice));
+    }
     let mut error = None;
     if let Some(form) = form {
         let chosen: Vec<_> = list
@@ -45,6 +51,12 @@ pub(super) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, fo
         DASHBOARD,
         ui::dialog(TITLE, error.as_ref(), &visitor.form(PATH, &fields)),
     )
+}
+
+fn may_invite(folders: &Folders, folder: &v1::Folder) -> bool {
+    folders
+        .site(&folder.name)
+        .is_some_and(|site| site.rpcs.last_status().role() >= v1::Role::Admin)
 }
 
 fn is_ticked(form: &Query, folder: &v1::Folder) -> bool {
@@ -76,8 +88,7 @@ fn fields(folders: &Folders, list: &List, entered: &Query) -> Markup {
         fieldset {
             legend { "Folders to share" }
             @for folder in &list.folders {
-                @let role = folders.site(&folder.name).map(|site| site.rpcs.last_status().role());
-                @let may_invite = matches!(role, Some(v1::Role::Owner | v1::Role::Admin));
+                @let may_invite = may_invite(folders, folder);
                 label.check {
                     input type="checkbox" name="share" value=(folder.name) checked[is_ticked(entered, folder)] disabled[!may_invite];
                     span {
@@ -133,12 +144,11 @@ async fn create(
     folder: &v1::Folder,
     form: &Query,
 ) -> Result<v1::CreateInviteResponse, Status> {
-    let site = folders
-        .site(&folder.name)
-        .ok_or_else(|| Status::unavailable("It is not running."))?;
-    let (own, request) = (Arc::clone(&site), invites::request(form));
-    let created = site.run(async move { own.rpcs.create_invite(request).await });
-    Ok(created.await??.into_inner())
+    let request = invites::request(form);
+    let created = folders.call(&folder.name, |site| async move {
+        site.rpcs.create_invite(request).await
+    });
+    Ok(created.await?.into_inner())
 }
 
 async fn offer(
@@ -176,7 +186,21 @@ pub(super) async fn offer_one(
         device: form.text("device"),
         role: invites::role_of(form),
     });
-    let shared = folders.service()?.share_folder(request).await?.into_inner();
+    let shared = folders
+        .service()?
+        .share_folder(request)
+        .await
+        .map_err(|error| {
+            let [name, label] = [&folder.name, &list.label(folder)].map(|it| format!("Cannot share {it} "));
+            let why = error
+                .message()
+                .split(" a ticket instead: ")
+                .next()
+                .unwrap_or_default();
+            let remedy = if why == error.message() { "" } else { " an invite." };
+            Status::new(error.code(), why.replacen(&name, &label, 1) + remedy)
+        })?
+        .into_inner();
     let role = role(shared.role()).unwrap_or("member");
     let device = device_text(&shared.device.unwrap_or_default());
     Ok(format!("Offered {} to {device} as {role}.", list.label(folder)))

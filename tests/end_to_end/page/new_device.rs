@@ -52,3 +52,29 @@ fn one_invite_covers_the_ticked_folders_and_each_can_be_skipped() -> Result<()> 
     ensure!(offers.matches("offers this folder").count() == 2, "{offers}");
     Ok(())
 }
+
+#[test]
+fn the_rules_entered_with_an_invite_apply_whichever_of_its_folders_is_joined() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    ben.write("private.key", "secret")?;
+    ben.write("shared", "text")?;
+    ben.wait_in_sync()?;
+    anna.wait_in_sync()?;
+    let (annas, bens) = (Browser::open(&anna)?, Browser::open(&ben)?);
+    let page = annas.send("/add-device", "share=folder")?;
+    let ticket = between(&page, "readonly>", "</textarea>")?;
+    let page = bens.send(
+        "/join-here",
+        &format!("ticket=[Art]p2ps1[Team]{ticket}&ignore=*.key"),
+    )?;
+    let page = bens.submit(&page, "/join", "skip=")?;
+    let page = bens.submit(
+        &page,
+        "/join",
+        &format!("path={}&mode=1&name=Team", text(&ben.folder())),
+    )?;
+    until(&page, || Ok(anna.path("shared").exists()))?;
+    anna.wait_in_sync()?;
+    ensure!(!anna.path("private.key").exists());
+    bens.wait_for("/", ">Team<").map(drop)
+}
