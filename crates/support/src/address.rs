@@ -176,6 +176,18 @@ pub fn port_of(address: &Multiaddr) -> Option<u16> {
     })
 }
 
+/// Returns a multiaddress as `host:port` if that means the same, and otherwise unchanged.
+#[doc(hidden)] // Internal.
+#[must_use]
+pub fn shortened(address: &str) -> String {
+    let parsed = address.parse().ok();
+    parsed
+        .as_ref()
+        .map(host_port)
+        .filter(|short| parse_address(short).ok() == parsed)
+        .unwrap_or_else(|| address.to_owned())
+}
+
 /// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
 #[doc(hidden)] // Internal.
 pub fn host_port(address: &Multiaddr) -> String {

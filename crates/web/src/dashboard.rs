@@ -20,7 +20,7 @@ use super::pausing::{self, PAUSE_ALL, RESUME_ALL};
 use super::sessions::Visitor;
 use super::site::Report;
 use super::ui::{self, Mood, icon};
-use super::{attention, controls, facts, new_device, offers, overview};
+use super::{attention, controls, facts, new_device, offers, other_device, overview};
 
 pub(super) const DASHBOARD: &str = "/folders";
 /// The part that the script refreshes.
@@ -54,6 +54,19 @@ pub(super) async fn page(folders: &Folders, list: &List, visitor: &Visitor) -> R
 pub(super) async fn update(folders: &Folders, list: &List, visitor: &Visitor) -> Reply {
     let view = view(list, visitor, &rows(folders, list, visitor).await);
     Reply::Raw(frame::page_of(&view))
+}
+
+/// Returns one device's row.
+pub(super) async fn device(folders: &Folders, list: &List, visitor: &Visitor, id: &str) -> Markup {
+    let found = shared(&rows(folders, list, visitor).await)
+        .into_iter()
+        .find(|it| it.standing.device.id == id);
+    html! {
+        @if let Some(Shared { standing, folders }) = found {
+            @let pause = standing.pause_form(visitor, &other_device::url(&standing.device));
+            section { ul.rows { (standing.row(&folders, &pause)) } }
+        }
+    }
 }
 
 async fn rows<'a>(folders: &Folders, list: &'a List, visitor: &Visitor) -> Vec<Row<'a>> {
@@ -120,7 +133,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }
         }
-        div.columns {
+        div.columns.with-devices {
             section {
                 h2 { (counted(rows.len() as u64, "folder", "folders")) }
                 @if rows.is_empty() {
@@ -143,7 +156,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                     } @else {
                         ul.rows {
                             @for it in devices.iter().take(MAX_DEVICES) {
-                                (it.standing.row(&it.folders, &it.standing.pause_form(visitor, DASHBOARD)))
+                                (it.standing.row(&it.folders, &it.standing.buttons(visitor, DASHBOARD)))
                             }
                         }
                         @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
@@ -210,13 +223,15 @@ impl Row<'_> {
             .filter(only_warns)
             .and_then(Now::activity)
             .filter(|(_, text)| *text != state);
-        let content = html! {
-            div.title { h3 { a href=(self.visitor.at("/")) { (self.label) } } (ui::badge(mood, &state))
-                @if let Some((mood, activity)) = activity { (ui::badge(Mood::Idle, if mood == Mood::Well { "Otherwise up to date" } else { &activity })) }
-            }
-            p { (escape(&self.folder.path)) }
-        };
+        let content = html! { div.title { h3 { a href=(self.visitor.at("/")) { (self.label) } } } };
         let details = html! {
+            div.title {
+                (ui::badge(mood, &state))
+                @if let Some((mood, activity)) = activity {
+                    (ui::badge(Mood::Idle, if mood == Mood::Well { "Otherwise up to date" } else { &activity }))
+                }
+                p { (escape(&self.folder.path)) }
+            }
             @if let Some(now) = now {
                 @if now.is_loaded() {
                     @let table = html! { dl.facts { (facts::of_folder(&self.visitor, list, self.folder, now)) } };

@@ -51,15 +51,6 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
         (theme::SAVE, Some(form)) => theme::save(server.folders.service()?, visitor, form).await,
         (RENAME, Some(form)) => rename(server, list, visitor, form).await,
         (limits::SAVE, Some(form)) => ask(sites.first().map(|site| limits::save(site, form))).await,
-        (limits::SAVE_ONE, Some(form)) => {
-            let site = sites
-                .iter()
-                .find(|site| members(site).iter().any(|it| it.id == form.text("device")));
-            ask(site
-                .or(sites.first())
-                .map(|site| limits::save_for_device(site, form)))
-            .await
-        }
         _ => return Err(Refusal::not_found()),
     };
     Ok(match outcome {
@@ -75,7 +66,7 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
 }
 
 /// Awaits a call to a folder; `None` means that there is no folder to call.
-async fn ask<T>(call: Option<impl Future<Output = Result<T, Status>>>) -> Result<T, Status> {
+pub(super) async fn ask<T>(call: Option<impl Future<Output = Result<T, Status>>>) -> Result<T, Status> {
     let call = call.ok_or_else(|| Status::unavailable("This needs a running folder."))?;
     tokio::time::timeout(PATIENCE, call)
         .await
@@ -99,13 +90,9 @@ async fn view(server: &Server, sites: &[Arc<Site>], call: &Call) -> Markup {
     others.dedup_by(|a, b| a.id == b.id);
     let request = || tonic::Request::new(v1::GetStatusRequest {});
     let (bandwidth, status) = futures::join!(
-        ask(sites.first().map(|site| limits::section(
-            site,
-            &others,
-            visitor,
-            entered(limits::SAVE),
-            entered(limits::SAVE_ONE)
-        ))),
+        ask(sites
+            .first()
+            .map(|site| limits::section(site, &others, visitor, entered(limits::SAVE)))),
         ask(sites.first().map(|site| site.rpcs.get_status(request()))),
     );
     let status = status.map(|it| it.into_inner().status.unwrap_or_default());

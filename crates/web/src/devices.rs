@@ -9,12 +9,14 @@ use p2p_sync_proto::words::{self, counted, device_text, escape, left, number, si
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
-use super::{backlog, facts, pausing, time};
+use super::{backlog, facts, other_device, pausing, time};
 
 pub(super) const BLOCKED: &str = "Has a problem";
 pub(super) const PARTLY_CONNECTED: &str = "Partly connected";
 const UP_TO_DATE: &str = "Up to date";
 const PAUSED_HERE: &str = "Folder paused here";
+/// A longer state gets a line of its own.
+const MAX_INLINE_STATE: usize = 16;
 
 /// What one folder knows about another member.
 #[derive(Debug)]
@@ -240,11 +242,23 @@ impl Standing {
         pausing::device_form(visitor, back, &self.device, self.details.paused)
     }
 
+    pub(super) fn buttons(&self, visitor: &Visitor, back: &str) -> Markup {
+        html! {
+            (self.pause_form(visitor, back))
+            a.button.quiet href=(other_device::url(&self.device)) aria-label={ "Edit " (device_text(&self.device)) } { "Edit" }
+        }
+    }
+
     /// `more` has further entries for the table of facts.
     pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
-        let title = html! { div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, &self.label())) } };
+        let (badge, fits) = (
+            ui::badge(self.mood, &self.label()),
+            self.label().len() <= MAX_INLINE_STATE,
+        );
+        let title = html! { div.title { strong { (device_text(&self.device)) } @if fits { (badge) } } };
         let traffic = |total: u64, rate: Option<u64>| html! { (size(total)) @if let Some(rate) = rate { ", now " (size(rate)) "/s" } };
         let content = html! {
+            @if !fits { div.title { (badge) } }
             dl.facts {
                 dt { "Connection" }
                 dd {
@@ -289,7 +303,7 @@ impl Standing {
             @for list in &self.lists { (list) }
             @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                 details {
-                    summary id={ "details-" (self.device.id) } { "Details" }
+                    summary id={ "details-" (self.device.id) } { "Why it is not connected" }
                     p { "If it is switched on, check its network and firewall. " (ui::message(&escape(error.message.as_bytes()))) }
                 }
             }

@@ -56,14 +56,20 @@ pub(super) fn role_of(form: &Query) -> i32 {
     i32::try_from(form.number("role")).unwrap_or(i32::MAX)
 }
 
-/// Returns the form for a new invite, and the open ones.
-pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+/// Lists the invites that can still be used, including those behind offers.
+pub(super) async fn open(site: &Site) -> Result<Vec<v1::Invite>, Status> {
     let listed = site
         .rpcs
         .list_invites(Request::new(v1::ListInvitesRequest {}))
         .await?;
     let mut open = listed.into_inner().invites;
     open.retain(|invite| invite.state() == v1::InviteState::Open);
+    Ok(open)
+}
+
+/// Returns the form for a new invite, and the open ones.
+pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let open = open(site).await?;
     let default = site.rpcs.default_role().await;
     let default = v1::Role::try_from(default)
         .ok()

@@ -55,6 +55,7 @@ mod new_device;
 mod now;
 mod offers;
 mod origin;
+mod other_device;
 mod overriding;
 mod overview;
 mod parts;

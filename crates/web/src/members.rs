@@ -12,7 +12,7 @@ use super::now::Now;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
-use super::{Site, invites};
+use super::{Site, invites, other_device};
 
 /// The part that the script refreshes.
 pub(super) const LIVE: &str = "/members/now";
@@ -58,7 +58,7 @@ async fn find(site: &Site, query: &Query) -> Result<(v1::Member, v1::Device), St
     found.ok_or_else(|| Status::not_found("This device is not a member of the folder."))
 }
 
-fn may_manage(own: v1::Role, member: &v1::Member) -> bool {
+pub(super) fn may_manage(own: v1::Role, member: &v1::Member) -> bool {
     !member.this_device && (own == v1::Role::Owner || (own == v1::Role::Admin && member.role() < own))
 }
 
@@ -175,7 +175,7 @@ fn relay_row(relay: &v1::Relay) -> Markup {
     ui::row(&ui::tile(mood, "link"), &content, &html! {})
 }
 
-fn scopes(member: &v1::Member) -> Vec<String> {
+pub(super) fn scopes(member: &v1::Member) -> Vec<String> {
     member.scopes.iter().map(|path| escape(path)).collect()
 }
 
@@ -185,6 +185,7 @@ pub(super) async fn details(site: &Site, visitor: &Visitor, query: &Query) -> Re
     let address = |to| link(to, "device", device.id.as_bytes());
     let fields = html! {
         p.faint { "Device ID: " code { (device.id) } }
+        p { a href=(other_device::url(&device)) { "Its other folders, addresses and bandwidth limits" } }
         fieldset {
             legend { "Role" }
             @for (role, name, about) in invites::ROLES {
@@ -260,15 +261,33 @@ pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
             @if is_voter { li { "It helps grant locks, so locking may be unavailable until another device takes over." } }
             li { "It needs a new invite to come back." }
         }
-        label for="reason" { "Reason (optional, visible to all members)" }
-        input id="reason" name="reason" type="text" autocomplete="off";
-        (ui::confirm("Remove device", &visitor.at(MEMBERS)))
+        (removal_controls(&visitor.at(MEMBERS)))
     };
     let form = visitor.form(&link("/member/remove", "device", device.id.as_bytes()), &fields);
     Ok(ui::dialog(&format!("Remove {name}"), None, &form))
 }
 
+pub(super) fn removal_controls(back: &str) -> Markup {
+    html! {
+        label for="reason" { "Reason (optional, visible to all members)" }
+        input id="reason" name="reason" type="text" autocomplete="off";
+        (ui::confirm("Remove device", back))
+    }
+}
+
 pub(super) async fn remove(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
+    Ok(match revoke(site, query, form).await? {
+        (name, Some(warning)) => ui::warning(&format!("Removed {name}. {warning}.")),
+        (name, None) => format!("Removed {name}."),
+    })
+}
+
+/// Returns the removed device's name, and a warning about members that do not know yet.
+pub(super) async fn revoke(
+    site: &Site,
+    query: &Query,
+    form: &Query,
+) -> Result<(String, Option<String>), Status> {
     let (_, device) = find(site, query).await?;
     let request = v1::RemoveMemberRequest {
         devices: vec![device.id.clone()],
@@ -276,13 +295,10 @@ pub(super) async fn remove(site: &Site, query: &Query, form: &Query) -> Result<S
         ..Default::default()
     };
     site.rpcs.remove_member(Request::new(request)).await?;
-    let notice = format!("Removed {}.", device_text(&device));
-    Ok(
-        match p2p_sync_proto::words::unaware_of_removal(&site.rpcs.last_peers().peers, &[device]) {
-            Some(warning) => ui::warning(&format!("{notice} {warning}.")),
-            None => notice,
-        },
-    )
+    Ok((
+        device_text(&device),
+        p2p_sync_proto::words::unaware_of_removal(&site.rpcs.last_peers().peers, &[device]),
+    ))
 }
 
 pub(super) async fn connect(site: &Site, form: &Query) -> Result<String, Status> {

@@ -111,7 +111,7 @@ fn explanation(now: &Now) -> String {
         }
         _ if folder.deletions_held > 0 => "Deletions wait for your answer. Other files keep syncing.",
         (FolderState::InSync, _) if now.all_omit_files() => {
-            "The connected devices ignore or exclude some files, and have no copy of those."
+            "The connected devices ignore or exclude some files, and do not sync those."
         }
         (FolderState::Scanning, _) => "Looking for changes in the folder.",
         (FolderState::Syncing, _) if now.is_waiting() && now.has_connection() => {
@@ -183,7 +183,7 @@ fn members(now: &Now, visitor: &Visitor) -> Markup {
                     h2 { "Devices" }
                     a.button.quiet href=(visitor.at(MEMBERS)) { (icon("members")) "Manage" }
                 }
-                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.row(&html! {}, &other.pause_form(visitor, "/"))) } }
+                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.row(&html! {}, &other.buttons(visitor, "/"))) } }
                 @if others.len() > MAX_DEVICES { p { "and " (others.len() - MAX_DEVICES) " more" } }
             }
         }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `/folders`, `/folders/...` | the overview of all folders, and offers |
 //! | `/this-device`, `/this-device/...` | this device's settings, and pauses of others |
+//! | `/other-device`, `/other-device/...` | another device's facts and settings |
 //! | `/add`, `/join` | the forms for a new folder |
 //! | `/add-device` | the form that shares several folders |
 //! | `/folder/NAME/...` | the views of that folder |
@@ -28,7 +29,7 @@ use super::login::{self, LOGIN};
 use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, adding, bundle, device, help, new_device, offers, origin, pausing, views};
+use super::{Server, adding, bundle, device, help, new_device, offers, origin, other_device, pausing, views};
 use crate::config::Origin;
 
 const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
@@ -195,6 +196,9 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (pausing::PAUSE_DEVICE, Some(form)) => pausing::set_device(&server.folders, true, form).await?,
         (pausing::RESUME_DEVICE, Some(form)) => pausing::set_device(&server.folders, false, form).await?,
         (path, _) if path.starts_with(device::DEVICE) => device::answer(server, list, &call).await?,
+        (path, _) if path.starts_with(other_device::PATH) => {
+            other_device::answer(&server.folders, list, &call).await?
+        }
         (offers::ACCEPT, None) => offers::page(list, visitor, &call.query)?,
         (offers::ACCEPT, Some(form)) => {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?

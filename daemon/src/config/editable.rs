@@ -6,7 +6,7 @@ use p2p_sync_folder::free_space::Reserve;
 
 use super::{ConfigError, MaxSize, Modes, Settings, monitoring, retention, scrub, values, web};
 use crate::network::with_port;
-use crate::support::address::{host_port, parse_address, port_of};
+use crate::support::address::{port_of, shortened};
 
 pub(crate) const MODE: &str = "folder.mode";
 const KEEP: &str = "versions.keep";
@@ -55,11 +55,7 @@ impl Settings {
                 )
             }
         };
-        let peers: Vec<String> = self
-            .peers
-            .iter()
-            .map(|it| shortened(it).unwrap_or_else(|| it.clone()))
-            .collect();
+        let peers: Vec<String> = self.peers.iter().map(|it| shortened(it)).collect();
         let all = [
             (MODE, self.folders.mode.to_string()),
             (KEEP, keep),
@@ -224,10 +220,4 @@ fn list(text: &str) -> Vec<String> {
         .map(|it| it.trim().to_owned())
         .filter(|it| !it.is_empty())
         .collect()
-}
-
-/// Returns a multiaddress as `HOST:PORT`, if that means the same.
-fn shortened(address: &str) -> Option<String> {
-    let address = address.parse().ok()?;
-    Some(host_port(&address)).filter(|text| parse_address(text).is_ok_and(|read| read == address))
 }

@@ -1,0 +1,199 @@
+//! Shares folders with a device, changes its roles, and removes it from several folders at once.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1::{self, Role};
+use p2p_sync_proto::words::{self, device_text, listed, short};
+use tonic::{Request, Status};
+
+use super::{Page, REMOVE, Share, url};
+use crate::admin::MEMBERS;
+use crate::dashboard::DASHBOARD;
+use crate::device::ask;
+use crate::frame::Reply;
+use crate::query::{Query, link};
+use crate::sync_settings::original;
+use crate::{invites, members, new_device, ui};
+
+fn field(folder: &v1::Folder) -> String {
+    format!("role.{}", folder.name)
+}
+
+fn unused(share: &Share<'_>) -> String {
+    words::counted(share.invites.len() as u64, "offer or invite", "offers or invites")
+}
+
+pub(super) fn fields(page: &Page<'_>) -> Markup {
+    html! {
+        @for share in &page.shares { (row(page, share)) }
+        @for label in &page.stopped { p.faint { (label) " is not running." } }
+        @if page.shares.iter().any(Share::may_manage) { button { "Save roles" } }
+    }
+}
+
+/// Making an owner is left to the member's dialog: an owner can remove this device.
+fn row(page: &Page<'_>, share: &Share<'_>) -> Markup {
+    let (name, base) = (field(share.folder), page.list.base(share.folder));
+    let current = share.member.as_ref().map_or(Role::Unspecified, v1::Member::role);
+    let choices = invites::ROLES
+        .into_iter()
+        .filter(|(role, ..)| *role == current || *role < share.own_role);
+    html! {
+        label for=(name) { (share.label) }
+        input type="hidden" name=(original(&name)) value=(i32::from(current));
+        select id=(name) name=(name) disabled[!share.may_manage()] {
+            @if share.member.is_none() { option value="0" { "Not shared" } }
+            @for (role, label, about) in choices { option value=(i32::from(role)) selected[role == current] { (label) " (" (about) ")" } }
+        }
+        p.hint {
+            @if !share.may_manage() { "Only an owner" @if current < Role::Admin { " or admin" } " can change this. " }
+            @if let Some(member) = &share.member {
+                @if let Some(scopes) = listed(members::scopes(member)) { "Writes only in " (scopes) ". " }
+                a href={ (base) (link("/log", "device", member.device.clone().unwrap_or_default().name.as_bytes())) } { "Its changes" }
+                @if share.may_manage() {
+                    " \u{b7} " a href={ (base) (page.link("/member")) } { "More options" }
+                    " \u{b7} " a href={ (base) (page.link("/member/remove")) } { "Stop sharing\u{2026}" }
+                }
+            } @else if !share.invites.is_empty() {
+                a href={ (base) (MEMBERS) } { (unused(share)) } " can still be accepted."
+            } @else if share.may_manage() { "Choose a role to offer it. It is shared once that device accepts." }
+        }
+    }
+}
+
+/// Saves only the edited roles, so that an outdated page does not undo a later change.
+pub(super) async fn save(page: &Page<'_>, form: &Query) -> String {
+    let mut results = Vec::new();
+    for folder in &page.list.folders {
+        let name = field(folder);
+        if form.get(&name).is_some() && form.number(&name) != form.number(&original(&name)) {
+            let choice = form
+                .with("role", &form.text(&name))
+                .with("device", &page.device.id);
+            results.push(set_role(page, folder, form.number(&original(&name)) != 0, &choice).await);
+        }
+    }
+    summary(results)
+}
+
+async fn set_role(
+    page: &Page<'_>,
+    folder: &v1::Folder,
+    was_member: bool,
+    choice: &Query,
+) -> Result<String, Status> {
+    if !was_member {
+        return new_device::offer_one(page.folders, page.list, folder, choice).await;
+    }
+    let (name, label) = (device_text(&page.device), page.list.label(folder));
+    let share = page
+        .shared()
+        .find(|it| it.folder == folder)
+        .ok_or_else(|| Status::aborted(format!("{label} has stopped, or {name} is no longer a member.")))?;
+    let request = v1::ChangeRoleRequest {
+        device: page.device.id.clone(),
+        role: invites::role_of(choice),
+        scopes: share.member.clone().unwrap_or_default().scopes,
+        now: false,
+    };
+    let changed = ask(Some(share.site.rpcs.change_role(Request::new(request))))
+        .await
+        .map_err(|error| share.failure(&error))?;
+    Ok(format!(
+        "{name} now has the role {} in {label}.",
+        words::role(changed.get_ref().role()).unwrap_or("none")
+    ))
+}
+
+fn summary(results: Vec<Result<String, Status>>) -> String {
+    let failed = results.iter().filter(|it| it.is_err()).count();
+    let lines: Vec<_> = results
+        .into_iter()
+        .map(|it| it.unwrap_or_else(|error| error.message().to_owned()))
+        .collect();
+    match failed {
+        _ if lines.is_empty() => "Nothing was changed.".to_owned(),
+        0 => lines.join("\n"),
+        _ if failed < lines.len() => ui::warning(&lines.join("\n")),
+        _ => ui::failure(&Status::aborted(lines.join("\n"))),
+    }
+}
+
+/// Describes the folders from which this device cannot remove it.
+fn out_of_reach(page: &Page<'_>) -> Vec<String> {
+    let foreign = page
+        .shared()
+        .filter(|it| !it.may_manage())
+        .map(|it| format!("It stays in {}; ask an owner of that folder.", it.label));
+    let stopped = page
+        .stopped
+        .iter()
+        .map(|label| format!("{label} is not running; check its members once it runs."));
+    foreign.chain(stopped).collect()
+}
+
+pub(super) fn removal(page: &Page<'_>) -> Reply {
+    let name = device_text(&page.device);
+    let fields = html! {
+        fieldset {
+            legend { "Remove it from" }
+            @for share in page.shared().filter(|it| it.may_manage()) {
+                label.check { input type="checkbox" name="from" value=(share.folder.name) checked; (share.label) }
+            }
+        }
+        @for share in page.shares.iter().filter(|it| !it.invites.is_empty()) {
+            label.check {
+                input type="checkbox" name="revoke" value=(share.folder.name) checked;
+                span { "Revoke " (unused(share)) " to " (share.label) span.hint { "It could join with any that it has received." } }
+            }
+        }
+        ul.effects {
+            @for line in out_of_reach(page) { li { strong { (line) } } }
+            li { (name) " (" (short(&page.device.id)) ") stops receiving updates, and keeps its files. It needs new invites to come back." }
+            li { "Its changes that have not reached this device are rejected, and its locks end." }
+            li { "If it helps grant locks, locking may be unavailable until another device takes over." }
+        }
+        (members::removal_controls(&url(&page.device)))
+    };
+    let title = format!("Remove {name}");
+    let view = ui::dialog(&title, None, &page.visitor.form(&page.link(REMOVE), &fields));
+    Reply::view(title, DASHBOARD, view)
+}
+
+pub(super) async fn remove(page: &Page<'_>, query: &Query, form: &Query) -> Reply {
+    let mut results = Vec::new();
+    for share in &page.shares {
+        let is_ticked = |field| form.all(field).any(|name| name == share.folder.name.as_bytes());
+        if is_ticked("revoke") {
+            for invite in &share.invites {
+                let revoked = ask(Some(invites::revoke(
+                    &share.site,
+                    &query.with("key", &invite.key),
+                )))
+                .await;
+                results.push(
+                    revoked
+                        .map(|_| format!("Revoked an invite to {}.", share.label))
+                        .map_err(|error| share.failure(&error)),
+                );
+            }
+        }
+        if is_ticked("from") {
+            match ask(Some(members::revoke(&share.site, query, form))).await {
+                Ok((name, warning)) => {
+                    results.push(Ok(format!("Removed {name} from {}.", share.label)));
+                    results.extend(warning.map(|text| Err(Status::unavailable(text))));
+                }
+                Err(error) => results.push(Err(share.failure(&error))),
+            }
+        }
+    }
+    results.extend(
+        out_of_reach(page)
+            .into_iter()
+            .map(|line| Err(Status::aborted(line))),
+    );
+    Reply::Done {
+        back: DASHBOARD.to_owned(),
+        notice: summary(results),
+    }
+}

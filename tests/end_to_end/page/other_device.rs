@@ -1,0 +1,97 @@
+//! Editing another device in all folders.
+
+use anyhow::{Result, ensure};
+use p2p_sync_proto::v1::Role;
+use p2p_sync_tests::harness::Group;
+
+use super::Browser;
+use super::folders::between;
+use crate::folders::{dir, text};
+use crate::monitoring::wait_for;
+
+fn page_url(browser: &Browser) -> Result<String> {
+    let dashboard = browser.wait_for("/folders", "/other-device?")?;
+    Ok(format!(
+        "/other-device?{}",
+        between(&dashboard, "/other-device?", "\"")?
+    ))
+}
+
+#[test]
+fn only_edited_roles_change_and_a_removal_covers_the_ticked_folders() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    let browser = Browser::open(anna)?;
+    anna.ctl_ok(["folder", "add", text(&dir(anna, "art")), "--name", "art"])?;
+    anna.ctl_ok(["--folder", "art", "wait", "--for", "in-sync"])?;
+    let url = page_url(&browser)?;
+    let members = |folder| anna.ctl_ok(["--folder", folder, "member", "list"]);
+    let save = |page: &str, first: Role, art: Role| {
+        browser.submit(
+            page,
+            "/other-device/roles",
+            &format!("role.folder={}&role.art={}", i32::from(first), i32::from(art)),
+        )
+    };
+
+    let outdated = browser.get(&url)?;
+    anna.ctl_ok([
+        "--folder", "folder", "member", "role", "ben", "admin", "--scope", "docs",
+    ])?;
+    save(&outdated, Role::Editor, Role::Viewer)?;
+    ensure!(members("folder")?.contains("admin"));
+    ben.ctl_ok(["folder", "accept", "art", "--path", text(&dir(ben, "art"))])?;
+    wait_for(&["viewer"], || members("art"))?;
+    let outdated = browser.get(&url)?;
+    save(&outdated, Role::Editor, Role::Viewer)?;
+    wait_for(&["editor", "docs"], || members("folder"))?;
+
+    let dialog = browser.get(&url.replace('?', "/remove?"))?;
+    browser.submit(&dialog, "/other-device/remove", "from=folder")?;
+    save(&outdated, Role::Viewer, Role::Viewer)?;
+    ensure!(browser.get(&url)?.contains("no longer a member") && members("art")?.contains("viewer"));
+    anna.ctl_ok(["--folder", "folder", "invite", "create"])?;
+    browser.wait_for(&url, "1 offer or invite")?;
+    browser.submit(
+        &dialog,
+        "/other-device/remove",
+        "from=folder&from=art&revoke=folder",
+    )?;
+    let page = browser.get("/folders")?;
+    ensure!(
+        page.contains("Removed ben from art") && !members("art")?.contains("viewer"),
+        "{page}"
+    );
+    ensure!(!browser.get("/folder/folder/members")?.contains("Open invites"));
+    Ok(())
+}
+
+#[test]
+fn addresses_and_limits_are_checked_stored_and_removed() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let browser = Browser::open(&group[0])?;
+    let url = page_url(&browser)?;
+    let action = |name| url.replace('?', &format!("/{name}?"));
+    ensure!(
+        browser
+            .send(&action("limits"), "upload=fast")?
+            .contains(r#"value="fast""#)
+    );
+    ensure!(
+        browser
+            .send(&action("addresses"), "addresses=localhost:x")?
+            .contains("not a port number")
+    );
+    browser.send(&action("limits"), "upload=3MB/s")?;
+    browser.send(&action("addresses"), "addresses=localhost:1")?;
+    group[0].restart()?;
+    let browser = Browser::open(&group[0])?;
+    wait_for(&[">localhost:1</textarea>", r#"value="3MB/s""#], || {
+        browser.get(&url)
+    })?;
+    browser.send(&action("limits"), "upload=")?;
+    browser.send(&action("addresses"), "addresses=")?;
+    ensure!(!browser.wait_for(&url, "></textarea>")?.contains("3MB/s"));
+    group[0].write("after", "text")?;
+    group.settle().map(drop)
+}
