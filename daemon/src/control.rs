@@ -54,6 +54,7 @@ pub(crate) use caller::require_own_user;
 pub use caller::{Access, Reach};
 pub(crate) use convert::summary;
 pub(crate) use merges::describe as describe_merge;
+pub(crate) use naming::invite_id;
 pub(crate) use naming::other_device;
 pub use server::{ControlService, ServeError, refuse_waiting};
 pub(crate) use server::{Router, Served, Target, serve_folders};

@@ -75,6 +75,8 @@ pub struct DeviceInfo {
     pub labels: BTreeMap<String, String>,
     /// How long old versions are kept, by folder name.
     pub retention: BTreeMap<String, Duration>,
+    /// The id of the device that each offer went to, by the key of its invite.
+    pub offered_to: BTreeMap<String, String>,
     /// `light`, `dark`, or empty to follow the browser.
     pub theme: String,
     pub started_at: Option<SystemTime>,

@@ -150,8 +150,13 @@ pub(super) fn invite(text: &str, known: &[InviteReport]) -> Result<[u8; 32], Sta
     }
 }
 
+/// Returns the key by which the API names the invite of a ticket.
+pub(crate) fn invite_id(ticket: &Ticket) -> String {
+    hex(&invite_key(ticket))
+}
+
 /// Returns the public key of a ticket's invite.
-pub(super) fn invite_key(ticket: &Ticket) -> [u8; 32] {
+fn invite_key(ticket: &Ticket) -> [u8; 32] {
     // Any 32 bytes are a secret key.
     ed25519::SecretKey::try_from_bytes(ticket.secret).map_or([0; 32], |secret| {
         ed25519::Keypair::from(secret).public().to_bytes()

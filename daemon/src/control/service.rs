@@ -133,7 +133,7 @@ impl ControlService for Rpcs {
             role: convert::role_to_proto(role).into(),
             expires_at: expires.map(Into::into),
             max_uses,
-            key: naming::hex(&naming::invite_key(&ticket)),
+            key: naming::invite_id(&ticket),
             addresses: ticket.addresses,
         }))
     }

@@ -1,7 +1,7 @@
 //! The folders that were added, moved or removed by command, and the offers of other devices.
 //!
 //! The file is JSON with a `version`, and is replaced atomically. It exists only once such a command was used or a
-//! folder was declared.
+//! folder was declared. Version 2 adds `sent`.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::daemon::{DaemonError, make_private_dir};
 
-const VERSION: u64 = 1;
+const VERSION: u64 = 2;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Contents {
@@ -34,6 +34,18 @@ pub(super) struct Contents {
     #[serde(default)]
     pub(super) declared: BTreeSet<PathBuf>,
     pub(super) offers: Vec<StoredOffer>,
+    #[serde(default)]
+    pub(super) sent: Vec<SentOffer>,
+}
+
+/// The recipient of an offer, which its invite in the ledger does not name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SentOffer {
+    /// The invite's public key and the recipient's id, in hexadecimal.
+    pub(super) invite: String,
+    pub(super) device: String,
+    /// Seconds since the Unix epoch.
+    pub(super) expires_at: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -200,7 +212,7 @@ mod tests {
     fn the_first_version_is_read_and_damage_is_refused() {
         let contents = parse(FIRST_VERSION.as_bytes()).unwrap();
         assert_eq!(contents.folders[0].mode(), FolderMode::SendOnly);
-        for (from, to) in [("send-only", "send"), (":1,", ":2,"), ("]}", "]")] {
+        for (from, to) in [("send-only", "send"), (":1,", ":3,"), ("]}", "]")] {
             assert!(parse(FIRST_VERSION.replace(from, to).as_bytes()).is_err(), "{to}");
         }
     }

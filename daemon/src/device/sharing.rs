@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::plan::unique;
-use super::registry::StoredOffer;
+use super::registry::{SentOffer, StoredOffer};
 use super::{Device, Folder, FolderError, locked};
 use crate::config::folders::name_for;
 use crate::network::{Offer, ReceivedOffer};
@@ -127,6 +127,16 @@ impl Device {
                 "it did not take the offer, and may run an older release; {ticket_instead}"
             ))
         })?;
+        let sent = SentOffer {
+            invite: crate::control::invite_id(&offer.ticket),
+            device: peer.device.to_hex(),
+            expires_at: now_seconds() + valid_for.as_secs(),
+        };
+        // If this fails, the offer is listed as an invite without a recipient.
+        let _unrecorded = self.change_registry(|contents| {
+            contents.sent.push(sent);
+            contents.sent.retain(|it| it.expires_at > now_seconds());
+        });
         Ok((peer, role))
     }
 

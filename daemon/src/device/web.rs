@@ -101,7 +101,9 @@ impl FolderSource for FolderRpcs {
     fn info(&self) -> Option<DeviceInfo> {
         let device = self.device.upgrade()?;
         let folders = device.folders().into_iter();
+        let sent = locked(&device.registry).contents().sent.clone();
         Some(DeviceInfo {
+            offered_to: sent.into_iter().map(|it| (it.invite, it.device)).collect(),
             retention: folders
                 .clone()
                 .map(|it| {
