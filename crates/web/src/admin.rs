@@ -22,7 +22,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
     let (title, place, view) = match &*call.path {
         MEMBERS => ("Members", MEMBERS, members::view(site, visitor).await?),
         backlog::BACKLOG => (
-            "Missed changes",
+            "Unconfirmed changes",
             MEMBERS,
             backlog::page(site, visitor, query).await?,
         ),
@@ -33,6 +33,11 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             MEMBERS,
             members::removal(site, visitor, query).await?,
         ),
+        lock_list::LIVE => {
+            return Ok(Reply::Raw(frame::page_of(
+                &lock_list::current(site, visitor).await?,
+            )));
+        }
         LOCKS => ("Locks", LOCKS, lock_list::view(site, visitor).await?),
         "/locks/break" => (
             "Break a lock",

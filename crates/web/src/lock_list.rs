@@ -15,6 +15,8 @@ use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};
 use super::{Site, time};
 
+/// The part that the script refreshes.
+pub(super) const LIVE: &str = "/locks/now";
 const DURATIONS: [(u32, &str); 4] = [
     (0, "When I unlock it"),
     (1, "After 1 hour"),
@@ -45,7 +47,7 @@ async fn find(site: &Site, query: &Query) -> Result<v1::Lock, Status> {
     let found = locks.find(|lock| {
         lock.paths.first().map(|it| &it.path[..]) == query.get("path") && grant(lock) == query.text("lock")
     });
-    found.ok_or_else(|| Status::not_found("This lock has already ended."))
+    found.ok_or_else(|| Status::not_found("This lock has already ended, or has moved with its file."))
 }
 
 fn paths(lock: &v1::Lock) -> String {
@@ -71,6 +73,17 @@ fn terms(lock: &v1::Lock) -> Markup {
     }
 }
 
+pub(super) async fn current(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let (locks, role) = (list(site).await?.locks, site.rpcs.last_status().role());
+    Ok(html! {
+        section {
+            h2 { "Current locks" }
+            @if locks.is_empty() { (ui::empty("unlock", "Nothing is locked", "Lock a file before you edit it to avoid conflicts.")) }
+            @else { ul.rows { @for lock in &locks { (row(visitor, lock, role)) } } }
+        }
+    })
+}
+
 pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = list(site).await?;
     let role = site.rpcs.last_status().role();
@@ -89,14 +102,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     Ok(html! {
         (ui::heading("Locks", "While a file is locked, changes from other devices cannot replace it.", &html! {}))
         div.columns {
-            section {
-                h2 { "Current locks" }
-                @if listed.locks.is_empty() {
-                    (ui::empty("unlock", "Nothing is locked", "Lock a file before you edit it to avoid conflicts."))
-                } @else {
-                    ul.rows { @for lock in &listed.locks { (row(visitor, lock, role)) } }
-                }
-            }
+            div data-live=(visitor.at(LIVE)) { (current(site, visitor).await?) }
             div {
                 section {
                     h2 { "New lock" }

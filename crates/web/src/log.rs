@@ -57,7 +57,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 @if !found.is_empty() {
                     ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, files::may_write(site))) } }
                 }
-                @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters.")) }
+                @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters. A path must be complete, such as docs/budget.csv.")) }
                 @else { (ui::empty("log", "No matches so far", "Older changes have not been searched yet.")) }
                 @if !next.is_empty() {
                     div.pager { a.button.quiet href=(link(&filtered("/log"), "from", next.as_bytes())) { "Older changes" } }
@@ -150,7 +150,9 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
     let (event, changes) = &burst[0];
     let [began, ended] =
         [&burst[burst.len() - 1].0, event].map(|it| it.time.map(time::local).unwrap_or_default());
-    let all = burst.iter().flat_map(|(_, changes)| changes);
+    let all = burst
+        .iter()
+        .flat_map(|(_, changes)| changes.iter().filter(|it| !is_replaced_grant(it, changes)));
     let (routine, notable): (Vec<_>, Vec<_>) = all.partition(|change| bursts::is_routine(change));
     let (mood, symbol) = match changes
         .first()
@@ -177,6 +179,16 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         @if changes.is_empty() { p { "confirmed that it received earlier changes" } }
     };
     ui::row(&ui::tile(mood, symbol), &content, &html! {})
+}
+
+/// A change of role is recorded as a revocation and a grant in one event.
+fn is_replaced_grant(change: &Change, event: &[Change]) -> bool {
+    let Some(What::Revoke(revoke)) = &change.item.what else {
+        return false;
+    };
+    event.iter().any(|it| {
+        !it.item.void && matches!(&it.item.what, Some(What::Grant(grant)) if grant.device == revoke.device)
+    })
 }
 
 fn list(visitor: &Visitor, changes: &[&Change], may_write: bool) -> Markup {
