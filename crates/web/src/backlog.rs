@@ -49,7 +49,7 @@ pub(super) fn list(visitor: &Visitor, device: &str, folder: Option<&str>, backlo
         @if backlog.paths() > 0 {
             details {
                 summary id={ "backlog-" (device) (visitor.base) } {
-                    "Missed changes" @if let Some(folder) = folder { " in " (folder) }
+                    "Unconfirmed changes" @if let Some(folder) = folder { " in " (folder) }
                 }
                 @let arrived = backlog.paths() - backlog.estimate().0;
                 @if arrived > 0 { p { "It already has about " (number(arrived)) " of these " (number(backlog.paths())) "." } }
@@ -85,7 +85,7 @@ pub(super) async fn page(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         }
     };
     Ok(ui::dialog(
-        &format!("Changes that {name} has missed"),
+        &format!("Changes that {name} has not confirmed"),
         None,
         &content,
     ))

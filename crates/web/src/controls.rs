@@ -17,14 +17,14 @@ pub(super) const FETCH: &str = "/fetch";
 /// The form field that leads back to the overview of all folders.
 pub(super) const FROM_DASHBOARD: &str = "dashboard";
 
-/// Returns the buttons that apply in a state. `listed` is the folder's name if they are among those of other folders.
+/// Returns the buttons that apply in a state. `listed` is the folder's name if they are for its menu on the dashboard.
 pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str>) -> Markup {
     let origin = html! { @if listed.is_some() { input type="hidden" name=(FROM_DASHBOARD) value="1"; } };
     let button = |action: &str, label: &str, symbol: &str| {
         let fields = html! {
             (origin)
             // The script finds the focused button again by its id.
-            button.quiet[state != FolderState::Paused] id=(visitor.at(action))
+            button.quiet[state != FolderState::Paused].item[listed.is_some() && state != FolderState::Paused] id=(visitor.at(action))
                 aria-label=[listed.map(|name| format!("{label} {name}"))] { (icon(symbol)) (label) }
         };
         visitor.form(action, &fields)
@@ -33,7 +33,9 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
         @match state {
             FolderState::Paused => (button("/resume", "Resume", "play")),
             FolderState::Scanning | FolderState::Syncing | FolderState::InSync => {
-                (visitor.form("/pause", &html! { (origin) (pausing::button(&visitor.at("/pause"), "Pause", listed)) }))
+                @let id = visitor.at("/pause");
+                @let pause = listed.map_or_else(|| pausing::button(&id, "Pause", None), |name| pausing::items(&id, name));
+                (visitor.form("/pause", &html! { (origin) (pause) }))
                 (button("/rescan", "Rescan", "sync"))
             },
             FolderState::Failed if listed.is_none() => {

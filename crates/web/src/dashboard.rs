@@ -27,8 +27,6 @@ pub(super) const DASHBOARD: &str = "/folders";
 pub(super) const LIVE: &str = "/folders/now";
 /// How long the page waits for a folder's status. A later answer appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(200);
-/// With more folders, their facts are collapsed so that all states fit on a screen.
-const MAX_EXPANDED: usize = 2;
 /// Devices that are listed; the rest is counted.
 const MAX_DEVICES: usize = 100;
 
@@ -133,14 +131,14 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }
         }
-        div.columns.with-devices {
+        div.columns.even {
             section {
                 h2 { (counted(rows.len() as u64, "folder", "folders")) }
                 @if rows.is_empty() {
                     (ui::empty("folder", "Nothing is synced yet",
                         "Add a directory of this device, or join a folder with an invite from another device."))
                 } @else {
-                    ul.rows { @for row in rows { (row.view(list, rows.len() <= MAX_EXPANDED)) } }
+                    ul.rows { @for row in rows { (row.view(list)) } }
                 }
             }
             div {
@@ -156,7 +154,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                     } @else {
                         ul.rows {
                             @for it in devices.iter().take(MAX_DEVICES) {
-                                (it.standing.row(&it.folders, &it.standing.buttons(visitor, DASHBOARD)))
+                                (it.standing.compact_row(&it.folders, visitor, DASHBOARD))
                             }
                         }
                         @if devices.len() > MAX_DEVICES { p { "and " (devices.len() - MAX_DEVICES) " more" } }
@@ -211,7 +209,7 @@ impl Row<'_> {
         found.cloned().chain(hung).map(|it| (self, it)).collect()
     }
 
-    fn view(&self, list: &List, is_expanded: bool) -> Markup {
+    fn view(&self, list: &List) -> Markup {
         let (mood, state) = self.report.verdict();
         let now = self.now();
         // Beside an error, "Up to date" could mislead.
@@ -223,35 +221,36 @@ impl Row<'_> {
             .filter(only_warns)
             .and_then(Now::activity)
             .filter(|(_, text)| *text != state);
-        let content = html! { div.title { h3 { a href=(self.visitor.at("/")) { (self.label) } } } };
+        let is_paused = now.is_some_and(|now| now.folder().state() == FolderState::Paused);
+        let buttons = now
+            .map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.label)))
+            .unwrap_or_default();
         let details = html! {
-            div.title {
-                (ui::badge(mood, &state))
-                @if let Some((mood, activity)) = activity {
-                    (ui::badge(Mood::Idle, if mood == Mood::Well { "Otherwise up to date" } else { &activity }))
+            @if let Some(now) = now.filter(|now| now.is_loaded()) {
+                details {
+                    summary id={ "facts-" (self.folder.name) } {
+                        @if let Some((mood, activity)) = activity { @if mood == Mood::Well { "Otherwise up to date" } @else { (activity) } " \u{b7} " }
+                        (facts::brief(self.folder, now))
+                    }
+                    dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::of_folder(&self.visitor, list, self.folder, now)) }
                 }
-                p { (escape(&self.folder.path)) }
-            }
+            } @else { p { (escape(&self.folder.path)) } }
+            @if is_paused { div.acts { (buttons) } }
             @if let Some(now) = now {
-                @if now.is_loaded() {
-                    @let table = html! { dl.facts { (facts::of_folder(&self.visitor, list, self.folder, now)) } };
-                    @if is_expanded { (table) }
-                    @else { details { summary id={ "facts-" (self.folder.name) } { (facts::brief(self.folder, now)) } (table) } }
-                }
                 @if let Some(own) = &now.downloads() { (devices::amount(now.download_verb(), own)) }
                 @if let Some(error) = last_error(now) { p.error { "Not synced: " (ui::message(&error)) } }
             }
         };
-        let settings = html! {
-            a.button.quiet href=(self.visitor.at(SETTINGS)) aria-label={ "Settings of " (self.label) } title="Settings" { (icon("settings")) }
+        let menu = html! {
+            a.item href=(self.visitor.at("/files")) { (icon("folder")) "Files" }
+            a.item href=(self.visitor.at(SETTINGS)) { (icon("settings")) "Settings" }
+            @if !is_paused { (buttons) }
         };
-        let buttons =
-            now.map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.label)));
-        ui::detailed_row(
-            &ui::tile(mood, "folder"),
-            &content,
-            &html! { (buttons.unwrap_or_default()) (settings) },
-            &details,
+        ui::compact_row(
+            &self.folder.name,
+            &self.label,
+            &self.visitor.at("/"),
+            [ui::tile(mood, "folder"), ui::badge(mood, &state), menu, details],
         )
     }
 }

@@ -9,14 +9,12 @@ use p2p_sync_proto::words::{self, counted, device_text, escape, left, number, si
 use super::now::Now;
 use super::sessions::Visitor;
 use super::ui::{self, Mood};
-use super::{backlog, facts, other_device, pausing, time};
+use super::{backlog, facts, limits, other_device, pausing, time};
 
 pub(super) const BLOCKED: &str = "Has a problem";
 pub(super) const PARTLY_CONNECTED: &str = "Partly connected";
 const UP_TO_DATE: &str = "Up to date";
 const PAUSED_HERE: &str = "Folder paused here";
-/// A longer state gets a line of its own.
-const MAX_INLINE_STATE: usize = 16;
 
 /// What one folder knows about another member.
 #[derive(Debug)]
@@ -37,6 +35,7 @@ pub(super) struct Standing {
     /// The same since the start.
     totals: Option<(u64, u64)>,
     address: Option<String>,
+    limits: Option<String>,
     /// The files and bytes that it leaves out on purpose.
     omitted: Option<(u64, u64)>,
     /// The files and bytes of the folders; `None` unless it has confirmed them all.
@@ -107,6 +106,7 @@ impl Standing {
             mood,
             state,
             extent: None,
+            limits: limits::describe(&now.limits, &device.id),
             role: peer.and_then(|it| words::role(it.role())),
             omitted: omitted.filter(|(files, _)| *files > 0),
             shared: now
@@ -183,9 +183,10 @@ impl Standing {
     pub(super) fn in_folder(&self, shows_state: bool) -> Markup {
         let missed = backlog::amount(&self.backlogs.iter().flatten().collect::<Vec<_>>());
         html! {
-            @if shows_state && !self.is_complete() { (ui::badge(self.mood, &self.label())) " " }
+            @if shows_state && !self.is_complete() { div { (ui::badge(self.mood, &self.label())) } }
             (self.role.unwrap_or("member"))
             @if let Some(lacks) = &self.lacks { ", " (lacks.percent) "% done" }
+            @else if self.state == BLOCKED { @if let Some(missed) = missed { ", has not confirmed " (missed) ", but may have them" } }
             @else if let Some(missed) = missed { ", " span.together { "needs " (missed) } }
             @else if let Some((files, _)) = self.shared {
                 ", has " (counted(files.saturating_sub(self.omitted.unwrap_or_default().0), "file", "files"))
@@ -239,36 +240,78 @@ impl Standing {
     }
 
     pub(super) fn pause_form(&self, visitor: &Visitor, back: &str) -> Markup {
-        pausing::device_form(visitor, back, &self.device, self.details.paused)
+        pausing::device_form(visitor, back, &self.device, self.details.paused, false)
     }
 
-    pub(super) fn buttons(&self, visitor: &Visitor, back: &str) -> Markup {
+    /// Returns a row with all facts in view. `more` has further entries for their table.
+    pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
+        let title = html! { div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, &self.label())) } };
+        ui::detailed_row(
+            &ui::tile(self.mood, "device"),
+            &title,
+            actions,
+            &html! { (self.progress()) (self.facts(more)) },
+        )
+    }
+
+    /// Like [`Self::row`], with the facts behind a summary. `back` is the view that has the row.
+    pub(super) fn compact_row(&self, more: &Markup, visitor: &Visitor, back: &str) -> Markup {
+        let (url, is_paused) = (other_device::url(&self.device), self.details.paused);
+        let pause = pausing::device_form(visitor, back, &self.device, is_paused, true);
+        let menu = html! { a.item href=(url) { (ui::icon("pencil")) "Edit" } @if !is_paused { (pause) } };
+        let below = html! {
+            details { summary id={ "facts-" (self.device.id) } { (self.brief()) } (self.facts(more)) }
+            (self.progress())
+            @if is_paused { div.acts { (pause) } }
+        };
+        ui::compact_row(
+            &self.device.id,
+            &device_text(&self.device),
+            &url,
+            [
+                ui::tile(self.mood, "device"),
+                ui::badge(self.mood, &self.label()),
+                menu,
+                below,
+            ],
+        )
+    }
+
+    fn brief(&self) -> Markup {
+        let missed = backlog::amount(&self.backlogs.iter().flatten().collect::<Vec<_>>())
+            .filter(|_| !self.is_connected());
         html! {
-            (self.pause_form(visitor, back))
-            a.button.quiet href=(other_device::url(&self.device)) aria-label={ "Edit " (device_text(&self.device)) } { "Edit" }
+            @if let Some((down, up)) = self.rates.filter(|rates| self.is_connected() && *rates != (0, 0)) {
+                "Receiving " (size(down)) "/s, sending " (size(up)) "/s"
+                @if let Some(limits) = &self.limits { " \u{b7} limit: " (limits) }
+            } @else { (self.connection()) }
+            @if let Some(missed) = missed { " \u{b7} needs " (missed) }
         }
     }
 
-    /// `more` has further entries for the table of facts.
-    pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
-        let (badge, fits) = (
-            ui::badge(self.mood, &self.label()),
-            self.label().len() <= MAX_INLINE_STATE,
-        );
-        let title = html! { div.title { strong { (device_text(&self.device)) } @if fits { (badge) } } };
+    fn connection(&self) -> Markup {
+        html! {
+            @if let Some(until) = self.details.paused_until { "Paused until " (time::recent(until)) }
+            @else if self.details.paused { "Paused until you resume it" }
+            @else if let Some(way) = &self.way { "Connected " (way) }
+            @else if self.details.online_elsewhere { "Only in other folders" }
+            @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
+            @else { "Never connected to this device" }
+        }
+    }
+
+    fn progress(&self) -> Markup {
+        html! {
+            @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
+            @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why some changes do not sync." } }
+        }
+    }
+
+    fn facts(&self, more: &Markup) -> Markup {
         let traffic = |total: u64, rate: Option<u64>| html! { (size(total)) @if let Some(rate) = rate { ", now " (size(rate)) "/s" } };
-        let content = html! {
-            @if !fits { div.title { (badge) } }
+        html! {
             dl.facts {
-                dt { "Connection" }
-                dd {
-                    @if let Some(until) = self.details.paused_until { "Paused until " (time::recent(until)) }
-                    @else if self.details.paused { "Paused until you resume it" }
-                    @else if let Some(way) = &self.way { "Connected " (way) }
-                    @else if self.details.online_elsewhere { "Only in other folders" }
-                    @else if let Some(seen) = self.health.last_seen { "Offline since " span.nowrap { (time::recent(seen)) } }
-                    @else { "Never connected to this device" }
-                }
+                dt { "Connection" } dd { (self.connection()) }
                 @if let Some(holdings) = self.holdings() { dt { "Synced files" } dd { (holdings) } }
                 @if let Some((files, bytes)) = self.omitted { dt { "Ignored or excluded" } dd { (facts::amount(files, bytes)) } }
                 @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Changes to send" } dd { (self.unconfirmed()) } }
@@ -280,26 +323,16 @@ impl Standing {
                     }
                 }
                 (more)
-            }
-            details {
-                summary id={ "traffic-" (self.device.id) } {
-                    @if let Some((down, up)) = self.rates.filter(|rates| self.is_connected() && *rates != (0, 0)) {
-                        "Receiving " (size(down)) "/s, sending " (size(up)) "/s"
-                    } @else { "Address, traffic and version" @if !self.details.version.is_empty() { " (" (self.details.version) ")" } }
+                @if let Some(address) = &self.address { dt { @if self.way.is_some() { "Address" } @else { "Last address" } } dd { (escape(address.as_bytes())) } }
+                @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
+                    @let rates = self.rates.filter(|_| self.is_connected()).unzip();
+                    dt { "Received" } dd { (traffic(received, rates.0)) }
+                    dt { "Sent" } dd { (traffic(sent, rates.1)) }
                 }
-                dl.facts {
-                    @if let Some(address) = &self.address { dt { @if self.way.is_some() { "Address" } @else { "Last address" } } dd { (escape(address.as_bytes())) } }
-                    @if let Some((received, sent)) = self.totals.filter(|totals| self.is_connected() || *totals != (0, 0)) {
-                        @let rates = self.rates.filter(|_| self.is_connected()).unzip();
-                        dt { "Received" } dd { (traffic(received, rates.0)) }
-                        dt { "Sent" } dd { (traffic(sent, rates.1)) }
-                    }
-                    @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
-                    dt { "ID" } dd { (words::short(&self.device.id)) }
-                }
+                @if let Some(limits) = &self.limits { dt { "Limits" } dd { (limits) } }
+                @if !self.details.version.is_empty() { dt { "Version" } dd { (self.details.version) } }
+                dt { "ID" } dd { (words::short(&self.device.id)) }
             }
-            @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
-            @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why some changes do not sync." } }
             @for list in &self.lists { (list) }
             @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                 details {
@@ -307,8 +340,7 @@ impl Standing {
                     p { "If it is switched on, check its network and firewall. " (ui::message(&escape(error.message.as_bytes()))) }
                 }
             }
-        };
-        ui::detailed_row(&ui::tile(self.mood, "device"), &title, actions, &content)
+        }
     }
 }
 

@@ -97,6 +97,10 @@ pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
 
 /// Returns the amount of the changes that no member has confirmed.
 pub(super) fn unsent(now: &Now) -> Option<String> {
+    // A member with a problem may have received them without confirming.
+    if now.overview.peers.iter().any(|it| it.folder_blocked) {
+        return None;
+    }
     backlog::amount(&[&now.backlog(|all| Some(&all.unsent))?])
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, role, short};
+use p2p_sync_proto::words::{counted, device_text, role, short};
 use qrcode::{Color, EcLevel, QrCode};
 use tonic::{Request, Status};
 
@@ -176,6 +176,28 @@ pub(super) async fn revoke(site: &Site, query: &Query) -> Result<String, Status>
         .revoke_invite(Request::new(v1::RevokeInviteRequest { invite }))
         .await?;
     Ok("Invite revoked.".to_owned())
+}
+
+pub(super) async fn revoke_all(site: &Site, invites: &[v1::Invite]) -> Result<(), Status> {
+    for invite in invites {
+        revoke(site, &Query::default().with("key", &invite.key)).await?;
+    }
+    Ok(())
+}
+
+/// Returns the checkbox that revokes a folder's open invites when a device is removed.
+pub(super) fn revoke_option(value: &str, folder: &str, invites: &[v1::Invite], is_checked: bool) -> Markup {
+    html! {
+        @if !invites.is_empty() {
+            label.check {
+                input type="checkbox" name="revoke" value=(value) checked[is_checked];
+                span {
+                    "Revoke " (counted(invites.len() as u64, "unused invite", "unused invites")) " to " (folder)
+                    span.hint { "Otherwise it can join with any that it has received." }
+                }
+            }
+        }
+    }
 }
 
 /// Returns a text as a QR code. Capital letters take little more than half of the room, and a ticket may have them.

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::device_text;
+use p2p_sync_proto::words::{device_text, listed};
 use tonic::{Request, Status};
 
 use super::query::Query;
@@ -13,7 +13,7 @@ pub(super) const SAVE: &str = "/this-device/limits";
 /// The rule for no limit, which the form shows as an empty field.
 const NONE: &str = "none";
 
-async fn current(site: &Site) -> Result<v1::Limits, Status> {
+pub(super) async fn current(site: &Site) -> Result<v1::Limits, Status> {
     let listed = site
         .rpcs
         .get_limits(Request::new(v1::GetLimitsRequest {}))
@@ -119,11 +119,11 @@ pub(super) async fn device_fields(site: &Site, id: &str, entered: Option<&Query>
             @if limits.exempt_lan { " As set there, nothing is limited on the local network." }
         }
         (rate_fields(["Download from it", "Upload to it"], &of_device(&limits, id), entered))
-        button { "Save limits" }
     })
 }
 
-pub(super) async fn save_for_device(site: &Site, id: &str, form: &Query) -> Result<String, Status> {
+/// Returns a notice if a limit changed.
+pub(super) async fn save_for_device(site: &Site, id: &str, form: &Query) -> Result<Option<String>, Status> {
     let [download, upload] = of_device(&current(site).await?, id);
     let request = v1::SetLimitsRequest {
         device: id.to_owned(),
@@ -131,6 +131,18 @@ pub(super) async fn save_for_device(site: &Site, id: &str, form: &Query) -> Resu
         download: changed(form, "download", download.as_ref())?,
         ..Default::default()
     };
+    if form.get("upload").is_none() || (request.upload.is_none() && request.download.is_none()) {
+        return Ok(None);
+    }
     site.rpcs.set_limits(Request::new(request)).await?;
-    Ok("Bandwidth limits saved.".to_owned())
+    Ok(Some("Bandwidth limits saved.".to_owned()))
+}
+
+/// Returns a text such as `download 2MB/s`; `None` if the device has no limit of its own.
+pub(super) fn describe(limits: &v1::Limits, id: &str) -> Option<String> {
+    let both = ["download", "upload"].into_iter().zip(of_device(limits, id));
+    listed(
+        both.filter_map(|(name, limit)| Some(format!("{name} {}", limit.filter(|it| it.rule != NONE)?.rule)))
+            .collect(),
+    )
 }

@@ -98,6 +98,25 @@
   setTimeout(renew, PAUSE);
 })();
 
+// Asks before saving one section discards what was entered in another.
+(() => {
+  /** @type {Set<HTMLFormElement>} */
+  const edited = new Set();
+  document.addEventListener("input", ({ target }) => {
+    const form = target instanceof Element && target.closest(".columns.even form");
+    if (form instanceof HTMLFormElement) {
+      edited.add(form);
+    }
+  });
+  document.addEventListener("submit", (event) => {
+    const other = [...edited].find((form) => form !== event.target);
+    const title = other?.closest("section")?.querySelector("h2")?.textContent;
+    if (title && !confirm(`Your changes under "${title}" are not saved. Discard them and continue?`)) {
+      event.preventDefault();
+    }
+  });
+})();
+
 // Marks a form as busy while its action runs. Joining or locking can take many seconds.
 (() => {
   window.addEventListener("submit", (event) => {

@@ -259,12 +259,17 @@ pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
             }
             @if held > 0 { li { "Its " (counted(held as u64, "lock ends", "locks end")) "." } }
             @if is_voter { li { "It helps grant locks, so locking may be unavailable until another device takes over." } }
-            li { "It needs a new invite to come back." }
+            li { "It needs an invite to come back, and stays in any other folder that it shares." }
         }
+        (invites::revoke_option("1", "this folder", &invites::open(site).await?, true))
         (removal_controls(&visitor.at(MEMBERS)))
     };
     let form = visitor.form(&link("/member/remove", "device", device.id.as_bytes()), &fields);
-    Ok(ui::dialog(&format!("Remove {name}"), None, &form))
+    Ok(ui::dialog(
+        &format!("Remove {name} from this folder"),
+        None,
+        &form,
+    ))
 }
 
 pub(super) fn removal_controls(back: &str) -> Markup {
@@ -276,9 +281,24 @@ pub(super) fn removal_controls(back: &str) -> Markup {
 }
 
 pub(super) async fn remove(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
-    Ok(match revoke(site, query, form).await? {
-        (name, Some(warning)) => ui::warning(&format!("Removed {name}. {warning}.")),
-        (name, None) => format!("Removed {name}."),
+    // First, so that it cannot rejoin in between. A failure must not keep the device in.
+    let revoked = async {
+        if form.get("revoke").is_none() {
+            return Ok(());
+        }
+        invites::revoke_all(site, &invites::open(site).await?).await
+    }
+    .await;
+    let (name, unaware) = revoke(site, query, form).await?;
+    let open = revoked
+        .err()
+        .map(|error| format!("An invite is still open: {}", error.message()));
+    let warnings: Vec<_> = unaware.into_iter().chain(open).collect();
+    let notice = format!("Removed {name} from this folder.");
+    Ok(if warnings.is_empty() {
+        notice
+    } else {
+        ui::warning(&format!("{notice} {}.", warnings.join(". ")))
     })
 }
 

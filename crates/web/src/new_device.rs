@@ -201,7 +201,32 @@ pub(super) async fn offer_one(
             Status::new(error.code(), why.replacen(&name, &label, 1) + remedy)
         })?
         .into_inner();
+    withdraw(
+        folders,
+        list,
+        folder,
+        &shared.device.clone().unwrap_or_default().id,
+    )
+    .await?;
     let role = role(shared.role()).unwrap_or("member");
     let device = device_text(&shared.device.unwrap_or_default());
     Ok(format!("Offered {} to {device} as {role}.", list.label(folder)))
+}
+
+/// Revokes the offers of a folder that a device got before this request.
+pub(super) async fn withdraw(
+    folders: &Folders,
+    list: &List,
+    folder: &v1::Folder,
+    device: &str,
+) -> Result<(), Status> {
+    let mut offered = list.device.offered_to.clone();
+    offered.retain(|_, to| to == device);
+    folders
+        .call(&folder.name, |site| async move {
+            let mut open = invites::open(&site).await?;
+            open.retain(|it| offered.contains_key(&it.key));
+            invites::revoke_all(&site, &open).await
+        })
+        .await
 }

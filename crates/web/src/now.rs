@@ -30,6 +30,7 @@ pub(super) struct Now {
     pub(super) facts: Option<Arc<LedgerFacts>>,
     has_current_facts: bool,
     pub(super) locks: Vec<v1::Lock>,
+    pub(super) limits: v1::Limits,
     /// Bytes received and sent per second, by device id.
     pub(super) peer_rates: BTreeMap<String, (u64, u64)>,
     pub(super) graph: Option<Graph>,
@@ -88,6 +89,11 @@ impl Now {
             .get_overview(Request::new(v1::GetOverviewRequest {}))
             .await?
             .into_inner();
+        let limits = if status.limits.is_some_and(|it| it.of_devices) {
+            super::limits::current(site).await.unwrap_or_default()
+        } else {
+            v1::Limits::default()
+        };
         let locks = rpcs.list_locks(Request::new(v1::ListLocksRequest {})).await;
         let facts = site.facts.get(rpcs, Basis::of(&status, &peers, &overview)).await;
         let current = facts
@@ -125,6 +131,7 @@ impl Now {
             peers,
             progress,
             has_current_facts: current.is_some(),
+            limits,
             locks: locks.map(|listed| listed.into_inner().locks).unwrap_or_default(),
             peer_rates: peer_rates.collect(),
             overview,

@@ -5,7 +5,7 @@ mod roles;
 
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::html;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::device_text;
 use tonic::Status;
@@ -23,9 +23,6 @@ use super::{Site, help, invites, limits, members, settings, ui};
 pub(super) const PATH: &str = "/other-device";
 /// The part that the script refreshes.
 const LIVE: &str = "/other-device/now";
-const ROLES: &str = "/other-device/roles";
-const ADDRESSES: &str = "/other-device/addresses";
-const LIMITS: &str = "/other-device/limits";
 const REMOVE: &str = "/other-device/remove";
 
 struct Page<'a> {
@@ -45,7 +42,7 @@ struct Share<'a> {
     site: Arc<Site>,
     own_role: v1::Role,
     member: Option<v1::Member>,
-    /// The open invites that this device may revoke. An invite does not record who received it.
+    /// The open invites that it may have: all but the offers to other devices.
     invites: Vec<v1::Invite>,
 }
 
@@ -62,21 +59,18 @@ pub(super) async fn answer(folders: &Folders, list: &List, call: &Call) -> Resul
         )));
     }
     let page = Page::load(folders, list, &call.visitor, &id).await?;
-    let outcome = match (&*call.path, &call.form) {
-        (PATH, None) => return Ok(page.view(call, None).await),
-        (REMOVE, None) => return Ok(roles::removal(&page)),
-        (REMOVE, Some(form)) => return Ok(roles::remove(&page, &call.query, form).await),
-        (ROLES, Some(form)) => Ok(roles::save(&page, form).await),
-        (ADDRESSES, Some(form)) => addresses::save(&page, form).await,
-        (LIMITS, Some(form)) => ask(page.site().map(|site| limits::save_for_device(site, &id, form))).await,
-        _ => return Err(Refusal::not_found()),
-    };
-    Ok(match outcome {
-        Ok(notice) => Reply::Done {
-            back: url(&page.device),
-            notice,
+    Ok(match (&*call.path, &call.form) {
+        (PATH, None) => page.view(None, None).await,
+        (PATH, Some(form)) => match page.save(form).await {
+            Ok(notice) => Reply::Done {
+                back: url(&page.device),
+                notice,
+            },
+            Err(error) => page.view(Some(form), Some(&error)).await,
         },
-        Err(error) => page.view(call, Some(&error)).await,
+        (REMOVE, None) => roles::removal(&page, &call.query),
+        (REMOVE, Some(form)) => roles::remove(&page, &call.query, form).await,
+        _ => return Err(Refusal::not_found()),
     })
 }
 
@@ -96,11 +90,12 @@ impl<'a> Page<'a> {
                     && it.device.iter().any(|device| device.id == id)
             });
             let own_role = site.rpcs.last_status().role();
-            let invites = if own_role >= v1::Role::Admin {
+            let mut invites = if own_role >= v1::Role::Admin {
                 ask(Some(invites::open(&site))).await.ok()?
             } else {
                 Vec::new()
             };
+            invites.retain(|it| list.device.offered_to.get(&it.key).is_none_or(|to| to == id));
             Some(Share {
                 folder,
                 label: list.label(folder),
@@ -145,33 +140,43 @@ impl<'a> Page<'a> {
         link(path, "device", self.device.id.as_bytes())
     }
 
-    async fn view(&self, call: &Call, error: Option<&Status>) -> Reply {
-        let (id, name) = (&self.device.id, device_text(&self.device));
-        let entered = |action: &str| -> Option<&Query> { call.form.as_ref().filter(|_| call.path == action) };
+    /// A mistyped address or limit fails before anything changes. Addresses come last, because they restart the folders.
+    async fn save(&self, form: &Query) -> Result<String, Status> {
+        let addresses = addresses::edited(self, form)?;
         let limits = ask(self
             .site()
-            .map(|site| limits::device_fields(site, id, entered(LIMITS))))
-        .await;
+            .map(|site| limits::save_for_device(site, &self.device.id, form)))
+        .await?;
+        let mut results = roles::save(self, form).await;
+        results.extend(limits.map(Ok));
+        if let Some(wanted) = addresses {
+            results.push(addresses::save(self, &wanted).await);
+        }
+        Ok(summary(results))
+    }
+
+    async fn view(&self, entered: Option<&Query>, error: Option<&Status>) -> Reply {
+        let (id, name) = (&self.device.id, device_text(&self.device));
+        let limits = ask(self.site().map(|site| limits::device_fields(site, id, entered))).await;
         let state = dashboard::device(self.folders, self.list, self.visitor, id).await;
-        let section = |title, topic, action, fields: Result<Markup, Status>| {
-            let form = fields.map(|fields| self.visitor.form(&self.link(action), &fields));
-            settings::section(title, &help::link(self.visitor, topic), form)
+        let fields = html! {
+            (roles::fields(self, entered))
+            @for (title, fields) in [("Connection", addresses::fields(self, entered)), ("Bandwidth limits", limits)] {
+                h2.group { (title) }
+                (fields.unwrap_or_else(|error| ui::notice(&ui::failure(&error))))
+            }
+            div.sticky { (ui::submit("Save", DASHBOARD)) }
         };
+        let form = self.visitor.form(&url(&self.device), &fields);
         let remove = html! {
             @if self.shared().any(Share::may_manage) { a.button.quiet.danger href=(self.link(REMOVE)) { "Remove device\u{2026}" } }
         };
         let view = html! {
-            @if let Some(error) = error { (ui::notice(&ui::failure(error))) }
+            @if let Some(error) = error { (ui::notice(&(ui::failure(error) + "\nNothing was saved."))) }
             (ui::heading(&name, "What you share with it, and how you connect. Its name is set on that device.", &remove))
             div.columns.even {
-                div {
-                    div data-live=(self.link(LIVE)) { (state) }
-                    (section("Folders and roles", "web-ui.md#other-devices", ROLES, Ok(roles::fields(self))))
-                }
-                div {
-                    (section("Addresses", "web-ui.md#other-devices", ADDRESSES, addresses::fields(self, entered(ADDRESSES))))
-                    (section("Bandwidth limits", "network.md#bandwidth-limits", LIMITS, limits))
-                }
+                (settings::section("Folders and roles", &help::link(self.visitor, "web-ui.md#other-devices"), Ok(form)))
+                div data-live=(self.link(LIVE)) { (state) }
             }
         };
         Reply::view(name, DASHBOARD, view)
@@ -185,5 +190,19 @@ impl Share<'_> {
 
     fn may_manage(&self) -> bool {
         members::may_manage(self.own_role, &self.member.clone().unwrap_or_default())
+    }
+}
+
+fn summary(results: Vec<Result<String, Status>>) -> String {
+    let failed = results.iter().filter(|it| it.is_err()).count();
+    let lines: Vec<_> = results
+        .into_iter()
+        .map(|it| it.unwrap_or_else(|error| error.message().to_owned()))
+        .collect();
+    match failed {
+        _ if lines.is_empty() => "Nothing was changed.".to_owned(),
+        0 => lines.join("\n"),
+        _ if failed < lines.len() => ui::warning(&lines.join("\n")),
+        _ => ui::failure(&Status::aborted(lines.join("\n"))),
     }
 }

@@ -183,7 +183,7 @@ fn members(now: &Now, visitor: &Visitor) -> Markup {
                     h2 { "Devices" }
                     a.button.quiet href=(visitor.at(MEMBERS)) { (icon("members")) "Manage" }
                 }
-                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.row(&html! {}, &other.buttons(visitor, "/"))) } }
+                ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.compact_row(&html! {}, visitor, "/")) } }
                 @if others.len() > MAX_DEVICES { p { "and " (others.len() - MAX_DEVICES) " more" } }
             }
         }

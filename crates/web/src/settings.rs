@@ -104,6 +104,10 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
             }
             a.button.quiet.danger href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" }
         }
+        p.hint {
+            "Removing stops syncing here until you add the folder again, and deletes no files."
+            @if status.peers.is_some_and(|peers| peers.total > 0) { " Leaving ends your membership, so you need an invite to return." }
+        }
     }
 }
 

@@ -74,6 +74,21 @@ pub(super) fn detailed_row(tile: &Markup, title: &Markup, actions: &Markup, deta
     html! { li { (tile) div.row { div { (title) } (acts(actions)) div.below { (details) } } } }
 }
 
+/// Returns an entry of a `ul.rows` with its name, state and menu on one line. The script finds the menu again by its `id`.
+pub(super) fn compact_row(id: &str, name: &str, to: &str, [tile, badge, menu, below]: [Markup; 4]) -> Markup {
+    html! {
+        li.compact {
+            (tile)
+            div.title { h3 { a href=(to) { (name) } } (badge) }
+            details.file-menu name="file-menu" {
+                summary.tool id={ "menu-" (id) } aria-label={ "Actions for " (name) } title="Pause, settings and more" { (icon("dots")) }
+                div { (menu) }
+            }
+            div.below { (below) }
+        }
+    }
+}
+
 fn acts(actions: &Markup) -> Markup {
     html! { @if !actions.0.is_empty() { div.acts { (actions) } } }
 }

@@ -29,11 +29,21 @@ fn only_edited_roles_change_and_a_removal_covers_the_ticked_folders() -> Result<
     let save = |page: &str, first: Role, art: Role| {
         browser.submit(
             page,
-            "/other-device/roles",
+            "/other-device?",
             &format!("role.folder={}&role.art={}", i32::from(first), i32::from(art)),
         )
     };
 
+    let open_invites =
+        || Ok::<_, anyhow::Error>(browser.get("/folder/art/members")?.matches(">Revoke<").count());
+    for (role, open) in [(Role::Admin, 1), (Role::Viewer, 1), (Role::Unspecified, 0)] {
+        save(&browser.get(&url)?, Role::Editor, role)?;
+        let page = browser.get(&url)?;
+        ensure!(
+            page.matches(">Offered<").count() == open && open_invites()? == open,
+            "{page}"
+        );
+    }
     let outdated = browser.get(&url)?;
     anna.ctl_ok([
         "--folder", "folder", "member", "role", "ben", "admin", "--scope", "docs",
@@ -46,12 +56,14 @@ fn only_edited_roles_change_and_a_removal_covers_the_ticked_folders() -> Result<
     save(&outdated, Role::Editor, Role::Viewer)?;
     wait_for(&["editor", "docs"], || members("folder"))?;
 
+    ensure!(!browser.get("/folder/folder/log")?.contains("revoked the access"));
+
     let dialog = browser.get(&url.replace('?', "/remove?"))?;
     browser.submit(&dialog, "/other-device/remove", "from=folder")?;
     save(&outdated, Role::Viewer, Role::Viewer)?;
     ensure!(browser.get(&url)?.contains("no longer a member") && members("art")?.contains("viewer"));
     anna.ctl_ok(["--folder", "folder", "invite", "create"])?;
-    browser.wait_for(&url, "1 offer or invite")?;
+
     browser.submit(
         &dialog,
         "/other-device/remove",
@@ -71,27 +83,44 @@ fn addresses_and_limits_are_checked_stored_and_removed() -> Result<()> {
     let mut group = Group::of(2)?;
     let browser = Browser::open(&group[0])?;
     let url = page_url(&browser)?;
-    let action = |name| url.replace('?', &format!("/{name}?"));
-    ensure!(
-        browser
-            .send(&action("limits"), "upload=fast")?
-            .contains(r#"value="fast""#)
-    );
-    ensure!(
-        browser
-            .send(&action("addresses"), "addresses=localhost:x")?
-            .contains("not a port number")
-    );
-    browser.send(&action("limits"), "upload=3MB/s")?;
-    browser.send(&action("addresses"), "addresses=localhost:1")?;
+    let viewer = format!("role.folder={}", i32::from(Role::Viewer));
+    for (fields, kept) in [
+        ("upload=fast", r#"value="fast""#),
+        ("upload=1MB/s&addresses=localhost:x", ">localhost:x<"),
+    ] {
+        let page = browser.send(&url, &format!("{viewer}&{fields}"))?;
+        ensure!(page.contains(kept) && page.contains("selected>Viewer"), "{page}");
+        let page = browser.get(&url)?;
+        ensure!(
+            page.contains("selected>Editor") && !page.contains(r#"value="1MB/s"#),
+            "{page}"
+        );
+    }
+    browser.send(&url, &format!("{viewer}&upload=3MB/s&addresses=localhost:1"))?;
     group[0].restart()?;
     let browser = Browser::open(&group[0])?;
-    wait_for(&[">localhost:1</textarea>", r#"value="3MB/s""#], || {
-        browser.get(&url)
-    })?;
-    browser.send(&action("limits"), "upload=")?;
-    browser.send(&action("addresses"), "addresses=")?;
+    let page = wait_for(
+        &[">localhost:1</textarea>", "upload 3MB/s", "selected>Viewer"],
+        || browser.get(&url),
+    )?;
+    browser.submit(&page, "/other-device?", "upload=&addresses=")?;
     ensure!(!browser.wait_for(&url, "></textarea>")?.contains("3MB/s"));
     group[0].write("after", "text")?;
     group.settle().map(drop)
+}
+
+#[test]
+fn removing_a_member_revokes_the_invites_that_could_bring_it_back() -> Result<()> {
+    let group = Group::of(2)?;
+    let browser = Browser::open(&group[0])?;
+    let url = page_url(&browser)?.replace("/other-device", "/member/remove");
+    group[0].ctl_ok(["invite", "create"])?;
+    ensure!(browser.get(&url)?.contains(r#"name="revoke" value="1" checked"#));
+    browser.send(&url, "revoke=1")?;
+    let page = browser.get("/members")?;
+    ensure!(
+        page.contains("Removed ben") && !page.contains("Open invites"),
+        "{page}"
+    );
+    Ok(())
 }

@@ -9,6 +9,7 @@ use tonic::Status;
 use super::{Page, Share};
 use crate::adding::as_user;
 use crate::query::Query;
+use crate::sync_settings::original;
 
 const KEY: &str = "network.peers";
 
@@ -40,17 +41,27 @@ pub(super) fn fields(page: &Page<'_>, entered: Option<&Query>) -> Result<Markup,
                 .map(|it| shortened(it.trim_end_matches(&suffix(page)))),
         );
     }
-    let text = entered.map_or_else(|| Vec::from_iter(all).join("\n"), |form| form.text("addresses"));
+    let stored = Vec::from_iter(all).join("\n");
+    let [text, before] = ["addresses", &original("addresses")]
+        .map(|name| entered.map_or_else(|| stored.clone(), |form| form.text(name)));
     Ok(html! {
         label for="addresses" { "Fixed addresses" }
         textarea #addresses name="addresses" rows="2" placeholder="Found automatically" autocapitalize="none" spellcheck="false"
             aria-describedby="addresses-hint" { (text) }
         p.hint #addresses-hint { "One per line, such as nas.example.org:22010. They are tried besides those that are found automatically." }
-        button { "Save addresses" }
+        input type="hidden" name=(original("addresses")) value=(before);
     })
 }
 
-pub(super) async fn save(page: &Page<'_>, form: &Query) -> Result<String, Status> {
+/// Returns `None` if the field was left as it was.
+pub(super) fn edited(page: &Page<'_>, form: &Query) -> Result<Option<BTreeSet<String>>, Status> {
+    if form
+        .text("addresses")
+        .lines()
+        .eq(form.text(&original("addresses")).lines())
+    {
+        return Ok(None);
+    }
     let (mut wanted, suffix) = (BTreeSet::new(), suffix(page));
     for word in form.text("addresses").replace(',', " ").split_whitespace() {
         let address = parse_address(word.trim_start_matches("tcp://").trim_end_matches(&suffix))
@@ -62,9 +73,13 @@ pub(super) async fn save(page: &Page<'_>, form: &Query) -> Result<String, Status
         }
         wanted.insert(format!("{address}{suffix}"));
     }
+    Ok(Some(wanted))
+}
+
+pub(super) async fn save(page: &Page<'_>, wanted: &BTreeSet<String>) -> Result<String, Status> {
     for share in page.shared() {
         let (own, mut all) = stored(page, share)?;
-        if BTreeSet::from_iter(own) != wanted {
+        if BTreeSet::from_iter(own) != *wanted {
             all.extend(wanted.iter().cloned());
             let change = as_user(page.visitor, [(KEY.to_owned(), all.join("\n"))].into());
             let saved = page

@@ -5,8 +5,8 @@ use p2p_sync_proto::v1::{self, Role};
 use p2p_sync_proto::words::{self, device_text, listed, short};
 use tonic::{Request, Status};
 
-use super::{Page, REMOVE, Share, url};
-use crate::admin::MEMBERS;
+use super::{Page, REMOVE, Share, summary, url};
+
 use crate::dashboard::DASHBOARD;
 use crate::device::ask;
 use crate::frame::Reply;
@@ -18,31 +18,40 @@ fn field(folder: &v1::Folder) -> String {
     format!("role.{}", folder.name)
 }
 
-fn unused(share: &Share<'_>) -> String {
-    words::counted(share.invites.len() as u64, "offer or invite", "offers or invites")
-}
-
-pub(super) fn fields(page: &Page<'_>) -> Markup {
+pub(super) fn fields(page: &Page<'_>, entered: Option<&Query>) -> Markup {
     html! {
-        @for share in &page.shares { (row(page, share)) }
+        @for share in &page.shares { (row(page, share, entered)) }
         @for label in &page.stopped { p.faint { (label) " is not running." } }
-        @if page.shares.iter().any(Share::may_manage) { button { "Save roles" } }
     }
 }
 
 /// Making an owner is left to the member's dialog: an owner can remove this device.
-fn row(page: &Page<'_>, share: &Share<'_>) -> Markup {
+fn row(page: &Page<'_>, share: &Share<'_>, entered: Option<&Query>) -> Markup {
     let (name, base) = (field(share.folder), page.list.base(share.folder));
-    let current = share.member.as_ref().map_or(Role::Unspecified, v1::Member::role);
+    let offer = share
+        .invites
+        .iter()
+        .filter(|it| page.list.device.offered_to.contains_key(&it.key))
+        .max_by_key(|it| it.role);
+    let current = share
+        .member
+        .as_ref()
+        .map(v1::Member::role)
+        .or(offer.map(v1::Invite::role))
+        .unwrap_or_default();
+    let chosen = entered
+        .filter(|form| is_edited(form, &name))
+        .map_or(current.into(), |form| form.text(&name).parse().unwrap_or(0));
     let choices = invites::ROLES
         .into_iter()
         .filter(|(role, ..)| *role == current || *role < share.own_role);
     html! {
-        label for=(name) { (share.label) }
+        label for=(name) { (share.label) @if share.member.is_none() && offer.is_some() { " " (ui::badge(ui::Mood::Busy, "Offered")) } }
+        @if share.member.is_some() { input type="hidden" name="member" value=(share.folder.name); }
         input type="hidden" name=(original(&name)) value=(i32::from(current));
         select id=(name) name=(name) disabled[!share.may_manage()] {
             @if share.member.is_none() { option value="0" { "Not shared" } }
-            @for (role, label, about) in choices { option value=(i32::from(role)) selected[role == current] { (label) " (" (about) ")" } }
+            @for (role, label, about) in choices { option value=(i32::from(role)) selected[i32::from(role) == chosen] { (label) " (" (about) ")" } }
         }
         p.hint {
             @if !share.may_manage() { "Only an owner" @if current < Role::Admin { " or admin" } " can change this. " }
@@ -51,44 +60,55 @@ fn row(page: &Page<'_>, share: &Share<'_>) -> Markup {
                 a href={ (base) (link("/log", "device", member.device.clone().unwrap_or_default().name.as_bytes())) } { "Its changes" }
                 @if share.may_manage() {
                     " \u{b7} " a href={ (base) (page.link("/member")) } { "More options" }
-                    " \u{b7} " a href={ (base) (page.link("/member/remove")) } { "Stop sharing\u{2026}" }
+                    " \u{b7} " a href=(link(&page.link(REMOVE), "only", share.folder.name.as_bytes())) { "Stop sharing\u{2026}" }
                 }
-            } @else if !share.invites.is_empty() {
-                a href={ (base) (MEMBERS) } { (unused(share)) } " can still be accepted."
+            } @else if offer.is_some() {
+                "It has not accepted yet. Choose Not shared to withdraw the offer."
             } @else if share.may_manage() { "Choose a role to offer it. It is shared once that device accepts." }
         }
     }
 }
 
+fn is_edited(form: &Query, name: &str) -> bool {
+    form.get(name).is_some() && form.number(name) != form.number(&original(name))
+}
+
 /// Saves only the edited roles, so that an outdated page does not undo a later change.
-pub(super) async fn save(page: &Page<'_>, form: &Query) -> String {
+pub(super) async fn save(page: &Page<'_>, form: &Query) -> Vec<Result<String, Status>> {
     let mut results = Vec::new();
     for folder in &page.list.folders {
         let name = field(folder);
-        if form.get(&name).is_some() && form.number(&name) != form.number(&original(&name)) {
+        if is_edited(form, &name) {
             let choice = form
                 .with("role", &form.text(&name))
                 .with("device", &page.device.id);
-            results.push(set_role(page, folder, form.number(&original(&name)) != 0, &choice).await);
+            results.push(set_role(page, folder, &choice).await);
         }
     }
-    summary(results)
+    results
 }
 
-async fn set_role(
-    page: &Page<'_>,
-    folder: &v1::Folder,
-    was_member: bool,
-    choice: &Query,
-) -> Result<String, Status> {
-    if !was_member {
-        return new_device::offer_one(page.folders, page.list, folder, choice).await;
-    }
+async fn set_role(page: &Page<'_>, folder: &v1::Folder, choice: &Query) -> Result<String, Status> {
     let (name, label) = (device_text(&page.device), page.list.label(folder));
-    let share = page
-        .shared()
-        .find(|it| it.folder == folder)
-        .ok_or_else(|| Status::aborted(format!("{label} has stopped, or {name} is no longer a member.")))?;
+    let share = page.shared().find(|it| it.folder == folder);
+    let share = match (share, choice.number("role")) {
+        (None, _) if choice.all("member").any(|it| it == folder.name.as_bytes()) => {
+            return Err(Status::aborted(format!(
+                "{label} has stopped, or {name} is no longer a member."
+            )));
+        }
+        (None, 0) => {
+            new_device::withdraw(page.folders, page.list, folder, &page.device.id).await?;
+            return Ok(format!("Withdrew the offer of {label}."));
+        }
+        (None, _) => return new_device::offer_one(page.folders, page.list, folder, choice).await,
+        (Some(_), 0) => {
+            return Err(Status::aborted(format!(
+                "{name} has already accepted {label}. Choose Stop sharing."
+            )));
+        }
+        (Some(share), _) => share,
+    };
     let request = v1::ChangeRoleRequest {
         device: page.device.id.clone(),
         role: invites::role_of(choice),
@@ -104,20 +124,6 @@ async fn set_role(
     ))
 }
 
-fn summary(results: Vec<Result<String, Status>>) -> String {
-    let failed = results.iter().filter(|it| it.is_err()).count();
-    let lines: Vec<_> = results
-        .into_iter()
-        .map(|it| it.unwrap_or_else(|error| error.message().to_owned()))
-        .collect();
-    match failed {
-        _ if lines.is_empty() => "Nothing was changed.".to_owned(),
-        0 => lines.join("\n"),
-        _ if failed < lines.len() => ui::warning(&lines.join("\n")),
-        _ => ui::failure(&Status::aborted(lines.join("\n"))),
-    }
-}
-
 /// Describes the folders from which this device cannot remove it.
 fn out_of_reach(page: &Page<'_>) -> Vec<String> {
     let foreign = page
@@ -131,21 +137,21 @@ fn out_of_reach(page: &Page<'_>) -> Vec<String> {
     foreign.chain(stopped).collect()
 }
 
-pub(super) fn removal(page: &Page<'_>) -> Reply {
+pub(super) fn removal(page: &Page<'_>, query: &Query) -> Reply {
+    let is_meant = |share: &Share<'_>| {
+        query
+            .get("only")
+            .is_none_or(|name| name == share.folder.name.as_bytes())
+    };
     let name = device_text(&page.device);
     let fields = html! {
         fieldset {
             legend { "Remove it from" }
             @for share in page.shared().filter(|it| it.may_manage()) {
-                label.check { input type="checkbox" name="from" value=(share.folder.name) checked; (share.label) }
+                label.check { input type="checkbox" name="from" value=(share.folder.name) checked[is_meant(share)]; (share.label) }
             }
         }
-        @for share in page.shares.iter().filter(|it| !it.invites.is_empty()) {
-            label.check {
-                input type="checkbox" name="revoke" value=(share.folder.name) checked;
-                span { "Revoke " (unused(share)) " to " (share.label) span.hint { "It could join with any that it has received." } }
-            }
-        }
+        @for share in &page.shares { (invites::revoke_option(&share.folder.name, &share.label, &share.invites, is_meant(share))) }
         ul.effects {
             @for line in out_of_reach(page) { li { strong { (line) } } }
             li { (name) " (" (short(&page.device.id)) ") stops receiving updates, and keeps its files. It needs new invites to come back." }
@@ -164,18 +170,12 @@ pub(super) async fn remove(page: &Page<'_>, query: &Query, form: &Query) -> Repl
     for share in &page.shares {
         let is_ticked = |field| form.all(field).any(|name| name == share.folder.name.as_bytes());
         if is_ticked("revoke") {
-            for invite in &share.invites {
-                let revoked = ask(Some(invites::revoke(
-                    &share.site,
-                    &query.with("key", &invite.key),
-                )))
-                .await;
-                results.push(
-                    revoked
-                        .map(|_| format!("Revoked an invite to {}.", share.label))
-                        .map_err(|error| share.failure(&error)),
-                );
-            }
+            let revoked = ask(Some(invites::revoke_all(&share.site, &share.invites))).await;
+            results.push(
+                revoked
+                    .map(|()| format!("Revoked the unused invites to {}.", share.label))
+                    .map_err(|error| share.failure(&error)),
+            );
         }
         if is_ticked("from") {
             match ask(Some(members::revoke(&share.site, query, form))).await {
