@@ -1,5 +1,7 @@
 //! The web UI's question about a mass change, and its list of applied ones.
 
+use std::collections::BTreeSet;
+
 use futures::TryStreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, UndoOutcome};
@@ -23,7 +25,7 @@ pub(super) fn question(site: &Site, visitor: &Visitor, change: &v1::MassChange) 
             p {
                 "Waiting for your decision: " (held_changes(std::slice::from_ref(change))) ". "
                 "Until you decide, the remaining files stay as they are. "
-                "Restoring brings back all of the files. Your answer applies only to these files; all other work keeps syncing."
+                "Restoring also brings back those that are already gone. Your answer applies only to these files; all other work keeps syncing."
             }
             ul.effects {
                 @for path in &change.examples { li { (escape(path)) } }
@@ -57,7 +59,7 @@ pub(super) fn applied(
                 h2 { "Earlier: " (mass_change(change)) }
                 p {
                     (change.time.map(time::local).unwrap_or_default())
-                    ". These changes were applied, and can be undone for a week. " (all_files(visitor, change))
+                    ". These changes were applied, except for any that wait for a decision, and can be undone for a week. " (all_files(visitor, change))
                 }
                 (visitor.form("/mass", &html! {
                     input type="hidden" name="device" value=(change.device.clone().unwrap_or_default().id);
@@ -104,10 +106,24 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
         ));
     }
     if restore {
+        let mut remaining = applied_paths(site, form).await;
         match undo(site, target(form), false).await {
             // A control service that runs without a daemon has only `ConfirmDeletes`.
             Err(status) if status.code() == Code::Unimplemented => {}
-            report => return summary(&report?),
+            report => {
+                let report = report?;
+                let notice = summary(&report)?;
+                for file in report.iter().filter(|it| it.outcome() != UndoOutcome::Unrelated) {
+                    remaining.remove(&file.path);
+                }
+                return Ok(match remaining.len() as u64 {
+                    0 => notice,
+                    count => ui::warning(&format!(
+                        "{notice}\n{} still deleted or rewritten by that device. To restore them too, choose Undo below.",
+                        counted(count, "more file is", "more files are")
+                    )),
+                });
+            }
         }
     }
     rpcs.confirm_deletes(Request::new(v1::ConfirmDeletesRequest {
@@ -121,6 +137,27 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
         "The changes are being applied on all devices."
     }
     .to_owned())
+}
+
+/// For an answer about held changes, returns the files of the device's applied ones. One deletion can be split between the two,
+/// because the guard exempts some files.
+async fn applied_paths(site: &Site, form: &Query) -> BTreeSet<Vec<u8>> {
+    if form.get("change").is_some() {
+        return BTreeSet::new();
+    }
+    let (device, mut paths) = (form.text("device"), BTreeSet::new());
+    let (folder, _) = super::questions::status(site).await.unwrap_or_default();
+    for change in folder.applied_mass_changes {
+        if change.device.iter().any(|it| it.id == device) {
+            let preview = undo(site, format!("{device}@{}", change.change()), true).await;
+            let open = preview
+                .into_iter()
+                .flatten()
+                .filter(|it| !matches!(it.outcome(), UndoOutcome::Unrelated | UndoOutcome::Superseded));
+            paths.extend(open.map(|it| it.path));
+        }
+    }
+    paths
 }
 
 /// Returns the device in a form, with the number of its listed change if there is one.

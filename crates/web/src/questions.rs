@@ -27,7 +27,7 @@ pub(super) fn count(site: &Site) -> usize {
 }
 
 /// Returns the folder's status, and whether an applied mass change has yet to be accepted.
-async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
+pub(super) async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
     let status = site.rpcs.get_status(Request::new(v1::GetStatusRequest {}));
     let status = status.await?.into_inner().status.unwrap_or_default();
     let has_applied = status.warnings.iter().any(|it| it.code == APPLIED);

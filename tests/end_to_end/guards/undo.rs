@@ -260,3 +260,33 @@ fn a_rewrite_after_a_rename_is_held_by_a_device_that_was_offline() -> Result<()>
     ensure!(["photos/7.jpg", "pics/7.jpg"].iter().any(is_intact));
     restore_pics(&mut anna, &mut nas)
 }
+
+#[test]
+fn a_restore_in_the_web_ui_counts_the_files_that_stay_deleted() -> Result<()> {
+    let (mut anna, nas) = pair("editor")?;
+    for number in 0..110 {
+        nas.write(&format!("own/{number}.jpg"), format!("own {number}"))?;
+    }
+    let count = || fs::read_dir(anna.path("own")).map_or(0, Iterator::count);
+    crate::folders::until("the new files", || Ok(count() == 110))?;
+    settle(&[&anna, &nas])?;
+    // Its own recent files are exempt from the guard.
+    fs::remove_dir_all(nas.path("own"))?;
+    crate::folders::until("the first deletions", || Ok(count() == 0))?;
+    fs::remove_dir_all(nas.path("photos"))?;
+    wait_for_question(&mut anna)?;
+    wait_status(&mut anna, "the applied change", |status| {
+        status["folder"]["applied_mass_changes"][0]["count"].as_u64() >= Some(110)
+    })?;
+    let id = nas.ctl_json(["status", "--json"])?["device"]["id"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
+    let page = crate::page::Browser::open(&anna)?
+        .answer("/mass", &format!("device={id}&count=150&answer=restore"))?;
+    ensure!(
+        page.contains("110 more files are still deleted") && page.contains(">Undo<"),
+        "{page}"
+    );
+    Ok(())
+}
