@@ -244,7 +244,10 @@ pub(super) async fn join_here(
                 let notice = (!patterns.is_empty())
                     .then(|| format!("Added the ignore rules to {}.", escape(&folder.path)));
                 add_rules(folders, &folder.name, patterns).await?;
-                return Ok(bundle::start(visitor, form, notice.unwrap_or_default()));
+                let here = form
+                    .with("path", &String::from_utf8_lossy(&folder.path))
+                    .with("mode", &folder.mode.to_string());
+                return Ok(bundle::start(visitor, &here, notice.unwrap_or_default()));
             }
             join(folders, &folder.name, ticket_of(form)?, patterns)
                 .await

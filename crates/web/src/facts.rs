@@ -41,7 +41,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
                 }
             }
             @if let (files @ 1.., _) = facts.local.group_ignored {
-                dt { "No longer synced" } dd { (counted(files, "file", "files")) ", shared before a rule for all devices" }
+                dt { "No longer synced" } dd { (counted(files, "file", "files")) ", now ignored on all devices" }
             }
             dt { "Directories" } dd { (number(facts.local.directories)) }
         }
@@ -83,7 +83,11 @@ pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
     html! {
         @if let Some(facts) = &now.facts {
             @if (facts.local.files, facts.local.bytes) == (facts.files, facts.bytes) { (amount(facts.files, facts.bytes)) }
+            @else if facts.local.files > facts.files {
+                (amount(facts.local.files, facts.local.bytes)) " here, " (number(facts.local.files - facts.files)) " deleted elsewhere"
+            }
             @else { (number(facts.local.files)) " of " (counted(facts.files, "file", "files")) " here, " (size(facts.local.bytes)) }
+            @if now.folder().state() == v1::FolderState::InSync && !now.is_settled() { " (recounting)" }
             " \u{b7} "
         }
         @if let Some(dirs) = left_out(now) { "Without " (dirs) " \u{b7} " }

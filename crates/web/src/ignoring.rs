@@ -61,7 +61,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
         @if !own.is_empty() {
             table {
                 thead { tr { th { "Rule" } th { "Applies to" } th { span.unseen { "Action" } } } }
-                tbody { @for (pattern, found) in own.iter().zip(counts) { (row(visitor, pattern, found)) } }
+                tbody { @for (pattern, found) in own.iter().zip(counts) { (row(visitor, pattern, found, super::files::may_write(site))) } }
             }
         }
         (visitor.form("/ignore", &fields))
@@ -79,7 +79,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
     })
 }
 
-fn row(visitor: &Visitor, pattern: &v1::IgnorePattern, found: Matches) -> Markup {
+fn row(visitor: &Visitor, pattern: &v1::IgnorePattern, found: Matches, may_write: bool) -> Markup {
     let is_group = pattern.source() == IgnoreSource::Group;
     let text = escape_line(pattern.text.as_bytes());
     let action = link("/ignore/remove", "pattern", pattern.text.as_bytes());
@@ -91,7 +91,7 @@ fn row(visitor: &Visitor, pattern: &v1::IgnorePattern, found: Matches) -> Markup
             td.right {
                 @if pattern.source() == IgnoreSource::Configuration {
                     span.faint { "configured" }
-                } @else {
+                } @else if may_write || !is_group {
                     a.button.quiet href=(visitor.at(&action)) aria-label={ "Remove " (text) } { "Remove\u{2026}" }
                 }
             }

@@ -76,12 +76,26 @@ pub(super) async fn accept(
     form: &Query,
 ) -> Result<Reply, Refusal> {
     let offer = find(list, query)?;
-    let name = offer.name.clone();
-    let ticket = folders
-        .service()?
-        .get_offer(Request::new(v1::GetOfferRequest { name }))
-        .await?;
-    let added = adding::add(folders, list, visitor, form, Some(ticket.into_inner().ticket)).await;
+    let current = async || {
+        let request = Request::new(v1::GetOfferRequest {
+            name: offer.name.clone(),
+        });
+        Ok::<_, Status>(folders.service()?.get_offer(request).await?.into_inner().ticket)
+    };
+    let ticket = current().await?;
+    let added = adding::add(folders, list, visitor, form, Some(ticket.clone())).await;
+    // A new offer may have replaced it meanwhile.
+    if added
+        .as_ref()
+        .is_err_and(|error| error.message().contains("was revoked"))
+        && current().await? == ticket
+    {
+        decline(folders, list, query).await?;
+        return Ok(Reply::Done {
+            back: DASHBOARD.to_owned(),
+            notice: ui::warning(&format!("{} has withdrawn this offer.", sender(offer))),
+        });
+    }
     Ok(added.unwrap_or_else(|error| form_view(offer, visitor, form, Some(&error))))
 }
 

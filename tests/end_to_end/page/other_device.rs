@@ -44,6 +44,18 @@ fn only_edited_roles_change_and_a_removal_covers_the_ticked_folders() -> Result<
             "{page}"
         );
     }
+    let bens = Browser::open(ben)?;
+    let accept = between(&bens.get("/folders")?, "/folders/accept?", "\"")?.replace("&amp;", "&");
+    bens.send(
+        &format!("/folders/accept?{accept}"),
+        &format!("path={}", text(&dir(ben, "refused"))),
+    )?;
+    let page = bens.get("/folders")?;
+    ensure!(
+        page.contains("has withdrawn") && !page.contains("offers this folder"),
+        "{page}"
+    );
+
     let outdated = browser.get(&url)?;
     anna.ctl_ok([
         "--folder", "folder", "member", "role", "ben", "admin", "--scope", "docs",

@@ -64,7 +64,7 @@ fn row(page: &Page<'_>, share: &Share<'_>, entered: Option<&Query>) -> Markup {
                 }
             } @else if offer.is_some() {
                 "It has not accepted yet. Choose Not shared to withdraw the offer."
-            } @else if share.may_manage() { "Choose a role to offer it. It is shared once that device accepts." }
+            } @else if share.may_manage() { "Choose a role to offer it. The device must be connected, and has a week to accept." }
         }
     }
 }
