@@ -75,6 +75,7 @@ pub(crate) struct Device {
     /// By state directory, so that the totals outlive a folder's restart or move.
     traffic: Mutex<BTreeMap<PathBuf, Traffic>>,
     offers: mpsc::Sender<ReceivedOffer>,
+    outbox: sharing::outbox::Outbox,
     metrics: Option<Exporter>,
     /// Whether this is the daemon program, which serves sockets and reports to systemd.
     is_service: bool,
@@ -127,6 +128,7 @@ impl Device {
             registry: Mutex::new(registry),
             changing: tokio::sync::Mutex::default(),
             offers,
+            outbox: sharing::outbox::Outbox::default(),
             is_service,
             runtime: tokio::runtime::Handle::current(),
             stopping: watch::Sender::new(false),
@@ -146,6 +148,7 @@ impl Device {
             folder.start(&device, rebind, is_alone)?;
         }
         tokio::spawn(sharing::keep_offers(Arc::downgrade(&device), received));
+        tokio::spawn(sharing::outbox::run(Arc::downgrade(&device)));
         Ok(device)
     }
 

@@ -50,7 +50,8 @@ pub(super) const PAUSED_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-syn
 /// The same for a folder that needs its user before it can apply all changes.
 pub(super) const BLOCKED_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/blocked/1");
 /// Offers of other folders; members only.
-pub(super) const OFFER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/1");
+pub(super) const OFFER_PROTOCOL: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/2");
+pub(super) const OFFER_PROTOCOL_V1: StreamProtocol = StreamProtocol::new("/p2p-sync/offer/1");
 
 /// How long a peer may take over a request; one about the ledger may take longer while its bytes move, see `codec`.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);

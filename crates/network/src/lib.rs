@@ -4,7 +4,7 @@
 //! TCP, TLS and yamux; mDNS finds devices on the local network, addresses given by hand reach the rest, and
 //! members share the addresses of members. The protocols: `/p2p-sync/ledger/1` (requests about
 //! the ledger), `/p2p-sync/content/1` (streams of chunks), `/p2p-sync/delta/1` (what changed in a content),
-//! `/p2p-sync/addresses/1`, `/p2p-sync/offer/1`, `/p2p-sync/summary/1` and gossip (hints of new events) are for members only:
+//! `/p2p-sync/addresses/1`, `/p2p-sync/offer`, `/p2p-sync/summary/1` and gossip (hints of new events) are for members only:
 //! they are not offered to other peers (`gate`).
 //! `/p2p-sync/join/1` is open to all, within narrow limits; `/p2p-sync/lan/1` exists
 //! only if the local network is trusted. `/p2p-sync/seen/1` is offered only by relays.
@@ -93,7 +93,7 @@ pub use host::{Attachment, Host, HostConfig, HostTask};
 pub use identity::unchecked_peer_of;
 pub use identity::{IdentityError, device_of, peer_of};
 #[doc(hidden)] // Internal.
-pub use offers::{Offer, Received as ReceivedOffer};
+pub use offers::{Message as OfferMessage, Offer, Received as ReceivedOffer};
 #[doc(hidden)] // Internal.
 pub use omitted::Omitted;
 #[doc(hidden)] // Internal.

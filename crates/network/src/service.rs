@@ -32,7 +32,9 @@ use self::sharing::Sharing;
 #[doc(hidden)] // Internal.
 pub use self::summaries::Summaries;
 use self::ticks::Ticks;
-use super::behaviour::{Behaviour, CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL, build_swarm};
+use super::behaviour::{
+    Behaviour, CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL, OFFER_PROTOCOL_V1, build_swarm,
+};
 use super::book::Book;
 use super::codec::LanQuestion;
 use super::dialer::Dialer;
@@ -302,7 +304,16 @@ impl NetworkService {
         let mut acceptors = JoinSet::new();
         acceptors.spawn(accept(incoming, self.stream_queue.clone()));
         if let Some(sink) = self.offers.take() {
-            acceptors.spawn(offers::receive(accept_all(OFFER_PROTOCOL)?, sink));
+            acceptors.spawn(offers::receive(
+                accept_all(OFFER_PROTOCOL_V1)?,
+                offers::Message::from_v1,
+                sink.clone(),
+            ));
+            acceptors.spawn(offers::receive(
+                accept_all(OFFER_PROTOCOL)?,
+                offers::Message::from_v2,
+                sink,
+            ));
         }
         let (stop_host, host_stopped) = tokio::sync::oneshot::channel::<()>();
         let own_host = self.own_host.take();

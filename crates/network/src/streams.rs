@@ -10,9 +10,9 @@ use libp2p_stream::{Control, OpenStreamError};
 use p2p_sync_core::ids::DeviceId;
 use tokio::sync::{mpsc, watch};
 
-use super::behaviour::{CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL};
+use super::behaviour::{CONTENT_PROTOCOL, DELTA_PROTOCOL, OFFER_PROTOCOL, OFFER_PROTOCOL_V1};
 use super::identity::{IdentityError, peer_of};
-use super::offers::{self, Offer};
+use super::offers::{self, Message};
 
 /// Inbound streams that wait for the event loop; further ones are closed, and their peers open others.
 pub(super) const STREAM_QUEUE: usize = 32;
@@ -79,11 +79,18 @@ impl StreamOpener {
         self.open_as(device, DELTA_PROTOCOL).await
     }
 
-    /// Offers a connected member another folder, and returns when it has stored the offer.
+    /// Sends a connected member an offer or a withdrawal, and returns when it has stored it.
     #[doc(hidden)] // Internal.
-    pub async fn send_offer(&self, device: DeviceId, offer: &Offer) -> Result<(), OpenError> {
-        let stream = self.open_as(device, OFFER_PROTOCOL).await?;
-        offers::send(stream, offer).await.map_err(OpenError::Io)
+    pub async fn send_offer(&self, device: DeviceId, message: &Message) -> Result<(), OpenError> {
+        let send = |protocol, bytes: Vec<u8>| async move {
+            offers::send(self.open_as(device, protocol).await?, &bytes)
+                .await
+                .map_err(OpenError::Io)
+        };
+        match (send(OFFER_PROTOCOL, message.to_v2()).await, message.to_v1()) {
+            (Err(_), Some(bytes)) => send(OFFER_PROTOCOL_V1, bytes).await,
+            (sent, _) => sent,
+        }
     }
 
     async fn open_as(&self, device: DeviceId, protocol: StreamProtocol) -> Result<Stream, OpenError> {

@@ -395,7 +395,7 @@ async fn add_and_join(
     Ok(folder)
 }
 
-async fn set_label(
+pub(super) async fn set_label(
     folders: &Folders,
     visitor: &Visitor,
     folder: &v1::Folder,

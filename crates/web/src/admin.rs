@@ -50,7 +50,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             withheld::confirmation(site, visitor, query).await?,
         ),
         HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
-        SETTINGS => ("Settings", SETTINGS, settings::view(site, visitor).await),
+        SETTINGS => ("Settings", SETTINGS, settings::view(site, call).await),
         "/ignore/remove" => (
             "Remove an ignore rule",
             SETTINGS,
@@ -110,7 +110,7 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         withheld::KEEP => (frame::QUESTIONS, withheld::keep_private(site, query).await),
         "/ignore" => match ignoring::add(site, form).await {
             Ok(notice) => (SETTINGS, Ok(notice)),
-            Err(error) => return Ok(settings::refused(site, visitor, form, &error).await),
+            Err(error) => return Ok(settings::refused(site, call, form, &error).await),
         },
         ignoring::editor::PATH => return Ok(ignoring::editor::submit(site, visitor, form).await?),
         withheld::RELEASE => (frame::QUESTIONS, withheld::release(site, query).await),

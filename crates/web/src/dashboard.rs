@@ -92,7 +92,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .iter()
         .map(|(row, it)| attention::finding(&row.visitor, Some(&row.label), it))
         .collect();
-    items.extend(list.offers.iter().map(|offer| offers::row(visitor, offer)));
+    items.extend(list.offers.iter().map(|offer| offers::row(list, visitor, offer)));
     let any = |states: &[FolderState]| {
         rows.len() > 1
             && rows
@@ -125,7 +125,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
             @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.label), now)) }
         }
         @if !rows.is_empty() {
-            dl.stats.wide[needed == 0 && rates == (0, 0)] {
+            dl.stats.slim.wide[needed == 0 && rates == (0, 0)] {
                 (ui::stat("Devices online", &format!("{online} of {}", devices.len())))
                 (ui::stat("To download", &size(needed)))
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
@@ -230,7 +230,7 @@ impl Row<'_> {
                 details {
                     summary id={ "facts-" (self.folder.name) } {
                         @if let Some((mood, activity)) = activity { @if mood == Mood::Well { "Otherwise up to date" } @else { (activity) } " \u{b7} " }
-                        (facts::brief(self.folder, now))
+                        (facts::brief(&self.visitor, self.folder, now))
                     }
                     dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::of_folder(&self.visitor, list, self.folder, now)) }
                 }

@@ -10,58 +10,80 @@ use std::time::Duration;
 use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::words::escape;
 use tonic::Status;
 
-pub(super) use self::remote::REMOTE;
 use super::folders::{DeviceInfo, List};
 use super::frame::Reply;
 use super::guard::Refusal;
 use super::query::Query;
 use super::routes::Call;
 use super::sessions::Visitor;
+use super::sync_settings::{is_edited, remembered};
 use super::{Server, Site, adding, help, limits, settings, sync_settings, time, ui};
 
 pub(super) const DEVICE: &str = "/this-device";
-const RENAME: &str = "/this-device/rename";
+const NAME: &str = "daemon.name";
 /// How long a folder may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
     let (visitor, sites) = (&call.visitor, server.folders.running(list));
-    let outcome = match (&*call.path, &call.form) {
-        (DEVICE, None) => {
-            return Ok(Reply::view(
-                "Device settings",
-                DEVICE,
-                view(server, &sites, call).await,
-            ));
-        }
-        (network::SAVE, Some(form)) => network::save(server.folders.service()?, visitor, form).await,
-        (REMOTE, Some(form)) => match remote::save(server.folders.service()?, visitor, form).await {
-            Ok(true) if server.fixed.is_some() => {
-                return Ok(remote::signed_out(
-                    &server.folders.service()?.device_settings().await?.1,
-                ));
-            }
-            saved => saved.map(|_| "Remote access saved.".to_owned()),
+    let error = match (&*call.path, &call.form) {
+        (DEVICE, None) => None,
+        (DEVICE, Some(form)) => match save(server, list, visitor, form).await {
+            Ok(reply) => return Ok(reply),
+            Err(error) => Some(ui::failure(&error) + "\nNothing was saved."),
         },
         (sync_settings::DEFAULTS, form) => {
             return Ok(sync_settings::defaults(server.folders.service()?, visitor, form.as_ref()).await?);
         }
-        (theme::SAVE, Some(form)) => theme::save(server.folders.service()?, visitor, form).await,
-        (RENAME, Some(form)) => rename(server, list, visitor, form).await,
-        (limits::SAVE, Some(form)) => ask(sites.first().map(|site| limits::save(site, form))).await,
         _ => return Err(Refusal::not_found()),
     };
-    Ok(match outcome {
-        Ok(notice) => Reply::Done {
-            back: DEVICE.to_owned(),
-            notice,
-        },
-        Err(status) => {
-            let page = html! { (ui::notice(&ui::failure(&status))) (view(server, &sites, call).await) };
-            Reply::view("Device settings", DEVICE, page)
-        }
+    let page =
+        html! { @if let Some(error) = error { (ui::notice(&error)) } (view(server, &sites, call).await) };
+    Ok(Reply::view("Device settings", DEVICE, page))
+}
+
+/// Saves only the edited fields, so that an outdated page does not undo a later change. **An invalid one changes nothing.**
+async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
+    let (device, sites) = (server.folders.service()?, server.folders.running(list));
+    let (limits, (listen, password)) = (limits::edited(device, form)?, remote::edited(form)?);
+    let replaces_server = listen.is_some() || password.is_some();
+    let mut changes = network::edited(form);
+    let mut results = Vec::new();
+    for (is_changed, subject) in [
+        (is_edited(form, theme::KEY), "Theme"),
+        (!changes.is_empty(), "Network settings"),
+        (replaces_server, "Remote access"),
+    ] {
+        results.extend(is_changed.then(|| Ok(format!("{subject} saved."))));
+    }
+    changes.extend(listen.map(|address| (remote::LISTEN.to_owned(), address)));
+    let own = [NAME, theme::KEY].into_iter().filter(|key| is_edited(form, key));
+    changes.extend(own.map(|key| (key.to_owned(), form.text(key))));
+    if changes.get(NAME).is_some_and(String::is_empty) {
+        return Err(Status::invalid_argument("Enter a name."));
+    }
+    // Other users may change the limits, and nothing else.
+    if replaces_server || !changes.is_empty() {
+        device
+            .edit_device(adding::as_user(visitor, changes), password)
+            .await?;
+    }
+    if let Some(request) = limits {
+        results.push(ask(sites.first().map(|site| limits::set(site, request))).await);
+    }
+    if is_edited(form, NAME) {
+        results.push(rename(&sites, list, &form.text(NAME)).await);
+    }
+    let notice = ui::summary(results);
+    if replaces_server && server.fixed.is_some() {
+        return Ok(remote::signed_out(&device.device_settings().await?.1, &notice));
+    }
+    Ok(Reply::Done {
+        back: DEVICE.to_owned(),
+        notice,
     })
 }
 
@@ -84,7 +106,7 @@ pub(super) fn members(site: &Site) -> Vec<v1::Device> {
 /// A refused form is shown again with what was entered, except passwords.
 async fn view(server: &Server, sites: &[Arc<Site>], call: &Call) -> Markup {
     let visitor = &call.visitor;
-    let entered = |action: &str| call.form.as_ref().filter(|_| call.path == action);
+    let entered = call.form.as_ref();
     let mut others: Vec<_> = sites.iter().flat_map(|site| members(site)).collect();
     others.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
     others.dedup_by(|a, b| a.id == b.id);
@@ -92,76 +114,87 @@ async fn view(server: &Server, sites: &[Arc<Site>], call: &Call) -> Markup {
     let (bandwidth, status) = futures::join!(
         ask(sites
             .first()
-            .map(|site| limits::section(site, &others, visitor, entered(limits::SAVE)))),
+            .map(|site| limits::section(site, &others, visitor, entered))),
         ask(sites.first().map(|site| site.rpcs.get_status(request()))),
     );
     let status = status.map(|it| it.into_inner().status.unwrap_or_default());
     let current = async { server.folders.service()?.device_settings().await }.await;
     let network = current
         .clone()
-        .map(|(values, _)| network::section(visitor, &values, status.as_ref().ok(), entered(network::SAVE)));
+        .map(|(values, _)| network::section(&values, status.as_ref().ok(), entered));
     let info = server.folders.info();
     let defaults = html! {
         p.faint { "Old versions, locks, notifications and the other options that a new folder starts with." }
         div.acts { a.button.quiet href=(sync_settings::DEFAULTS) { "Edit defaults\u{2026}" } }
     };
     let section = |title, topic, content| settings::section(title, &help::link(visitor, topic), content);
-    html! {
-        (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {}))
-        @if let Err(refusal) = require_own_user(&adding::as_user(visitor, ()), "change anything here but the limits") {
-            (ui::notice(&ui::warning(refusal.message())))
-        }
+    let fields = html! {
         div.columns.even {
             div {
-                (section("This device", "members.md", status.map(|status| about(visitor, &status, &info))))
+                (section("This device", "members.md", status.map(|status| about(&status, &info, entered))))
                 (section("Network", "network.md", network))
                 (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }
             div {
                 (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
-                (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(visitor, &access, entered(REMOTE)))))
+                (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(&access, entered))))
             }
         }
+        div.sticky { (ui::submit("Save", DEVICE)) }
+    };
+    html! {
+        (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {}))
+        @if let Err(refusal) = require_own_user(&adding::as_user(visitor, ()), "change anything here but the limits") {
+            (ui::notice(&ui::warning(refusal.message())))
+        }
+        (visitor.form(DEVICE, &fields))
     }
 }
 
-fn about(visitor: &Visitor, status: &v1::Status, info: &DeviceInfo) -> Markup {
+fn about(status: &v1::Status, info: &DeviceInfo, entered: Option<&Query>) -> Markup {
     let device = status.device.clone().unwrap_or_default();
-    let fields = html! {
-        label for="name" { "Name" }
-        div.acts { input #name name="name" type="text" value=(device.name) required autocomplete="off"; button.quiet { "Rename" } }
-    };
+    let (name, hidden) = remembered(NAME, &device.name, entered);
     html! {
         dl.facts {
             dt { "ID" } dd { code { (device.id) } }
             dt { "Version" } dd { (status.version) }
             @if let Some(start) = info.started_at { dt { "Started" } dd { (time::recent(start.into())) } }
         }
-        (visitor.form(RENAME, &fields))
-        (theme::form(visitor, &info.theme))
+        (hidden)
+        label for=(NAME) { "Name" }
+        input id=(NAME) name=(NAME) type="text" value=(name) required autocomplete="off";
+        (theme::fields(&info.theme, entered))
     }
 }
 
-/// Sets the name for later folders, and renames the device in the running ones.
-async fn rename(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<String, Status> {
-    if form.text("name").is_empty() {
-        return Err(Status::invalid_argument("Enter a name."));
-    }
-    let change = [("daemon.name".to_owned(), form.text("name"))].into();
-    server
-        .folders
-        .service()?
-        .edit_device(adding::as_user(visitor, change), None)
-        .await?;
-    let sites = server.folders.running(list);
-    let calls = sites.iter().map(|site| ask(Some(settings::rename(site, form))));
-    let mut results = futures::future::join_all(calls).await;
-    // The last is reported, and a notice with a warning is the longest.
-    results.sort_by_key(|result| result.as_ref().ok().map(String::len));
-    match (results.iter().flatten().count(), list.folders.len()) {
-        (done @ 1.., all) if done < all => Ok(ui::warning(&format!(
+/// Renames the device in the running folders.
+async fn rename(sites: &[Arc<Site>], list: &List, name: &str) -> Result<String, Status> {
+    let calls = sites.iter().map(|site| {
+        let request = tonic::Request::new(v1::RenameDeviceRequest {
+            name: name.to_owned(),
+        });
+        ask(Some(site.rpcs.rename_device(request)))
+    });
+    let (done, all) = (
+        futures::future::join_all(calls).await.iter().flatten().count(),
+        list.folders.len(),
+    );
+    if done < all {
+        return Err(Status::aborted(format!(
             "The name changed in only {done} of {all} folders."
-        ))),
-        _ => ask(results.pop().map(std::future::ready)).await,
+        )));
     }
+    let is_taken = sites
+        .iter()
+        .flat_map(|site| members(site))
+        .any(|other| other.name.eq_ignore_ascii_case(name));
+    let note = if is_taken {
+        " Another device has the same name."
+    } else {
+        ""
+    };
+    Ok(format!(
+        "This device is now called {}.{note}",
+        escape(name.as_bytes())
+    ))
 }

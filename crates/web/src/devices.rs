@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_daemon_api::backlog::Backlog;
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1::{self, Holds};
-use p2p_sync_proto::words::{self, counted, device_text, escape, left, number, size, speed};
+use p2p_sync_proto::words::{self, counted, escape, left, number, size, speed};
 
 use super::now::Now;
 use super::sessions::Visitor;
@@ -20,6 +20,8 @@ const PAUSED_HERE: &str = "Folder paused here";
 #[derive(Debug)]
 pub(super) struct Standing {
     pub(super) device: v1::Device,
+    /// With its nickname.
+    pub(super) name: String,
     pub(super) mood: Mood,
     pub(super) state: &'static str,
     /// In how many of its folders the state holds, and their total; `None` if in all.
@@ -103,6 +105,7 @@ impl Standing {
                 .map(|it| &it.last_address)
                 .filter(|it| connected.is_none() && !it.is_empty()));
         Self {
+            name: visitor.name_of(&device),
             mood,
             state,
             extent: None,
@@ -245,7 +248,7 @@ impl Standing {
 
     /// Returns a row with all facts in view. `more` has further entries for their table.
     pub(super) fn row(&self, more: &Markup, actions: &Markup) -> Markup {
-        let title = html! { div.title { strong { (device_text(&self.device)) } (ui::badge(self.mood, &self.label())) } };
+        let title = html! { div.title { strong { (self.name) } (ui::badge(self.mood, &self.label())) } };
         ui::detailed_row(
             &ui::tile(self.mood, "device"),
             &title,
@@ -266,7 +269,7 @@ impl Standing {
         };
         ui::compact_row(
             &self.device.id,
-            &device_text(&self.device),
+            &self.name,
             &url,
             [
                 ui::tile(self.mood, "device"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, device_text, escape, escape_line, number, role, size};
+use p2p_sync_proto::words::{counted, device_text, escape, escape_line, number, role, short, size};
 
 use super::adding::MODES;
 use super::admin::{LOCKS, SETTINGS};
@@ -65,7 +65,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             dt { "Old versions" } dd { a href=(visitor.at(SETTINGS)) { "Kept for up to " (storage::period(kept.as_secs())) } }
         }
         dt { "Your role" } dd { (role(now.status.role()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
-        dt { "Shared with" } dd { (members(now)) }
+        dt { "Shared with" } dd { (members(visitor, now)) }
         @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
             dt { "Last change" } dd { (change.markup(visitor)) }
         }
@@ -76,7 +76,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
 }
 
 /// Returns the line that stands for a collapsed table.
-pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
+pub(super) fn brief(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Markup {
     let one_way = MODES
         .iter()
         .find(|(mode, ..)| *mode == listed.mode() && *mode != v1::FolderMode::SendReceive);
@@ -95,7 +95,7 @@ pub(super) fn brief(listed: &v1::Folder, now: &Now) -> Markup {
             (counted(count, "ignore rule", "ignore rules")) " \u{b7} "
         }
         @if let Some((_, mode, _)) = one_way { (mode) " \u{b7} " }
-        (members(now))
+        (members(visitor, now))
     }
 }
 
@@ -139,6 +139,7 @@ pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
                 @if let Some(addresses) = listen_addresses(status) { dt { "Listening on" } dd { (addresses) } }
                 @if let Some(start) = list.device.started_at.map(Into::into).or(status.started_at) { dt { "Started" } dd { (time::recent(start)) } }
                 dt { "Version" } dd { "p2p-sync " (status.version) }
+                @if let Some(device) = &status.device { dt { "ID" } dd { (short(&device.id)) } }
             }
         }
     }
@@ -168,7 +169,7 @@ pub(super) fn amount(files: u64, bytes: u64) -> String {
     format!("{}, {}", counted(files, "file", "files"), size(bytes))
 }
 
-fn members(now: &Now) -> String {
+fn members(visitor: &Visitor, now: &Now) -> String {
     if now.folder().state() == v1::FolderState::Failed && now.progress.devices.is_empty() {
         return "Members are shown once sync resumes".to_owned();
     }
@@ -185,7 +186,11 @@ fn members(now: &Now) -> String {
         };
         (
             is_away,
-            it.device.as_ref().map(device_text).unwrap_or_default() + note,
+            it.device
+                .as_ref()
+                .map(|device| visitor.name_of(device))
+                .unwrap_or_default()
+                + note,
         )
     };
     let mut names: Vec<_> = now.progress.devices.iter().map(name).collect();

@@ -1,6 +1,6 @@
 //! The folders that the web UI serves. They are looked up for each request, so changes need no new session.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -61,6 +61,16 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Returns the name for a new folder with this label: the label itself if that is a valid name, or empty.
     fn name_for(&self, label: &str) -> Result<String, Status>;
 
+    /// Like `ShareFolder`, but queues the offer for an offline or paused device, and returns whether it did.
+    async fn offer(&self, request: v1::ShareFolderRequest)
+    -> Result<(v1::ShareFolderResponse, bool), Status>;
+
+    /// An empty nickname removes it.
+    fn set_nickname(&self, device: &str, nickname: &str) -> Result<(), Status>;
+
+    /// Checks the syntax of a bandwidth limit.
+    fn check_limit(&self, rule: &str) -> Result<(), String>;
+
     /// Returns `None` while the daemon stops. Never waits.
     fn info(&self) -> Option<DeviceInfo>;
 
@@ -77,6 +87,12 @@ pub struct DeviceInfo {
     pub retention: BTreeMap<String, Duration>,
     /// The id of the device that each offer went to, by the key of its invite.
     pub offered_to: BTreeMap<String, String>,
+    /// The keys of those that have not been delivered.
+    pub queued: BTreeSet<String>,
+    /// The label and role of each received offer, by its name; empty if the sender states none.
+    pub offers: BTreeMap<String, (String, String)>,
+    /// By device id.
+    pub nicknames: BTreeMap<String, String>,
     /// `light`, `dark`, or empty to follow the browser.
     pub theme: String,
     pub started_at: Option<SystemTime>,

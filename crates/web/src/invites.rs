@@ -139,7 +139,10 @@ pub(super) fn request(form: &Query) -> Request<v1::CreateInviteRequest> {
 /// Creates an invite, and shows its ticket this once.
 pub(super) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
     let invite = site.rpcs.create_invite(request(form)).await?.into_inner();
-    let back = html! { div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } } };
+    let back = html! {
+        (super::new_device::arrival::watch(std::iter::once(&*invite.key)))
+        div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } }
+    };
     show(&invite, &back)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, escape, short};
+use p2p_sync_proto::words::{escape, short};
 use tonic::{Request, Status};
 
 use super::admin::{MEMBERS, SETTINGS};
@@ -106,20 +106,20 @@ impl Subject<'_> {
             .iter()
             .flat_map(|folder| members(self.folders, folder));
         let candidates: BTreeMap<String, v1::Device> = known
-            .filter(|(id, peer)| !own.contains_key(id) && peer.state() == v1::PeerState::Connected)
+            .filter(|(id, _)| !own.contains_key(id))
             .filter_map(|(id, peer)| Some((id, peer.device?)))
             .collect();
         let back = self.visitor.at(MEMBERS);
         let is_send_only = self.folder.mode() == v1::FolderMode::SendOnly;
         html! {
             @if candidates.is_empty() {
-                p { "All connected members of your other folders already have this one. Any other device needs an invite." }
+                p { "All members of your other folders already have this one. Any other device needs an invite." }
                 div.acts { a.button href=(back) { "Back to members" } }
             } @else {
-                p { "The device gets an offer on its dashboard, and has a week to accept it." }
+                p { "The device gets an offer on its dashboard, now or when it connects. The offer lasts a week." }
                 label for="device" { "Device" }
                 select id="device" name="device" {
-                    @for (id, device) in &candidates { option value=(id) { (device_text(device)) " (" (short(id)) ")" } }
+                    @for (id, device) in &candidates { option value=(id) { (self.visitor.name_of(device)) " (" (short(id)) ")" } }
                 }
                 (invites::roles("role", if is_send_only { v1::Role::Viewer } else { v1::Role::Editor }))
                 (ui::submit("Share", &back))
@@ -192,6 +192,18 @@ impl Subject<'_> {
             .service()?
             .move_folder(adding::as_user(self.visitor, request))
             .await?;
+        // A label that came from the directory's name stays.
+        let name = &self.folder.name;
+        if let Some(label) = self
+            .list
+            .device
+            .labels
+            .get(name)
+            .filter(|it| self.folders.info().labels.get(name) != Some(it))
+        {
+            let _moved_anyway =
+                adding::set_label(self.folders, self.visitor, self.folder, label.clone()).await;
+        }
         let path = moved.into_inner().folder.unwrap_or_default().path;
         Ok(Reply::Done {
             back: self.visitor.at("/"),

@@ -5,11 +5,12 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, listed};
 use tonic::{Request, Status};
 
+use super::folders::FolderSource;
 use super::query::Query;
 use super::sessions::Visitor;
+use super::sync_settings::{is_edited, remembered};
 use super::{Site, other_device};
 
-pub(super) const SAVE: &str = "/this-device/limits";
 /// The rule for no limit, which the form shows as an empty field.
 const NONE: &str = "none";
 
@@ -29,9 +30,10 @@ fn rule(limit: Option<&v1::SpeedLimit>) -> &str {
 fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered: Option<&Query>) -> Markup {
     html! {
         @for ((name, label), limit) in ["download", "upload"].into_iter().zip(labels).zip(limits) {
-            @let value = entered.map_or_else(|| rule(limit.as_ref()).to_owned(), |form| form.text(name));
+            @let (value, hidden) = remembered(name, Some(rule(limit.as_ref())).filter(|it| *it != NONE).unwrap_or_default(), entered);
+            (hidden)
             label for=(name) { (label) }
-            input id=(name) name=(name) type="text" value=[Some(value).filter(|rule| rule != NONE)]
+            input id=(name) name=(name) type="text" value=(value)
                 placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
         }
         p.hint id="limit-hint" { "A rate such as " code { "5MB/s" } ", or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
@@ -46,21 +48,22 @@ pub(super) async fn section(
 ) -> Result<Markup, Status> {
     let limits = current(site).await?;
     let all = limits.all.unwrap_or_default();
+    let (exempt, hidden) = remembered("exempt", if limits.exempt_lan { "1" } else { "" }, entered);
     let fields = html! {
+        (hidden)
         (rate_fields(["Download", "Upload"], &[all.download, all.upload], entered))
         label.check {
-            input type="checkbox" name="exempt" value="1" checked[entered.map_or(limits.exempt_lan, |form| form.get("exempt").is_some())];
+            input type="checkbox" name="exempt" value="1" checked[exempt == "1"];
             "Do not limit devices on the local network"
         }
-        button { "Save limits" }
     };
     let others = limits.each.iter().chain(&limits.devices);
     let name =
         |device: &v1::Device| device_text(members.iter().find(|it| it.id == device.id).unwrap_or(device));
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
-        (visitor.form(SAVE, &fields))
-        @if !members.is_empty() { p { "Limit one device:" @for device in members { " " a.together href=(other_device::url(device)) { (device_text(device)) } } }
+        (fields)
+        @if !members.is_empty() { p { "Limit one device:" @for device in members { " " a.together href=(other_device::url(device)) { (visitor.name_of(device)) } } }
         }
         @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
             p.hint {
@@ -71,20 +74,43 @@ pub(super) async fn section(
     })
 }
 
-/// Returns `None` for an unchanged value, so that it keeps following the configuration.
-fn changed(form: &Query, name: &str, limit: Option<&v1::SpeedLimit>) -> Result<Option<String>, Status> {
-    let text = match &*form.text(name) {
-        "0" => {
-            return Err(Status::invalid_argument(
-                "For no limit, leave the field empty. To stop transfers, use Pause.",
-            ));
-        }
-        "" => NONE.to_owned(),
-        text => text.to_owned(),
-    };
-    Ok(Some(text).filter(|text| text != rule(limit)))
+fn entered_rule(form: &Query, name: &str) -> Result<String, Status> {
+    match &*form.text(name) {
+        "0" => Err(Status::invalid_argument(
+            "For no limit, leave the field empty. To stop transfers, use Pause.",
+        )),
+        "" => Ok(NONE.to_owned()),
+        text => Ok(text.to_owned()),
+    }
 }
 
+/// Returns `None` for an unchanged value, so that it keeps following the configuration.
+fn changed(form: &Query, name: &str, limit: Option<&v1::SpeedLimit>) -> Result<Option<String>, Status> {
+    Ok(Some(entered_rule(form, name)?).filter(|text| text != rule(limit)))
+}
+
+/// Checks the edited limits, and returns their request; `None` if there are none.
+pub(super) fn edited(
+    device: &dyn FolderSource,
+    form: &Query,
+) -> Result<Option<v1::SetLimitsRequest>, Status> {
+    let checked = |name| {
+        let text = entered_rule(form, name)?;
+        device
+            .check_limit(&text)
+            .map_err(|why| Status::invalid_argument(format!("Check the {name} limit: {why}")))?;
+        Ok::<_, Status>(is_edited(form, name).then_some(text))
+    };
+    let request = v1::SetLimitsRequest {
+        download: checked("download")?,
+        upload: checked("upload")?,
+        exempt_lan: is_edited(form, "exempt").then(|| form.get("exempt").is_some()),
+        ..Default::default()
+    };
+    Ok(Some(request).filter(|it| *it != v1::SetLimitsRequest::default()))
+}
+
+/// Serves `/limits` of earlier releases, whose form has no original values.
 pub(super) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
     let limits = current(site).await?;
     let all = limits.all.unwrap_or_default();
@@ -94,6 +120,10 @@ pub(super) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
         exempt_lan: Some(form.get("exempt").is_some()).filter(|exempt| *exempt != limits.exempt_lan),
         ..Default::default()
     };
+    set(site, request).await
+}
+
+pub(super) async fn set(site: &Site, request: v1::SetLimitsRequest) -> Result<String, Status> {
     site.rpcs.set_limits(Request::new(request)).await?;
     Ok("Bandwidth limits saved.".to_owned())
 }
@@ -120,22 +150,6 @@ pub(super) async fn device_fields(site: &Site, id: &str, entered: Option<&Query>
         }
         (rate_fields(["Download from it", "Upload to it"], &of_device(&limits, id), entered))
     })
-}
-
-/// Returns a notice if a limit changed.
-pub(super) async fn save_for_device(site: &Site, id: &str, form: &Query) -> Result<Option<String>, Status> {
-    let [download, upload] = of_device(&current(site).await?, id);
-    let request = v1::SetLimitsRequest {
-        device: id.to_owned(),
-        upload: changed(form, "upload", upload.as_ref())?,
-        download: changed(form, "download", download.as_ref())?,
-        ..Default::default()
-    };
-    if form.get("upload").is_none() || (request.upload.is_none() && request.download.is_none()) {
-        return Ok(None);
-    }
-    site.rpcs.set_limits(Request::new(request)).await?;
-    Ok(Some("Bandwidth limits saved.".to_owned()))
 }
 
 /// Returns a text such as `download 2MB/s`; `None` if the device has no limit of its own.

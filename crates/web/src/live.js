@@ -73,7 +73,7 @@
         const layout = answer.headers.get("p2p-sync-layout");
         if (isLeaving()) {
           // The next page is on its way.
-        } else if (layout !== null && layout !== document.body.dataset.layout) {
+        } else if (layout !== null && layout !== document.body.dataset.layout && !live.hasAttribute("data-no-reload")) {
           // A folder or an offer was added or removed.
           location.reload();
           return;
@@ -116,6 +116,13 @@
     }
   });
 })();
+
+// A browser cannot point at an invalid field in a collapsed group.
+document.addEventListener(
+  "invalid",
+  ({ target }) => target instanceof Element && target.closest("details")?.setAttribute("open", ""),
+  true,
+);
 
 // Marks a form as busy while its action runs. Joining or locking can take many seconds.
 (() => {

@@ -1,11 +1,13 @@
 //! Shares several folders with one device: by a [`bundle`] of invites if it is new, and by offers otherwise.
 
+pub(super) mod arrival;
+
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape, role, short};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::dashboard::DASHBOARD;
 use super::folders::{Folders, List};
@@ -45,7 +47,7 @@ pub(super) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, fo
             Err(status) => error = Some(status),
         }
     }
-    let fields = fields(folders, list, form.unwrap_or(&Query::default()));
+    let fields = fields(folders, list, visitor, form.unwrap_or(&Query::default()));
     Reply::view(
         TITLE,
         DASHBOARD,
@@ -63,7 +65,7 @@ fn is_ticked(form: &Query, folder: &v1::Folder) -> bool {
     form.all("share").any(|name| name == folder.name.as_bytes())
 }
 
-fn fields(folders: &Folders, list: &List, entered: &Query) -> Markup {
+fn fields(folders: &Folders, list: &List, visitor: &Visitor, entered: &Query) -> Markup {
     let members = list
         .folders
         .iter()
@@ -80,10 +82,10 @@ fn fields(folders: &Folders, list: &List, entered: &Query) -> Markup {
             select id="device" name="device" {
                 option value="" { "A new device" }
                 @for (id, device) in &known {
-                    option value=(id) selected[entered.text("device") == *id] { (device_text(device)) " (" (short(id)) ")" }
+                    option value=(id) selected[entered.text("device") == *id] { (visitor.name_of(device)) " (" (short(id)) ")" }
                 }
             }
-            p.hint { "A new device gets one invite for all folders. A known one gets offers on its dashboard, for a week." }
+            p.hint { "A new device gets one invite for all folders. A known one gets offers on its dashboard, now or when it connects within a week." }
         }
         fieldset {
             legend { "Folders to share" }
@@ -134,6 +136,7 @@ async fn invite(
     let footer = html! {
         p { "It is for " strong { (labels.join(", ")) } "." }
         @if !failures.is_empty() { (ui::notice(&ui::failure(&failure))) }
+        (arrival::watch(created.iter().map(|(_, invite)| &*invite.key)))
         div.acts { a.button.quiet href=(DASHBOARD) { "Back to the dashboard" } }
     };
     Ok(Reply::view(TITLE, DASHBOARD, invites::show(&shown, &footer)?))
@@ -181,26 +184,21 @@ pub(super) async fn offer_one(
     folder: &v1::Folder,
     form: &Query,
 ) -> Result<String, Status> {
-    let request = Request::new(v1::ShareFolderRequest {
+    let request = v1::ShareFolderRequest {
         name: folder.name.clone(),
         device: form.text("device"),
         role: invites::role_of(form),
-    });
-    let shared = folders
-        .service()?
-        .share_folder(request)
-        .await
-        .map_err(|error| {
-            let [name, label] = [&folder.name, &list.label(folder)].map(|it| format!("Cannot share {it} "));
-            let why = error
-                .message()
-                .split(" a ticket instead: ")
-                .next()
-                .unwrap_or_default();
-            let remedy = if why == error.message() { "" } else { " an invite." };
-            Status::new(error.code(), why.replacen(&name, &label, 1) + remedy)
-        })?
-        .into_inner();
+    };
+    let (shared, is_queued) = folders.service()?.offer(request).await.map_err(|error| {
+        let [name, label] = [&folder.name, &list.label(folder)].map(|it| format!("Cannot share {it} "));
+        let why = error
+            .message()
+            .split(" a ticket instead: ")
+            .next()
+            .unwrap_or_default();
+        let remedy = if why == error.message() { "" } else { " an invite." };
+        Status::new(error.code(), why.replacen(&name, &label, 1) + remedy)
+    })?;
     withdraw(
         folders,
         list,
@@ -210,7 +208,15 @@ pub(super) async fn offer_one(
     .await?;
     let role = role(shared.role()).unwrap_or("member");
     let device = device_text(&shared.device.unwrap_or_default());
-    Ok(format!("Offered {} to {device} as {role}.", list.label(folder)))
+    let when = if is_queued {
+        " It gets the offer when it connects within a week."
+    } else {
+        ""
+    };
+    Ok(format!(
+        "Offered {} to {device} as {role}.{when}",
+        list.label(folder)
+    ))
 }
 
 /// Revokes the offers of a folder that a device got before this request.

@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, short};
+use p2p_sync_proto::words::{device_text, escape, short};
 use tonic::{Request, Status};
 
 use super::adding;
@@ -33,7 +33,7 @@ fn find<'a>(list: &'a List, query: &Query) -> Result<&'a v1::Offer, Refusal> {
     let mut offers = list.offers.iter();
     let found =
         offers.find(|offer| offer.name == name && offer.device.iter().any(|sender| sender.id == from));
-    let why = "This offer was already accepted or declined, or has expired.";
+    let why = "This offer was already accepted or declined, was withdrawn, or has expired.";
     found.ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, why))
 }
 
@@ -42,9 +42,25 @@ fn sender(offer: &v1::Offer) -> String {
     format!("{} ({})", device_text(&device), short(&device.id))
 }
 
+fn label<'a>(list: &'a List, offer: &'a v1::Offer) -> &'a str {
+    let stated = list.device.offers.get(&offer.name).map(|(label, _)| label.trim());
+    stated.filter(|label| !label.is_empty()).unwrap_or(&offer.name)
+}
+
+fn terms(list: &List, offer: &v1::Offer) -> Markup {
+    let role = list
+        .device
+        .offers
+        .get(&offer.name)
+        .map(|(_, role)| role)
+        .filter(|role| !role.is_empty());
+    html! { (sender(offer)) " offers this folder" @if let Some(role) = role { ", with the role " (role) } "." }
+}
+
 /// Returns an offer's row on the dashboard.
-pub(super) fn row(visitor: &Visitor, offer: &v1::Offer) -> Markup {
-    let content = html! { strong { (offer.name) } p.text { (sender(offer)) " offers this folder." } };
+pub(super) fn row(list: &List, visitor: &Visitor, offer: &v1::Offer) -> Markup {
+    let content =
+        html! { strong { (escape(label(list, offer).as_bytes())) } p.text { (terms(list, offer)) } };
     let actions = html! {
         (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Decline" } }))
         a.button href=(address(ACCEPT, offer)) { "Accept\u{2026}" }
@@ -53,18 +69,36 @@ pub(super) fn row(visitor: &Visitor, offer: &v1::Offer) -> Markup {
 }
 
 pub(super) fn page(list: &List, visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
-    Ok(form_view(find(list, query)?, visitor, &Query::default(), None))
+    let offer = find(list, query)?;
+    let label = label(list, offer);
+    let is_taken = list.device.labels.iter().any(|(name, other)| {
+        [name, other]
+            .iter()
+            .any(|it| it.to_lowercase() == label.to_lowercase())
+    });
+    let entered = Query::default().with("name", if is_taken { "" } else { label });
+    Ok(form_view(list, offer, visitor, &entered, None))
 }
 
 /// No directory is suggested: the sender chooses the offer's name, and could pick that of a private directory.
-fn form_view(offer: &v1::Offer, visitor: &Visitor, entered: &Query, error: Option<&Status>) -> Reply {
+fn form_view(
+    list: &List,
+    offer: &v1::Offer,
+    visitor: &Visitor,
+    entered: &Query,
+    error: Option<&Status>,
+) -> Reply {
     let fields = html! {
-        p { "Offered by " (sender(offer)) "." }
+        p { (terms(list, offer)) }
         (adding::fields(entered, true))
         (ui::submit("Accept", DASHBOARD))
     };
     let form = visitor.form(&address(ACCEPT, offer), &fields);
-    let view = ui::dialog(&format!("Accept {}", offer.name), error, &form);
+    let view = ui::dialog(
+        &format!("Accept {}", escape(label(list, offer).as_bytes())),
+        error,
+        &form,
+    );
     Reply::view("Accept a folder", DASHBOARD, view)
 }
 
@@ -84,24 +118,28 @@ pub(super) async fn accept(
     };
     let ticket = current().await?;
     let added = adding::add(folders, list, visitor, form, Some(ticket.clone())).await;
-    // A new offer may have replaced it meanwhile.
     if added
         .as_ref()
         .is_err_and(|error| error.message().contains("was revoked"))
-        && current().await? == ticket
     {
-        decline(folders, list, query).await?;
+        // A new offer may have replaced it meanwhile.
+        if current().await.is_ok_and(|now| now == ticket) {
+            decline(folders, list, query).await?;
+        }
         return Ok(Reply::Done {
             back: DASHBOARD.to_owned(),
             notice: ui::warning(&format!("{} has withdrawn this offer.", sender(offer))),
         });
     }
-    Ok(added.unwrap_or_else(|error| form_view(offer, visitor, form, Some(&error))))
+    Ok(added.unwrap_or_else(|error| form_view(list, offer, visitor, form, Some(&error))))
 }
 
 pub(super) async fn decline(folders: &Folders, list: &List, query: &Query) -> Result<Reply, Refusal> {
-    let name = find(list, query)?.name.clone();
-    let notice = format!("Declined {name}.");
+    let offer = find(list, query)?;
+    let (name, notice) = (
+        offer.name.clone(),
+        format!("Declined {}.", escape(label(list, offer).as_bytes())),
+    );
     let request = Request::new(v1::DeclineOfferRequest { name });
     folders.service()?.decline_offer(request).await?;
     let back = DASHBOARD.to_owned();

@@ -1,13 +1,14 @@
 //! Another device's page: its state, and its roles, addresses and limits in all folders.
 
 mod addresses;
+mod nickname;
 mod roles;
 
 use std::sync::Arc;
 
 use maud::html;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::device_text;
+
 use tonic::Status;
 
 use super::dashboard::{self, DASHBOARD};
@@ -142,24 +143,30 @@ impl<'a> Page<'a> {
 
     /// A mistyped address or limit fails before anything changes. Addresses come last, because they restart the folders.
     async fn save(&self, form: &Query) -> Result<String, Status> {
-        let addresses = addresses::edited(self, form)?;
-        let limits = ask(self
-            .site()
-            .map(|site| limits::save_for_device(site, &self.device.id, form)))
-        .await?;
+        let (addresses, nickname) = (addresses::edited(self, form)?, nickname::edited(form)?);
+        let limits = limits::edited(self.folders.service()?, form)?;
         let mut results = roles::save(self, form).await;
-        results.extend(limits.map(Ok));
+        if let Some(mut request) = limits {
+            request.device.clone_from(&self.device.id);
+            results.push(ask(self.site().map(|site| limits::set(site, request))).await);
+        }
+        if let Some(nickname) = nickname {
+            let saved = self.folders.service()?.set_nickname(&self.device.id, &nickname);
+            results.push(saved.map(|()| "Nickname saved.".to_owned()));
+        }
         if let Some(wanted) = addresses {
             results.push(addresses::save(self, &wanted).await);
         }
-        Ok(summary(results))
+        Ok(ui::summary(results))
     }
 
     async fn view(&self, entered: Option<&Query>, error: Option<&Status>) -> Reply {
-        let (id, name) = (&self.device.id, device_text(&self.device));
+        let (id, name) = (&self.device.id, self.visitor.name_of(&self.device));
         let limits = ask(self.site().map(|site| limits::device_fields(site, id, entered))).await;
         let state = dashboard::device(self.folders, self.list, self.visitor, id).await;
         let fields = html! {
+            (nickname::fields(self, entered))
+            h2.group { "Folders and roles" }
             (roles::fields(self, entered))
             @for (title, fields) in [("Connection", addresses::fields(self, entered)), ("Bandwidth limits", limits)] {
                 h2.group { (title) }
@@ -173,9 +180,9 @@ impl<'a> Page<'a> {
         };
         let view = html! {
             @if let Some(error) = error { (ui::notice(&(ui::failure(error) + "\nNothing was saved."))) }
-            (ui::heading(&name, "What you share with it, and how you connect. Its name is set on that device.", &remove))
+            (ui::heading(&name, "What you share with it, and how you connect.", &remove))
             div.columns.even {
-                (settings::section("Folders and roles", &help::link(self.visitor, "web-ui.md#other-devices"), Ok(form)))
+                (settings::section("Settings", &help::link(self.visitor, "web-ui.md#other-devices"), Ok(form)))
                 div data-live=(self.link(LIVE)) { (state) }
             }
         };
@@ -190,19 +197,5 @@ impl Share<'_> {
 
     fn may_manage(&self) -> bool {
         members::may_manage(self.own_role, &self.member.clone().unwrap_or_default())
-    }
-}
-
-fn summary(results: Vec<Result<String, Status>>) -> String {
-    let failed = results.iter().filter(|it| it.is_err()).count();
-    let lines: Vec<_> = results
-        .into_iter()
-        .map(|it| it.unwrap_or_else(|error| error.message().to_owned()))
-        .collect();
-    match failed {
-        _ if lines.is_empty() => "Nothing was changed.".to_owned(),
-        0 => lines.join("\n"),
-        _ if failed < lines.len() => ui::warning(&lines.join("\n")),
-        _ => ui::failure(&Status::aborted(lines.join("\n"))),
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     }
     // With several folders, the dashboard has them.
     let offered = list.offers.iter().filter(|_| list.is_single());
-    rows.extend(offered.map(|offer| offers::row(&visitor.outside(), offer)));
+    rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
             @if !folder.failure.contains(super::lifecycle::RESTORED) { (controls::buttons(visitor, folder.state(), None)) }

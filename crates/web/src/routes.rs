@@ -29,7 +29,10 @@ use super::login::{self, LOGIN};
 use super::query::{Query, link};
 use super::server::Peer;
 use super::sessions::Visitor;
-use super::{Server, adding, bundle, device, help, new_device, offers, origin, other_device, pausing, views};
+use super::{
+    Server, adding, bundle, device, help, new_device, offers, origin, other_device, pausing, sync_settings,
+    views,
+};
 use crate::config::Origin;
 
 const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
@@ -50,6 +53,8 @@ pub(super) struct Call {
     /// The verified form of a POST.
     pub(super) form: Option<Query>,
     pub(super) transfer: Transfer,
+    /// The folder's options, if the answer may be its Settings view.
+    pub(super) settings: Option<sync_settings::Values>,
 }
 
 pub(super) async fn answer(
@@ -124,17 +129,22 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
             return login::signed_out(server, &head.headers, &origin);
         }
         (None, LOGIN, None) => return to("/"),
-        (None, device::REMOTE, Some(_)) => peer.signed_in.spare(),
+        (None, device::DEVICE, Some(_)) => peer.signed_in.spare(),
         _ => {}
     }
+    let list = server.folders.list().await?;
     let call = Call {
-        visitor,
+        visitor: Visitor {
+            nicknames: list.device.nicknames.clone(),
+            ..visitor
+        },
+        settings: None,
         path: path.to_owned(),
         query,
         form,
         transfer: Transfer::new(&head.headers, file),
     };
-    let list = server.folders.list().await?;
+
     let answer = match name {
         Some(_) => of_folder(server, &list, name, call).await,
         None => of_device(server, &list, call).await,
@@ -204,6 +214,9 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?
         }
         (offers::DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
+        (new_device::arrival::LIVE, None) => {
+            new_device::arrival::update(&server.folders, list, &call.query).await
+        }
         (new_device::PATH, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
         (adding::JOIN, Some(form)) if bundle::is_in(form) => {
             bundle::answer(&server.folders, list, visitor, form).await
@@ -251,6 +264,9 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         folder,
         visitor: &visitor,
     };
+    if matches!(&*call.path, super::admin::SETTINGS | "/ignore") {
+        call.settings = sync_settings::current(&subject).ok();
+    }
     let reply = subject.answer(&call.path, call.form.as_ref()).await;
     let reply = match reply.or_else(|| help::page(&call.path, &call.query)) {
         Some(reply) => reply,

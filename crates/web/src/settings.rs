@@ -12,16 +12,17 @@ use super::device::DEVICE;
 use super::frame::Reply;
 use super::lifecycle::{MOVE, REMOVE};
 use super::query::Query;
+use super::routes::Call;
 use super::sessions::Visitor;
 use super::{Site, help, ignoring, lock_settings, storage, sync_settings, ui};
 
-pub(super) async fn view(site: &Site, visitor: &Visitor) -> Markup {
-    filled(site, visitor, &Query::default()).await
+pub(super) async fn view(site: &Site, call: &Call) -> Markup {
+    filled(site, call, &Query::default()).await
 }
 
 /// Shows the page again with the ignore rule that was refused.
-pub(super) async fn refused(site: &Site, visitor: &Visitor, entered: &Query, error: &Status) -> Reply {
-    let view = filled(site, visitor, entered).await;
+pub(super) async fn refused(site: &Site, call: &Call, entered: &Query, error: &Status) -> Reply {
+    let view = filled(site, call, entered).await;
     Reply::view(
         "Settings",
         SETTINGS,
@@ -29,8 +30,8 @@ pub(super) async fn refused(site: &Site, visitor: &Visitor, entered: &Query, err
     )
 }
 
-async fn filled(site: &Site, visitor: &Visitor, entered: &Query) -> Markup {
-    let status = site.rpcs.last_status();
+async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
+    let (visitor, status) = (&call.visitor, site.rpcs.last_status());
     let (rules, versions) = futures::join!(
         ignoring::section(site, visitor, entered),
         storage::section(site, visitor),
@@ -42,13 +43,16 @@ async fn filled(site: &Site, visitor: &Visitor, entered: &Query) -> Markup {
         }))
         div.columns.even {
             div {
+                @if let Some(current) = &call.settings {
+                    (section("Options", "web-ui.md#folder-settings", Ok(sync_settings::embedded(visitor, current))))
+                }
                 (section("Folder", "folders.md", Ok(folder(visitor, &status))))
-                (section("Ignore rules", "ignoring.md", rules))
                 (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
             }
             div {
-                (section("Old versions", "versions.md#retention", versions))
+                (section("Ignore rules", "ignoring.md", rules))
                 (section("Locking", "web-ui.md#locks", lock_settings::section(site, visitor).await))
+                (section("Space used by old versions", "versions.md#retention", versions))
                 (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
@@ -97,7 +101,6 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
     html! {
         p { @if let Some(folder) = &status.folder { (escape(&folder.path)) } }
         div.acts {
-            a.button href=(visitor.at(sync_settings::EDIT)) { "Label, direction and options\u{2026}" }
             a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
             @if status.peers.is_some_and(|peers| peers.total > 0) {
                 a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave folder\u{2026}" }

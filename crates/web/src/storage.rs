@@ -37,7 +37,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
             @else { "Replaced and deleted files" }
             " are kept for " (kept)
             ", in up to " (size(usage.max_bytes)) ". "
-            a href=(visitor.at(super::sync_settings::EDIT)) { "Change" }
+            a href="#versions.keep" { "Change" }
         }
         table {
             thead { tr { th { "Kind" } th.right { "Versions" } th.right { "Size" } } }

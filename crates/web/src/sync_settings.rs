@@ -23,11 +23,24 @@ use super::{adding, help, ui};
 pub(super) const EDIT: &str = "/settings/sync";
 pub(super) const DEFAULTS: &str = "/this-device/defaults";
 
-type Values = BTreeMap<String, String>;
+pub(super) type Values = BTreeMap<String, String>;
 
 /// Returns the field that holds the value which the form first showed.
 pub(super) fn original(key: &str) -> String {
     format!("was.{key}")
+}
+
+/// Returns the value that a field shows, and the hidden field with its [`original`].
+pub(super) fn remembered(key: &str, current: &str, entered: Option<&Query>) -> (String, Markup) {
+    let value = |name: &str| entered.map_or_else(|| current.to_owned(), |form| form.text(name));
+    (
+        value(key),
+        html! { input type="hidden" name=(original(key)) value=(value(&original(key))); },
+    )
+}
+
+pub(super) fn is_edited(form: &Query, key: &str) -> bool {
+    form.text(key) != form.text(&original(key))
 }
 
 /// A form that was not saved.
@@ -57,13 +70,32 @@ impl<'a> Refused<'a> {
     }
 }
 
-/// Shows the current settings, or those of a form that was refused.
-pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Refused<'_>>) -> Result<Markup, Status> {
+pub(super) fn current(subject: &Subject<'_>) -> Result<Values, Status> {
     let mut current = subject.folders.service()?.settings(&subject.folder.name)?;
     if let Some(label) = current.get_mut(LABEL).filter(|label| label.is_empty()) {
         let name = &subject.folder.name;
         label.clone_from(subject.list.device.labels.get(name).unwrap_or(name));
     }
+    Ok(current)
+}
+
+/// Returns the form for the Settings view, with all groups but the first collapsed.
+pub(super) fn embedded(visitor: &Visitor, current: &Values) -> Markup {
+    let [(.., general), rest @ ..] = GROUPS;
+    let views = |fields: &[Field]| html! { @for it in fields { @if let Some(value) = current.get(it.key) { (it.view(value, None)) } } };
+    let fields = html! {
+        (views(general))
+        @for (title, contents, fields) in rest {
+            details.group { summary { (title) " " span.hint { (contents) } } (views(fields)) }
+        }
+        div.sticky { button { "Save options" } }
+    };
+    visitor.form(EDIT, &fields)
+}
+
+/// Shows all settings, or those of a form that was refused. It does not need a running folder.
+pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Refused<'_>>) -> Result<Markup, Status> {
+    let current = current(subject)?;
     let manual = help::link(subject.visitor, "web-ui.md#folder-settings");
     let changes_retention = refused
         .is_some_and(|it| it.fault.is_none() && RETENTION.iter().any(|field| field.is_edited(it.form)));
@@ -93,7 +125,7 @@ pub(super) async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, S
         .edit_settings(&subject.folder.name, changes, form.get("prune").is_some())
         .await?;
     Ok(Reply::Done {
-        back: subject.visitor.at(EDIT),
+        back: subject.visitor.at(SETTINGS),
         notice,
     })
 }
@@ -147,7 +179,7 @@ pub(super) async fn defaults(
 /// Returns the fields that have a current value.
 fn groups(current: &Values, refused: Option<&Refused<'_>>) -> Markup {
     html! {
-        @for (title, fields) in GROUPS {
+        @for (title, _, fields) in GROUPS {
             @let shown: Vec<_> = fields.iter().filter_map(|it| Some(it.view(current.get(it.key)?, refused))).collect();
             @if !shown.is_empty() { h2.group { (title) } @for field in shown { (field) } }
         }

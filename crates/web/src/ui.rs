@@ -178,6 +178,21 @@ fn with_commands(text: &str) -> Markup {
     html! { (before) code { (command) } (with_commands(after)) }
 }
 
+/// Returns one notice for the results of several changes.
+pub(super) fn summary(results: Vec<Result<String, Status>>) -> String {
+    let failed = results.iter().filter(|it| it.is_err()).count();
+    let lines: Vec<_> = results
+        .into_iter()
+        .map(|it| it.unwrap_or_else(|error| error.message().to_owned()))
+        .collect();
+    match failed {
+        _ if lines.is_empty() => "Nothing was changed.".to_owned(),
+        0 => lines.join("\n"),
+        _ if failed < lines.len() => warning(&lines.join("\n")),
+        _ => failure(&Status::aborted(lines.join("\n"))),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -35,7 +35,7 @@ const MAP_PORT: &str = "network.map_port";
 const WEB_LISTEN: &str = "web.listen";
 const DAY: u64 = 24 * 3_600;
 /// The maximum length of a label in characters.
-const MAX_LABEL: usize = 64;
+pub(crate) const MAX_LABEL: usize = 64;
 
 impl Settings {
     /// Returns a folder's values. Equal settings have equal texts, and [`Self::edit`] reads them back exactly.

@@ -1,9 +1,9 @@
 //! The folders that were added, moved or removed by command, and the offers of other devices.
 //!
 //! The file is JSON with a `version`, and is replaced atomically. It exists only once such a command was used or a
-//! folder was declared. Version 2 adds `sent`.
+//! folder was declared. Version 2 adds `sent`, and version 3 queued offers, the labels and roles of offers, and nicknames.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::daemon::{DaemonError, make_private_dir};
 
-const VERSION: u64 = 2;
+const VERSION: u64 = 3;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Contents {
@@ -36,6 +36,9 @@ pub(super) struct Contents {
     pub(super) offers: Vec<StoredOffer>,
     #[serde(default)]
     pub(super) sent: Vec<SentOffer>,
+    /// What the web UI calls other devices, by their ids in hexadecimal.
+    #[serde(default)]
+    pub(super) nicknames: BTreeMap<String, String>,
 }
 
 /// The recipient of an offer, which its invite in the ledger does not name.
@@ -46,6 +49,11 @@ pub(super) struct SentOffer {
     pub(super) device: String,
     /// Seconds since the Unix epoch.
     pub(super) expires_at: u64,
+    /// The state directory of the offered folder; empty in version 2.
+    #[serde(default)]
+    pub(super) state_dir: PathBuf,
+    /// The ticket, until the recipient has stored it.
+    pub(super) queued: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +83,11 @@ pub(super) struct StoredOffer {
     pub(super) ticket: String,
     /// Seconds since the Unix epoch.
     pub(super) received_at: u64,
+    /// As the sender states them; empty if it does not.
+    #[serde(default)]
+    pub(super) label: String,
+    #[serde(default)]
+    pub(super) role: String,
 }
 
 impl Entry {
@@ -212,9 +225,23 @@ mod tests {
     fn the_first_version_is_read_and_damage_is_refused() {
         let contents = parse(FIRST_VERSION.as_bytes()).unwrap();
         assert_eq!(contents.folders[0].mode(), FolderMode::SendOnly);
-        for (from, to) in [("send-only", "send"), (":1,", ":3,"), ("]}", "]")] {
+        for (from, to) in [("send-only", "send"), (":1,", ":4,"), ("]}", "]")] {
             assert!(parse(FIRST_VERSION.replace(from, to).as_bytes()).is_err(), "{to}");
         }
+    }
+
+    #[test]
+    fn offers_of_the_second_version_are_read_as_delivered() {
+        let offers = r#""offers":[{"name":"a","device":"01","device_name":"nas","ticket":"t","received_at":5}],
+            "sent":[{"invite":"02","device":"01","expires_at":9}]"#;
+        let text = FIRST_VERSION
+            .replace(":1,", ":2,")
+            .replace(r#""offers":[]"#, offers);
+        let contents = parse(text.as_bytes()).unwrap();
+        assert_eq!(
+            (&*contents.offers[0].ticket, &contents.sent[0].queued),
+            ("t", &None)
+        );
     }
 
     #[test]

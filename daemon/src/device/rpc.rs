@@ -67,6 +67,32 @@ impl FolderRpcs {
             .ok_or_else(|| from_error(&ControlError::Stopping))
     }
 
+    /// Also returns whether the offer is queued.
+    pub(super) async fn share(
+        &self,
+        request: v1::ShareFolderRequest,
+        may_wait: bool,
+    ) -> Result<(v1::ShareFolderResponse, bool), Status> {
+        let device = self.device()?;
+        let folder = device.folder(&request.name)?;
+        let is_send_only = folder.plan.settings.folders.mode == FolderMode::SendOnly;
+        let role = match v1::Role::try_from(request.role) {
+            Ok(v1::Role::Unspecified) if is_send_only => Role::Viewer,
+            Ok(v1::Role::Viewer) => Role::Viewer,
+            Ok(v1::Role::Unspecified | v1::Role::Editor) => Role::Editor,
+            Ok(v1::Role::Admin) => Role::Admin,
+            _ => return Err(invalid("The role must be viewer, editor or admin")),
+        };
+        let (peer, role, is_queued) = device.share(&folder, &request.device, role, may_wait).await?;
+        let device = Some(v1::Device {
+            id: peer.device.to_hex(),
+            name: peer.name,
+            ..v1::Device::default()
+        });
+        let role = role_to_proto(role).into();
+        Ok((v1::ShareFolderResponse { device, role }, is_queued))
+    }
+
     pub(super) fn describe(
         &self,
         device: &Device,
@@ -193,24 +219,7 @@ impl FolderService for FolderRpcs {
         &self,
         request: Request<v1::ShareFolderRequest>,
     ) -> Result<Response<v1::ShareFolderResponse>, Status> {
-        let (device, request) = (self.device()?, request.into_inner());
-        let folder = device.folder(&request.name)?;
-        let is_send_only = folder.plan.settings.folders.mode == FolderMode::SendOnly;
-        let role = match v1::Role::try_from(request.role) {
-            Ok(v1::Role::Unspecified) if is_send_only => Role::Viewer,
-            Ok(v1::Role::Viewer) => Role::Viewer,
-            Ok(v1::Role::Unspecified | v1::Role::Editor) => Role::Editor,
-            Ok(v1::Role::Admin) => Role::Admin,
-            _ => return Err(invalid("The role must be viewer, editor or admin")),
-        };
-        let (peer, role) = device.share(&folder, &request.device, role).await?;
-        let device = Some(v1::Device {
-            id: peer.device.to_hex(),
-            name: peer.name,
-            ..v1::Device::default()
-        });
-        let role = role_to_proto(role).into();
-        Ok(Response::new(v1::ShareFolderResponse { device, role }))
+        Ok(Response::new(self.share(request.into_inner(), false).await?.0))
     }
 
     async fn get_offer(

@@ -3,6 +3,8 @@
 //! The offer is an ordinary single-use invite, sent over the connection of a common folder. Nothing is synced until the
 //! other device's user accepts it.
 
+pub(super) mod outbox;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
@@ -19,14 +21,16 @@ use tokio::time::timeout;
 use super::plan::unique;
 use super::registry::{SentOffer, StoredOffer};
 use super::{Device, Folder, FolderError, locked};
+use crate::config::editable::MAX_LABEL;
 use crate::config::folders::name_for;
-use crate::network::{Offer, ReceivedOffer};
+use crate::control::invite_id;
+use crate::network::{Offer, OfferMessage, ReceivedOffer, StreamOpener};
 use crate::sync::api::{ControlCommand, ControlError, Warning, other_members};
 use crate::sync::hooks::notices;
 
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
-/// How long a folder may take to create the invite for an offer.
-const INVITE_PATIENCE: Duration = Duration::from_secs(20);
+/// How long a folder may take to create or list invites.
+const PATIENCE: Duration = Duration::from_secs(20);
 /// Open offers of one device; further ones are refused, so that no member can displace another's.
 const MAX_OFFERS_PER_DEVICE: usize = 32;
 /// The shortest id prefix that selects a device.
@@ -34,6 +38,15 @@ const MIN_PREFIX: usize = 4;
 
 fn now_seconds() -> u64 {
     clock::wall_ms(SystemTime::now()) / 1000
+}
+
+fn offer_of(folder: &Folder, ticket: Ticket, role: Role) -> OfferMessage {
+    OfferMessage::Offer(Offer {
+        name: folder.plan.name.clone(),
+        ticket,
+        label: folder.plan.label().to_owned(),
+        role: Some(role),
+    })
 }
 
 impl Device {
@@ -51,17 +64,18 @@ impl Device {
         known
     }
 
-    fn find_device(&self, text: &str) -> Result<(PeerStatus, Arc<Folder>), FolderError> {
+    fn find_device(&self, text: &str) -> Result<PeerStatus, FolderError> {
         let is_meant = |peer: &PeerStatus| {
             peer.name == text || (text.len() >= MIN_PREFIX && peer.device.to_hex().starts_with(text))
         };
-        let mut found: Vec<_> = self.known_devices().into_values().collect();
-        found.retain(|(peer, _)| is_meant(peer));
+        let mut found: Vec<_> = self
+            .known_devices()
+            .into_values()
+            .map(|(peer, _)| peer)
+            .filter(is_meant)
+            .collect();
         if found.len() > 1 {
-            let ids: Vec<String> = found
-                .iter()
-                .map(|(peer, _)| peer.device.short().to_string())
-                .collect();
+            let ids: Vec<String> = found.iter().map(|peer| peer.device.short().to_string()).collect();
             let why = format!(
                 "Several devices match {text}; use one of these IDs: {}",
                 ids.join(", ")
@@ -75,23 +89,26 @@ impl Device {
         })
     }
 
-    /// Returns the device that has stored the offer, and the role that it will have.
+    /// Returns the device, the role that it will have, and whether the offer waits in the [`outbox`]. Without `may_wait`, an
+    /// offline or paused device is refused.
     pub(super) async fn share(
         &self,
         folder: &Folder,
         device: &str,
         role: Role,
-    ) -> Result<(PeerStatus, Role), FolderError> {
+        may_wait: bool,
+    ) -> Result<(PeerStatus, Role, bool), FolderError> {
         futures::future::join_all(self.folders().iter().map(|folder| folder.status())).await;
-        let (peer, common) = self.find_device(device)?;
+        let peer = self.find_device(device)?;
         let (name, peer_name) = (&folder.plan.name, escape(peer.name.as_bytes()));
         let refuse = |why: &str| FolderError::Refused(format!("Cannot share {name} with {peer_name}: {why}"));
-        if self.pauses.devices.borrow().contains_key(&peer.device) {
+        if !may_wait && self.pauses.devices.borrow().contains_key(&peer.device) {
             return Err(refuse("it is paused; resume it first"));
         }
         let status = folder.last_status();
         let member = other_members(&status.engine).find(|known| known.device == peer.device);
-        if member.is_some_and(|member| member.connected) {
+        let opener = self.opener_to(peer.device);
+        if member.is_some_and(|member| member.connected || (may_wait && opener.is_none())) {
             return Err(refuse("it is already a member"));
         }
         // A member that has removed the folder keeps its role. Members can redeem an expired invite, so it gets one that cannot
@@ -101,12 +118,11 @@ impl Device {
             None => (role, VALID_FOR),
         };
         let ticket_instead = format!("send it a ticket instead: syncctl --folder {name} invite create");
-        let live = common
-            .current()
-            .and_then(|run| run.live)
-            .filter(|_| peer.connected);
-        let (_, opener) =
-            live.ok_or_else(|| refuse(&format!("it is offline; try again later, or {ticket_instead}")))?;
+        if opener.is_none() && !may_wait {
+            return Err(refuse(&format!(
+                "it is offline; try again later, or {ticket_instead}"
+            )));
+        }
         let invite = |reply| ControlCommand::CreateInvite {
             role: if member.is_some() { Role::Viewer } else { role },
             expires: Some(SystemTime::now() + valid_for),
@@ -115,29 +131,39 @@ impl Device {
             person: None,
             reply,
         };
-        let offer = Offer {
-            name: name.clone(),
-            ticket: timeout(INVITE_PATIENCE, folder.ask(invite))
-                .await
-                .map_err(|_| ControlError::TimedOut)??,
+        let ticket = timeout(PATIENCE, folder.ask(invite))
+            .await
+            .map_err(|_| ControlError::TimedOut)??;
+        let record = SentOffer {
+            invite: invite_id(&ticket),
+            device: peer.device.to_hex(),
+            expires_at: now_seconds() + valid_for.as_secs(),
+            state_dir: folder.plan.state_dir().to_owned(),
+            queued: opener.is_none().then(|| ticket.to_string()),
         };
-        let sent = opener.send_offer(peer.device, &offer).await;
+        let _sending = self.outbox.sending.lock().await;
+        let Some(opener) = opener else {
+            self.record_offer(record)?;
+            return Ok((peer, role, true));
+        };
+        let sent = opener
+            .send_offer(peer.device, &offer_of(folder, ticket, role))
+            .await;
         sent.map_err(|_| {
             refuse(&format!(
                 "it did not take the offer, and may run an older release; {ticket_instead}"
             ))
         })?;
-        let sent = SentOffer {
-            invite: crate::control::invite_id(&offer.ticket),
-            device: peer.device.to_hex(),
-            expires_at: now_seconds() + valid_for.as_secs(),
-        };
         // If this fails, the offer is listed as an invite without a recipient.
-        let _unrecorded = self.change_registry(|contents| {
-            contents.sent.push(sent);
-            contents.sent.retain(|it| it.expires_at > now_seconds());
-        });
-        Ok((peer, role))
+        let _unrecorded = self.record_offer(record);
+        Ok((peer, role, false))
+    }
+
+    /// Returns the streams of a folder in which a device is connected as a member.
+    fn opener_to(&self, device: DeviceId) -> Option<StreamOpener> {
+        let (peer, common) = self.known_devices().remove(&device)?;
+        let is_paused = self.pauses.devices.borrow().contains_key(&device);
+        (peer.connected && !is_paused).then_some(common.current()?.live?.1)
     }
 
     /// Returns the offers that have neither expired nor been accepted.
@@ -180,6 +206,15 @@ impl Device {
         self.change_registry(|contents| contents.offers.retain(|other| *other != offer))
     }
 
+    /// A device can withdraw only its own offers.
+    fn drop_offer(&self, from: DeviceId, invite: &str) -> Result<(), FolderError> {
+        let is_meant = |offer: &StoredOffer| {
+            offer.device == from.to_hex()
+                && Ticket::parse(&offer.ticket).is_ok_and(|it| invite_id(&it) == invite)
+        };
+        self.change_registry(|contents| contents.offers.retain(|offer| !is_meant(offer)))
+    }
+
     fn store_offer(&self, from: DeviceId, offer: &Offer) -> Option<StoredOffer> {
         let (device, mut offers) = (from.to_hex(), self.offers());
         let is_same = |other: &StoredOffer| {
@@ -198,6 +233,13 @@ impl Device {
             device_name: self.known_devices().remove(&from)?.0.name,
             ticket: offer.ticket.to_string(),
             received_at: now_seconds(),
+            label: offer
+                .label
+                .chars()
+                .filter(|it| !it.is_control())
+                .take(MAX_LABEL)
+                .collect(),
+            role: offer.role.map_or("", Role::as_str).to_owned(),
         };
         offers.push(stored.clone());
         self.change_registry(|contents| contents.offers = offers).ok()?;
@@ -207,7 +249,14 @@ impl Device {
 
 /// Stores the offers that arrive, and tells the user.
 pub(super) async fn keep_offers(device: Weak<Device>, mut received: mpsc::Receiver<ReceivedOffer>) {
-    while let Some(((from, offer, confirm), device)) = received.recv().await.zip(device.upgrade()) {
+    while let Some(((from, message, confirm), device)) = received.recv().await.zip(device.upgrade()) {
+        let offer = match message {
+            OfferMessage::Offer(offer) => offer,
+            OfferMessage::Withdrawal(invite) => {
+                let _repeated_unless_confirmed = device.drop_offer(from, &invite).map(|()| confirm.send(()));
+                continue;
+            }
+        };
         let Some(offer) = device.store_offer(from, &offer) else {
             continue;
         };

@@ -98,12 +98,38 @@ impl FolderSource for FolderRpcs {
         Ok(plan::unique(&name_for(label), |name| device.folder(name).is_ok()))
     }
 
+    async fn offer(
+        &self,
+        request: v1::ShareFolderRequest,
+    ) -> Result<(v1::ShareFolderResponse, bool), tonic::Status> {
+        self.share(request, true).await
+    }
+
+    fn set_nickname(&self, device: &str, nickname: &str) -> Result<(), tonic::Status> {
+        Ok(self.device()?.change_registry(|contents| {
+            contents.nicknames.insert(device.to_owned(), nickname.to_owned());
+            contents.nicknames.retain(|_, it| !it.is_empty());
+        })?)
+    }
+
+    fn check_limit(&self, rule: &str) -> Result<(), String> {
+        crate::transfer::bandwidth::Rule::parse(rule).map(drop)
+    }
+
     fn info(&self) -> Option<DeviceInfo> {
         let device = self.device.upgrade()?;
         let folders = device.folders().into_iter();
-        let sent = locked(&device.registry).contents().sent.clone();
+        let stored = locked(&device.registry).contents().clone();
+        let queued = stored.sent.iter().filter(|it| it.queued.is_some());
         Some(DeviceInfo {
-            offered_to: sent.into_iter().map(|it| (it.invite, it.device)).collect(),
+            queued: queued.map(|it| it.invite.clone()).collect(),
+            offered_to: stored.sent.into_iter().map(|it| (it.invite, it.device)).collect(),
+            offers: stored
+                .offers
+                .into_iter()
+                .map(|it| (it.name, (it.label, it.role)))
+                .collect(),
+            nicknames: stored.nicknames,
             retention: folders
                 .clone()
                 .map(|it| {

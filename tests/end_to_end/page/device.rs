@@ -17,7 +17,7 @@ fn submit(browser: &Browser, action: &str, fields: &str) -> Result<String> {
 fn a_new_port_applies_at_once_and_keeps_the_configured_interface() -> Result<()> {
     let mut group = Group::of(2)?;
     let (browser, taken) = (Browser::open(&group[0])?, TcpListener::bind("127.0.0.1:0")?);
-    let set = |port: &str| submit(&browser, "/this-device/network", &format!("network.port={port}"));
+    let set = |port: &str| submit(&browser, "/this-device", &format!("network.port={port}"));
     ensure!(set(&taken.local_addr()?.port().to_string())?.contains("in use"));
     ensure!(set("70000")?.contains("not a port"));
     let port = free_port()?;
@@ -37,7 +37,7 @@ fn a_new_port_applies_at_once_and_keeps_the_configured_interface() -> Result<()>
 
 #[test]
 fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()> {
-    const SAVE: &str = "/this-device/remote";
+    const SAVE: &str = "/this-device";
     let anna = Device::started("anna")?;
     let (browser, port) = (Browser::open(&anna)?, free_port()?);
     let is_open = || TcpStream::connect(("127.0.0.1", port)).is_ok();
@@ -98,7 +98,7 @@ fn limits_are_kept_without_a_default_folder() -> Result<()> {
     )?;
     anna.configure(&format!("[folders.work]\npath = {:?}\n", anna.folder()))?;
     anna.start()?;
-    let page = Browser::open(&anna)?.answer("/this-device/limits", "upload=3MB/s")?;
+    let page = Browser::open(&anna)?.answer("/this-device", "upload=3MB/s")?;
     ensure!(page.contains("limits saved"), "{page}");
     anna.restart()?;
     anna.ctl_ok([
@@ -125,30 +125,50 @@ fn a_damaged_record_of_the_device_is_named_and_never_ignored() -> Result<()> {
 fn a_refused_form_keeps_its_input_except_passwords() -> Result<()> {
     let anna = Device::started("anna")?;
     let browser = Browser::open(&anna)?;
-    for (form, fields, kept) in [
+    for (fields, kept) in [
         (
-            "remote",
             "enabled=1&web.listen=127.0.0.1:9&password=swordfish&again=x",
             r#"name="enabled" value="1" checked"#,
         ),
         (
-            "remote",
             "web.listen=127.0.0.1:9&password=swordfish",
             r#"value="127.0.0.1:9""#,
         ),
         (
-            "remote",
             "web.listen=127.0.0.1:9&password=swordfish&again=swordfish",
             "to use this password",
         ),
-        ("limits", "download=3MB/s&upload=fast", r#"value="3MB/s""#),
-        ("network", "network.port=70000", r#"value="70000""#),
+        ("download=3MB/s&upload=fast", r#"value="3MB/s""#),
+        ("network.port=70000", r#"value="70000""#),
     ] {
-        let page = browser.send(&format!("/this-device/{form}"), fields)?;
+        let page = browser.send("/this-device", fields)?;
         ensure!(
             page.contains(kept) && page.contains("alert") && !page.contains("swordfish"),
             "{page}"
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn one_save_applies_all_edited_fields_or_none() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let browser = Browser::open(&anna)?;
+    anna.ctl_ok(["limit", "--down", "7MB/s"])?;
+    for (fields, is_valid) in [
+        ("upload=fast", false),
+        ("upload=3MB/s&network.port=70000", false),
+        ("upload=3MB/s", true),
+    ] {
+        browser.send(
+            "/this-device",
+            &format!("daemon.name=desk&web.theme=dark&download=&was.download=&{fields}"),
+        )?;
+        let page = browser.get("/this-device")?;
+        for text in [r#"value="desk""#, "selected>Dark", r#"value="3MB/s""#] {
+            ensure!(page.contains(text) == is_valid, "{fields}: {text}");
+        }
+        ensure!(page.contains(r#"value="7MB/s""#), "an unedited field was saved");
     }
     Ok(())
 }

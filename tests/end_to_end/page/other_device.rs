@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use p2p_sync_proto::v1::Role;
-use p2p_sync_tests::harness::Group;
+use p2p_sync_tests::harness::{Device, Group};
 
 use super::Browser;
 use super::folders::between;
-use crate::folders::{dir, text};
+use crate::folders::{dir, text, until};
 use crate::monitoring::wait_for;
 
 fn page_url(browser: &Browser) -> Result<String> {
@@ -45,17 +45,9 @@ fn only_edited_roles_change_and_a_removal_covers_the_ticked_folders() -> Result<
         );
     }
     let bens = Browser::open(ben)?;
-    let accept = between(&bens.get("/folders")?, "/folders/accept?", "\"")?.replace("&amp;", "&");
-    bens.send(
-        &format!("/folders/accept?{accept}"),
-        &format!("path={}", text(&dir(ben, "refused"))),
-    )?;
-    let page = bens.get("/folders")?;
-    ensure!(
-        page.contains("has withdrawn") && !page.contains("offers this folder"),
-        "{page}"
-    );
-
+    until("the offer to vanish", || {
+        Ok(!bens.get("/folders")?.contains("offers this folder"))
+    })?;
     let outdated = browser.get(&url)?;
     anna.ctl_ok([
         "--folder", "folder", "member", "role", "ben", "admin", "--scope", "docs",
@@ -135,4 +127,75 @@ fn removing_a_member_revokes_the_invites_that_could_bring_it_back() -> Result<()
         "{page}"
     );
     Ok(())
+}
+
+#[test]
+fn an_offer_waits_for_an_offline_device_unless_it_is_withdrawn() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].stop()?;
+    let browser = Browser::open(&group[0])?;
+    let url = page_url(&browser)?;
+    for label in ["Private", "Tax 2026"] {
+        group[0].ctl_ok(["folder", "add", text(&dir(&group[0], label))])?;
+    }
+    browser.wait_for(&url, ">Offline<")?;
+    let [viewer, admin] = [Role::Viewer, Role::Admin].map(i32::from);
+    for fields in [
+        format!("role.private={admin}&role.tax-2026={admin}"),
+        format!("role.private=0&role.tax-2026={viewer}"),
+    ] {
+        browser.submit(&browser.get(&url)?, "/other-device?", &fields)?;
+    }
+    browser.wait_for(&url, "It gets the offer when it connects.")?;
+    group[0].restart()?;
+    group[1].start()?;
+    let (anna, ben) = (&group[0], &group[1]);
+    let page = Browser::open(ben)?.wait_for("/folders", "with the role viewer")?;
+    ensure!(page.contains("Tax 2026"), "{page}");
+    ben.ctl_ok(["folder", "accept", "tax-2026", "--path", text(&dir(ben, "tax"))])?;
+    wait_for(&["viewer"], || {
+        anna.ctl_ok(["--folder", "tax-2026", "member", "list"])
+    })?;
+    wait_for(&[r#""sent": []"#], || {
+        Ok(std::fs::read_to_string(anna.state().join("folders.json"))?)
+    })?;
+    ensure!(
+        std::fs::read_to_string(ben.log_path())?
+            .matches("offers the folder")
+            .count()
+            == 1,
+        "a revoked invite was delivered"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_nickname_is_local_and_survives_a_restart() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let browser = Browser::open(&group[0])?;
+    let url = page_url(&browser)?;
+    ensure!(
+        browser
+            .send(&url, "nickname=a%0Ab")?
+            .contains("control characters")
+    );
+    browser.send(&url, "nickname=%3CAttic")?;
+    group[0].restart()?;
+    let browser = Browser::open(&group[0])?;
+    browser.wait_for("/folders", "&lt;Attic (ben)")?;
+    ensure!(!Browser::open(&group[1])?.get("/members")?.contains("Attic"));
+    browser.send(&url, "nickname=&was.nickname=x")?;
+    ensure!(!browser.get("/folders")?.contains("Attic"));
+    Ok(())
+}
+
+#[test]
+fn an_invite_page_shows_that_a_device_has_joined() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let browser = Browser::open(&anna)?;
+    let page = browser.send("/invite", "")?;
+    let live = between(&page, r#"data-live=""#, "\"")?;
+    browser.wait_for(live, "Waiting for the device")?;
+    ben.join(between(&page, "readonly>", "<")?)?;
+    browser.wait_for(live, "has joined").map(drop)
 }

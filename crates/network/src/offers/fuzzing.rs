@@ -1,13 +1,15 @@
 //! Properties that hold for any bytes on an offer stream.
 
-use super::parse;
+use super::Message;
 
 pub(crate) fn check(bytes: &[u8]) {
-    let Some(offer) = parse(bytes) else {
-        return;
-    };
-    let length = u8::try_from(offer.name.len()).expect("the length was one byte");
-    let mut written = vec![length];
-    written.extend(format!("{}{}", offer.name, offer.ticket).into_bytes());
-    assert_eq!(parse(&written), Some(offer));
+    if let Some(message) = Message::from_v1(bytes) {
+        assert_eq!(
+            message.to_v1().and_then(|written| Message::from_v1(&written)),
+            Some(message)
+        );
+    }
+    if let Some(message) = Message::from_v2(bytes) {
+        assert_eq!(Message::from_v2(&message.to_v2()), Some(message));
+    }
 }

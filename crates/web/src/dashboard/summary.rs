@@ -27,10 +27,10 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
     let paused_devices = others
         .clone()
         .filter(|it| it.has_pause())
-        .map(|it| device_text(&it.device));
+        .map(|it| it.name.clone());
     let any_paused = paused.clone().or(listed(paused_devices.collect()));
     let blocked = others.clone().filter(|it| it.state == crate::devices::BLOCKED);
-    let blocked = listed(blocked.map(|it| device_text(&it.device)).collect()).unwrap_or_default();
+    let blocked = listed(blocked.map(|it| it.name.clone()).collect()).unwrap_or_default();
     let unsent = rows
         .iter()
         .filter_map(|row| Some(format!("{} in {}", facts::unsent(row.now()?)?, row.label)));

@@ -1,18 +1,13 @@
-//! The form for the port, local discovery and port mapping.
+//! The fields for the port, local discovery and port mapping.
 
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use tonic::Status;
 
-use crate::adding::as_user;
-use crate::folders::FolderSource;
 use crate::query::Query;
-use crate::sessions::Visitor;
 use crate::sync_settings::original;
 
-pub(super) const SAVE: &str = "/this-device/network";
 const PORT: &str = "network.port";
 /// Each switch's key, label and hint.
 const SWITCHES: [(&str, &str, &str); 2] = [
@@ -29,7 +24,6 @@ const SWITCHES: [(&str, &str, &str); 2] = [
 ];
 
 pub(super) fn section(
-    visitor: &Visitor,
     values: &BTreeMap<String, String>,
     status: Option<&v1::Status>,
     entered: Option<&Query>,
@@ -37,7 +31,7 @@ pub(super) fn section(
     let value = |key: &str| values.get(key).map_or("", String::as_str);
     let field = |name: &str, key: &str| entered.map_or_else(|| value(key).to_owned(), |form| form.text(name));
     let (shown, before) = (|key| field(key, key), |key| field(&original(key), key));
-    let fields = html! {
+    html! {
         @if let Some(addresses) = status.and_then(crate::facts::listen_addresses) { p.faint { "Listening on " (addresses) } }
         input type="hidden" name=(original(PORT)) value=(before(PORT));
         label for=(PORT) { "Port" }
@@ -48,17 +42,10 @@ pub(super) fn section(
             label.check { input type="checkbox" name=(key) value="true" checked[shown(key) == "true"]; (label) }
             p.hint { (hint) }
         }
-        button { "Save network settings" }
-    };
-    visitor.form(SAVE, &fields)
+    }
 }
 
-/// Saves only the edited fields, so that an outdated page does not undo a later change.
-pub(super) async fn save(
-    device: &dyn FolderSource,
-    visitor: &Visitor,
-    form: &Query,
-) -> Result<String, Status> {
+pub(super) fn edited(form: &Query) -> BTreeMap<String, String> {
     let mut changes = BTreeMap::new();
     if form.text(PORT) != form.text(&original(PORT)) {
         changes.insert(PORT.to_owned(), form.text(PORT));
@@ -70,6 +57,5 @@ pub(super) async fn save(
     {
         changes.insert(key.to_owned(), is_on(key).to_string());
     }
-    device.edit_device(as_user(visitor, changes), None).await?;
-    Ok("Network settings saved.".to_owned())
+    changes
 }

@@ -1,31 +1,25 @@
-//! The form for the web UI's fixed address and password.
-
-use std::collections::BTreeMap;
+//! The fields for the web UI's fixed address and password.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use tonic::Status;
 
-use crate::adding::as_user;
-use crate::folders::FolderSource;
 use crate::frame::{self, Reply};
 use crate::query::Query;
-use crate::sessions::Visitor;
-use crate::sync_settings::original;
+use crate::sync_settings::{original, remembered};
 use crate::ui;
 
-pub(crate) const REMOTE: &str = "/this-device/remote";
-const LISTEN: &str = "web.listen";
+pub(super) const LISTEN: &str = "web.listen";
 const SUGGESTED: &str = "0.0.0.0:22080";
 
-pub(super) fn section(visitor: &Visitor, access: &v1::WebAccess, entered: Option<&Query>) -> Markup {
+pub(super) fn section(access: &v1::WebAccess, entered: Option<&Query>) -> Markup {
     let (is_on, address) = match entered {
         Some(form) => (form.get("enabled").is_some(), form.text(LISTEN)),
         None if access.listen.is_empty() => (false, SUGGESTED.to_owned()),
         None => (true, access.listen.clone()),
     };
     let fields = html! {
-        input type="hidden" name=(original(LISTEN)) value=(access.listen);
+        (remembered(LISTEN, &access.listen, entered).1)
         label.check { input type="checkbox" name="enabled" value="1" checked[is_on]; "Allow signing in with a password" }
         label for=(LISTEN) { "Address" }
         input id=(LISTEN) name=(LISTEN) type="text" value=(address) required autocomplete="off";
@@ -36,12 +30,11 @@ pub(super) fn section(visitor: &Visitor, access: &v1::WebAccess, entered: Option
                 placeholder=[access.has_password.then_some("Unchanged")];
         }
         p.hint { "At least 8 characters. It gives full access to your files. A change signs out all remote browsers." }
-        button { "Save remote access" }
     };
     html! {
         p.faint { "Use this web UI from a phone or another computer." }
         (addresses(access))
-        (visitor.form(REMOTE, &fields))
+        (fields)
     }
 }
 
@@ -55,8 +48,8 @@ fn addresses(access: &v1::WebAccess) -> Markup {
     }
 }
 
-/// Returns whether the server at the fixed address was replaced.
-pub(super) async fn save(device: &dyn FolderSource, visitor: &Visitor, form: &Query) -> Result<bool, Status> {
+/// Returns the address, empty for off, and the password, each if it was changed.
+pub(super) fn edited(form: &Query) -> Result<(Option<String>, Option<String>), Status> {
     if form.get("password") != form.get("again") {
         return Err(Status::invalid_argument("The two passwords differ."));
     }
@@ -67,22 +60,22 @@ pub(super) async fn save(device: &dyn FolderSource, visitor: &Visitor, form: &Qu
     let listen = form.get("enabled").map(|_| form.text(LISTEN)).unwrap_or_default();
     if password.is_some() && listen.is_empty() {
         return Err(Status::invalid_argument(
-            "Nothing was saved. Tick \"Allow signing in with a password\" to use this password.",
+            "Tick \"Allow signing in with a password\" to use this password.",
         ));
     }
-    let changes =
-        BTreeMap::from_iter((listen != form.text(&original(LISTEN))).then(|| (LISTEN.to_owned(), listen)));
-    let is_change = password.is_some() || !changes.is_empty();
-    device.edit_device(as_user(visitor, changes), password).await?;
-    Ok(is_change)
+    Ok((
+        (listen != form.text(&original(LISTEN))).then_some(listen),
+        password,
+    ))
 }
 
 /// Returns the last page of a session whose server was replaced.
-pub(super) fn signed_out(access: &v1::WebAccess) -> Reply {
+pub(super) fn signed_out(access: &v1::WebAccess, notice: &str) -> Reply {
     let content = html! {
+        (ui::notice(notice))
         @if access.listening { p { "Sign in again:" } }
         @else { p { "Remote access is off. On the device, use the application menu or " code { "syncctl open" } "." } }
         (addresses(access))
     };
-    Reply::Raw(frame::plain("Remote access saved", &content))
+    Reply::Raw(frame::plain("Signed out", &content))
 }

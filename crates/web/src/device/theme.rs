@@ -2,15 +2,11 @@
 //! change with every start.
 
 use maud::{Markup, html};
-use tonic::Status;
 
-use crate::adding::as_user;
-use crate::folders::FolderSource;
 use crate::query::Query;
-use crate::sessions::Visitor;
+use crate::sync_settings::remembered;
 
-pub(super) const SAVE: &str = "/this-device/theme";
-const KEY: &str = "web.theme";
+pub(super) const KEY: &str = "web.theme";
 const STYLE: &str = concat!(include_str!("../style.css"), include_str!("../files.css"));
 const DARK: &str = include_str!("../dark.css");
 
@@ -22,27 +18,15 @@ pub(crate) fn stylesheet(theme: &str) -> String {
     }
 }
 
-pub(super) fn form(visitor: &Visitor, theme: &str) -> Markup {
-    let fields = html! {
+pub(super) fn fields(current: &str, entered: Option<&Query>) -> Markup {
+    let (theme, hidden) = remembered(KEY, current, entered);
+    html! {
+        (hidden)
         label for=(KEY) { "Theme" }
-        div.acts {
-            select id=(KEY) name=(KEY) {
-                @for (value, name) in [("", "Follow the browser"), ("light", "Light"), ("dark", "Dark")] {
-                    option value=(value) selected[value == theme] { (name) }
-                }
+        select id=(KEY) name=(KEY) {
+            @for (value, name) in [("", "Follow the browser"), ("light", "Light"), ("dark", "Dark")] {
+                option value=(value) selected[value == theme] { (name) }
             }
-            button.quiet { "Apply" }
         }
-    };
-    visitor.form(SAVE, &fields)
-}
-
-pub(super) async fn save(
-    device: &dyn FolderSource,
-    visitor: &Visitor,
-    form: &Query,
-) -> Result<String, Status> {
-    let change = [(KEY.to_owned(), form.text(KEY))].into();
-    device.edit_device(as_user(visitor, change), None).await?;
-    Ok("Theme saved.".to_owned())
+    }
 }

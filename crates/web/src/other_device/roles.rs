@@ -5,7 +5,7 @@ use p2p_sync_proto::v1::{self, Role};
 use p2p_sync_proto::words::{self, device_text, listed, short};
 use tonic::{Request, Status};
 
-use super::{Page, REMOVE, Share, summary, url};
+use super::{Page, REMOVE, Share, url};
 
 use crate::dashboard::DASHBOARD;
 use crate::device::ask;
@@ -62,9 +62,10 @@ fn row(page: &Page<'_>, share: &Share<'_>, entered: Option<&Query>) -> Markup {
                     " \u{b7} " a href={ (base) (page.link("/member")) } { "More options" }
                     " \u{b7} " a href=(link(&page.link(REMOVE), "only", share.folder.name.as_bytes())) { "Stop sharing\u{2026}" }
                 }
-            } @else if offer.is_some() {
-                "It has not accepted yet. Choose Not shared to withdraw the offer."
-            } @else if share.may_manage() { "Choose a role to offer it. The device must be connected, and has a week to accept." }
+            } @else if let Some(offer) = offer {
+                @if page.list.device.queued.contains(&offer.key) { "It gets the offer when it connects." } @else { "It has not accepted yet." }
+                " Choose Not shared to withdraw the offer."
+            } @else if share.may_manage() { "Choose a role to offer it. The device has a week to accept." }
         }
     }
 }
@@ -194,6 +195,6 @@ pub(super) async fn remove(page: &Page<'_>, query: &Query, form: &Query) -> Repl
     );
     Reply::Done {
         back: DASHBOARD.to_owned(),
-        notice: summary(results),
+        notice: ui::summary(results),
     }
 }

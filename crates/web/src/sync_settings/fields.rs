@@ -38,13 +38,26 @@ const MODES: [(&str, &str, &str); 3] = [
     ),
 ];
 
-pub(super) const GROUPS: [(&str, &[Field]); 6] = [
-    ("General", GENERAL),
-    ("Old versions", RETENTION),
-    ("Working together", SHARING),
-    ("Notifications", NOTIFICATIONS),
-    ("Disk", DISK),
-    ("Connections", CONNECTIONS),
+/// Each group's title, summary and fields.
+pub(super) const GROUPS: [(&str, &str, &[Field]); 6] = [
+    ("General", "", GENERAL),
+    (
+        "Old versions",
+        "How long they are kept, and in how much space",
+        RETENTION,
+    ),
+    (
+        "Working together",
+        "Mass deletions, merges and automatic locks",
+        SHARING,
+    ),
+    (
+        "Notifications",
+        "On the desktop, and about offline devices",
+        NOTIFICATIONS,
+    ),
+    ("Disk", "Permissions, free space and scans", DISK),
+    ("Connections", "Addresses, join requests and relays", CONNECTIONS),
 ];
 
 const GENERAL: &[Field] = &[
@@ -199,5 +212,5 @@ const CONNECTIONS: &[Field] = &[
 ];
 
 pub(super) fn all() -> impl Iterator<Item = &'static Field> {
-    GROUPS.iter().flat_map(|(_, fields)| *fields)
+    GROUPS.iter().flat_map(|(.., fields)| *fields)
 }

@@ -1,0 +1,169 @@
+//! Delivers queued offers and withdrawals once their recipients connect.
+//!
+//! The ledger decides what is due, so an invite may be revoked by any means or device. **A queued ticket is sent only while its
+//! invite is open**, and only to a connected member of another folder.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Duration;
+
+use data_encoding::HEXLOWER;
+use p2p_sync_core::engine::{InviteReport, MembersCommand, MembersReply, Reply};
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::ticket::{MAX_ADDRESSES, Ticket};
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
+
+use super::{PATIENCE, now_seconds, offer_of};
+use crate::device::registry::SentOffer;
+use crate::device::{Device, Folder, FolderError, locked};
+use crate::network::{OfferMessage, Reach, StreamOpener, is_relayed};
+use crate::sync::api::ControlCommand;
+
+/// How often open offers are compared with the ledger and the connections.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(in crate::device) struct Outbox {
+    /// Keeps a queued offer from overtaking the one that replaces it.
+    pub(super) sending: Mutex<()>,
+    added: watch::Sender<()>,
+}
+
+/// Runs until the device is dropped, and is idle while no offer is open.
+pub(in crate::device) async fn run(weak: Weak<Device>) {
+    let Some(mut added) = weak.upgrade().map(|device| device.outbox.added.subscribe()) else {
+        return;
+    };
+    let mut rounds = BTreeMap::new();
+    while let Some(device) = weak.upgrade() {
+        let mut open = locked(&device.registry).contents().sent.clone();
+        open.retain(|it| it.expires_at > now_seconds());
+        let deliveries = open.iter().map(|offer| async {
+            let round = rounds.get(&offer.invite).map_or(1, |last| last + 1);
+            let due = device.due(offer).await?;
+            // Exponential backoff: an older release never takes a withdrawal.
+            if u64::is_power_of_two(round) {
+                device.deliver(offer, due).await;
+            }
+            Some((offer.invite.clone(), round))
+        });
+        rounds = futures::future::join_all(deliveries)
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        drop(device);
+        if open.is_empty() {
+            let _dropped = added.changed().await;
+        }
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// A message for a connected device.
+struct Due {
+    to: DeviceId,
+    opener: StreamOpener,
+    message: OfferMessage,
+}
+
+impl Device {
+    /// Records an offer, which replaces the queued ones of that folder and device.
+    pub(super) fn record_offer(&self, offer: SentOffer) -> Result<(), FolderError> {
+        self.change_registry(|contents| {
+            for older in &mut contents.sent {
+                older
+                    .queued
+                    .take_if(|_| older.device == offer.device && older.state_dir == offer.state_dir);
+            }
+            contents.sent.push(offer);
+            contents.sent.retain(|it| it.expires_at > now_seconds());
+        })?;
+        self.outbox.added.send_replace(());
+        Ok(())
+    }
+
+    /// Returns what can be sent about an offer now. An accepted one is forgotten.
+    async fn due(&self, offer: &SentOffer) -> Option<Due> {
+        let to = DeviceId::new(HEXLOWER.decode(offer.device.as_bytes()).ok()?.try_into().ok()?);
+        let opener = self.opener_to(to)?;
+        let folder = self
+            .folders()
+            .into_iter()
+            .find(|it| it.plan.state_dir() == offer.state_dir)?;
+        let invite = find_invite(&folder, &offer.invite).await?;
+        if invite.uses >= invite.max_uses {
+            self.forget_offer(offer).ok()?;
+            return None;
+        }
+        let message = if invite.is_open {
+            let ticket = Ticket::parse(offer.queued.as_ref()?).ok()?;
+            offer_of(
+                &folder,
+                with_addresses(&ticket, &folder.last_status().listen),
+                invite.role,
+            )
+        } else {
+            // A queued offer may have arrived without a confirmation.
+            OfferMessage::Withdrawal(offer.invite.clone())
+        };
+        Some(Due { to, opener, message })
+    }
+
+    async fn deliver(&self, offer: &SentOffer, Due { to, opener, message }: Due) {
+        let _sending = self.outbox.sending.lock().await;
+        let is_current = locked(&self.registry).contents().sent.contains(offer);
+        if !is_current || opener.send_offer(to, &message).await.is_err() {
+            return;
+        }
+        let _repeated_on_failure = match message {
+            OfferMessage::Offer(_) => self.record_delivery(offer),
+            OfferMessage::Withdrawal(_) => self.forget_offer(offer),
+        };
+    }
+
+    fn record_delivery(&self, offer: &SentOffer) -> Result<(), FolderError> {
+        self.change_registry(|contents| {
+            if let Some(stored) = contents.sent.iter_mut().find(|it| *it == offer) {
+                stored.queued = None;
+            }
+        })
+    }
+
+    fn forget_offer(&self, offer: &SentOffer) -> Result<(), FolderError> {
+        self.change_registry(|contents| contents.sent.retain(|it| it != offer))
+    }
+}
+
+async fn find_invite(folder: &Folder, key: &str) -> Option<InviteReport> {
+    let command = MembersCommand::ListInvites;
+    match timeout(
+        PATIENCE,
+        folder.ask(|reply| ControlCommand::Members { command, reply }),
+    )
+    .await
+    {
+        Ok(Ok(Reply::Members(MembersReply::Invites(all)))) => {
+            all.into_iter().find(|it| HEXLOWER.encode(&it.key) == key)
+        }
+        _ => None,
+    }
+}
+
+/// Adds the addresses that the device has gained while the ticket was queued. Loopback counts only if there is nothing else.
+fn with_addresses(ticket: &Ticket, listen: &[String]) -> Ticket {
+    let is_reachable = |text: &String| {
+        text.parse()
+            .is_ok_and(|it| Reach::of(&it).is_some() || is_relayed(&it))
+    };
+    let is_local = !listen.iter().any(is_reachable);
+    let gained = listen
+        .iter()
+        .filter(|it| (is_local || is_reachable(it)) && !ticket.addresses.contains(it));
+    Ticket::new(
+        ticket.group,
+        ticket.secret,
+        gained.take(MAX_ADDRESSES / 2).chain(&ticket.addresses).cloned(),
+    )
+}
