@@ -4,7 +4,7 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::args::{PersonWanted, RemovalWanted, RoleWanted};
-use crate::client::{Channel, Members};
+use crate::client::{Channel, Invites, Members};
 use crate::confirm::confirm;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop, escape, number, or_null, short, table};
@@ -125,6 +125,7 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
     if let Some(served) = warnings.iter().find(|it| it.code == "FORMER_MEMBER_SERVED") {
         session.warn(&crate::output::prose(&served.message));
     }
+    warn_about_invites(session).await;
     let json = Json {
         schema: "p2psync.member-remove/1",
         removed: done.removed.iter().map(NamedJson::of).collect(),
@@ -143,6 +144,23 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
         }
         text
     })
+}
+
+/// Invites name no device, and may be meant for others, so they are not revoked.
+async fn warn_about_invites(session: &mut Session<'_>) {
+    let call = async |channel: Channel| {
+        Invites::new(channel)
+            .list_invites(v1::ListInvitesRequest {})
+            .await
+    };
+    let invites = session
+        .call_on(CALL_TIMEOUT, call)
+        .await
+        .unwrap_or_default()
+        .invites;
+    for invite in invites.iter().filter(|it| it.state() == v1::InviteState::Open) {
+        session.warn(&format!("a removed device can rejoin if it has this open invite; to prevent that: syncctl invite revoke {}", short(&invite.key)));
+    }
 }
 
 async fn remove_call(
