@@ -179,9 +179,11 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
             by_id.entry(id).or_default().push((standing, row));
         }
     }
-    let devices = by_id.into_values().filter_map(|all| {
+    let devices = by_id.into_iter().filter_map(|(id, all)| {
+let is_offered = |row: &&Row<'_>| row.now().is_some_and(|now| now.offered_to(&row.visitor.device).any(|it| it.id == id));
         let differs = all.windows(2).any(|pair| pair[0].0.label() != pair[1].0.label());
-let folders = html! { @for (it, row) in &all { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { (it.in_folder(differs)) } } };
+let folders = html! { @for (it, row) in &all { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { (it.in_folder(differs)) } }
+            @for row in rows.iter().filter(is_offered) { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { "offered, not accepted yet" } } };
 let standing = Standing::merge(all.into_iter().map(|(it, _)| it).collect())?;
         Some(Shared { standing, folders })
     });

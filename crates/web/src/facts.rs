@@ -195,7 +195,11 @@ fn members(visitor: &Visitor, now: &Now) -> String {
     };
     let mut names: Vec<_> = now.progress.devices.iter().map(name).collect();
     names.sort();
-    abridged(names.into_iter().map(|(_, name)| name)).unwrap_or_else(|| "No other devices".to_owned())
+    let offered = now
+        .offered_to(&visitor.device)
+        .map(|it| visitor.name_of(it) + " (not accepted yet)");
+    abridged(names.into_iter().map(|(_, name)| name).chain(offered))
+        .unwrap_or_else(|| "No other devices".to_owned())
 }
 
 /// Returns the paths of a manual lock, each with the holder. Automatic locks come and go with every save.

@@ -79,14 +79,14 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
 }
 
 /// What every page may need to know about the device.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct DeviceInfo {
     /// By folder name.
     pub labels: BTreeMap<String, String>,
     /// How long old versions are kept, by folder name.
     pub retention: BTreeMap<String, Duration>,
-    /// The id of the device that each offer went to, by the key of its invite.
-    pub offered_to: BTreeMap<String, String>,
+    /// The device that each offer went to, by the key of its invite.
+    pub offered_to: BTreeMap<String, v1::Device>,
     /// The keys of those that have not been delivered.
     pub queued: BTreeSet<String>,
     /// The label and role of each received offer, by its name; empty if the sender states none.
@@ -126,7 +126,7 @@ impl Folders {
         Ok(List {
             folders: listed.folders,
             offers: listed.offers,
-            device: self.info(),
+            device: Arc::new(self.info()),
         })
     }
 
@@ -182,7 +182,7 @@ impl Folders {
 pub(super) struct List {
     pub(super) folders: Vec<v1::Folder>,
     pub(super) offers: Vec<v1::Offer>,
-    pub(super) device: DeviceInfo,
+    pub(super) device: Arc<DeviceInfo>,
 }
 
 impl List {

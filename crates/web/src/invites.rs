@@ -98,7 +98,10 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
 
 fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
     let content = html! {
-        div.title { strong { (short(&invite.key)) } (ui::badge(Mood::Idle, role(invite.role()).unwrap_or("none"))) }
+        div.title {
+            strong { @if let Some(to) = visitor.device.offered_to.get(&invite.key) { "Offered to " (visitor.name_of(to)) } @else { (short(&invite.key)) } }
+            (ui::badge(Mood::Idle, role(invite.role()).unwrap_or("none")))
+        }
         p {
             @if let Some(device) = &invite.made_by { "By " (device_text(device)) ", " }
             @match invite.expires_at {

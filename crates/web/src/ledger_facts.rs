@@ -29,6 +29,8 @@ pub(super) struct LedgerFacts {
     pub(super) conflicts: v1::ListConflictsResponse,
     /// Without the built-in ones.
     pub(super) ignore_patterns: Vec<String>,
+    /// The open ones.
+    pub(super) invites: Vec<v1::Invite>,
     pub(super) basis: Basis,
 }
 
@@ -119,7 +121,10 @@ async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
         .flat_map(|listed| listed.into_inner().patterns);
     let local = rpcs.local_size().await.ok()?;
     let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
+    let invites = rpcs.list_invites(Request::new(v1::ListInvitesRequest {})).await;
+    let invites = invites.into_iter().flat_map(|listed| listed.into_inner().invites);
     Some(LedgerFacts {
+        invites: invites.filter(|it| it.state() == v1::InviteState::Open).collect(),
         ignore_patterns: patterns
             .filter(|it| it.source() != v1::IgnoreSource::BuiltIn)
             .map(|it| it.text)

@@ -159,7 +159,7 @@ fn voter_row(voter: &v1::Voter) -> Markup {
     let (mood, state) = match (voter.removed, voter.reachable) {
         (true, _) => (Mood::Bad, "Removed"),
         (_, true) => (Mood::Well, "Online"),
-        _ => (Mood::Idle, "Offline"),
+        _ => (Mood::Idle, "Not connected"),
     };
     html! { li { strong { (voter.device.as_ref().map(device_text).unwrap_or_default()) } (ui::badge(mood, state)) } }
 }

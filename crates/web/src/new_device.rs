@@ -227,7 +227,7 @@ pub(super) async fn withdraw(
     device: &str,
 ) -> Result<(), Status> {
     let mut offered = list.device.offered_to.clone();
-    offered.retain(|_, to| to == device);
+    offered.retain(|_, to| to.id == device);
     folders
         .call(&folder.name, |site| async move {
             let mut open = invites::open(&site).await?;

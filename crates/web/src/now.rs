@@ -180,6 +180,15 @@ impl Now {
         (backlog.paths() > 0 || self.is_settled() || only_downloads).then_some(backlog)
     }
 
+    /// Returns the devices that have not accepted their offers of this folder.
+    pub(super) fn offered_to<'a>(
+        &'a self,
+        info: &'a super::DeviceInfo,
+    ) -> impl Iterator<Item = &'a v1::Device> {
+        let invites = self.facts.iter().flat_map(|facts| &facts.invites);
+        invites.filter_map(|it| info.offered_to.get(&it.key))
+    }
+
     pub(super) fn has_connection(&self) -> bool {
         self.status.peers.is_some_and(|peers| peers.connected > 0)
     }

@@ -96,7 +96,7 @@ impl<'a> Page<'a> {
             } else {
                 Vec::new()
             };
-            invites.retain(|it| list.device.offered_to.get(&it.key).is_none_or(|to| to == id));
+            invites.retain(|it| list.device.offered_to.get(&it.key).is_none_or(|to| to.id == id));
             Some(Share {
                 folder,
                 label: list.label(folder),

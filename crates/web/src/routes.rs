@@ -135,7 +135,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     let list = server.folders.list().await?;
     let call = Call {
         visitor: Visitor {
-            nicknames: list.device.nicknames.clone(),
+            device: Arc::clone(&list.device),
             ..visitor
         },
         settings: None,

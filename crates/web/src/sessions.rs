@@ -66,8 +66,8 @@ pub(super) struct Visitor {
     pub(super) base: String,
     /// Identifies the current folder in forms.
     pub(super) folder: Option<String>,
-    /// By device id.
-    pub(super) nicknames: std::collections::BTreeMap<String, String>,
+    /// As of this request.
+    pub(super) device: std::sync::Arc<super::DeviceInfo>,
 }
 
 /// Returns 256 random bits as text.

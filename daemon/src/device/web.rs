@@ -123,7 +123,20 @@ impl FolderSource for FolderRpcs {
         let queued = stored.sent.iter().filter(|it| it.queued.is_some());
         Some(DeviceInfo {
             queued: queued.map(|it| it.invite.clone()).collect(),
-            offered_to: stored.sent.into_iter().map(|it| (it.invite, it.device)).collect(),
+            offered_to: device
+                .recipients()
+                .into_iter()
+                .map(|(offer, name)| {
+                    (
+                        offer.invite,
+                        v1::Device {
+                            id: offer.device,
+                            name,
+                            ..v1::Device::default()
+                        },
+                    )
+                })
+                .collect(),
             offers: stored
                 .offers
                 .into_iter()

@@ -147,6 +147,8 @@ fn an_offer_waits_for_an_offline_device_unless_it_is_withdrawn() -> Result<()> {
         browser.submit(&browser.get(&url)?, "/other-device?", &fields)?;
     }
     browser.wait_for(&url, "It gets the offer when it connects.")?;
+    browser.wait_for("/folders", "ben (not accepted yet)")?;
+    browser.wait_for("/folder/tax-2026/members", "Offered to ben")?;
     group[0].restart()?;
     group[1].start()?;
     let (anna, ben) = (&group[0], &group[1]);
@@ -198,4 +200,20 @@ fn an_invite_page_shows_that_a_device_has_joined() -> Result<()> {
     browser.wait_for(live, "Waiting for the device")?;
     ben.join(between(&page, "readonly>", "<")?)?;
     browser.wait_for(live, "has joined").map(drop)
+}
+
+#[test]
+fn removing_a_member_by_command_names_the_open_invites() -> Result<()> {
+    let group = Group::of(2)?;
+    group[0].ctl_ok(["invite", "create"])?;
+    let warnings = group[0].ctl(["member", "remove", "ben", "--yes"])?.stderr;
+    ensure!(warnings.matches("invite revoke").count() == 1, "{warnings}");
+    group[0]
+        .ctl_ok([
+            "invite",
+            "revoke",
+            between(&warnings, "invite revoke ", "\n")?,
+            "--yes",
+        ])
+        .map(drop)
 }

@@ -15,7 +15,7 @@ const MAX_CHARS: usize = 64;
 
 impl Visitor {
     pub(crate) fn name_of(&self, device: &v1::Device) -> String {
-        match self.nicknames.get(&device.id) {
+        match self.device.nicknames.get(&device.id) {
             Some(nickname) => format!("{} ({})", escape(nickname.as_bytes()), device_text(device)),
             None => device_text(device),
         }
@@ -26,6 +26,7 @@ pub(super) fn fields(page: &Page<'_>, entered: Option<&Query>) -> Markup {
     let (value, hidden) = remembered(
         FIELD,
         page.visitor
+            .device
             .nicknames
             .get(&page.device.id)
             .map_or("", String::as_str),

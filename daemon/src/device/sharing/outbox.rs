@@ -37,8 +37,7 @@ pub(in crate::device) async fn run(weak: Weak<Device>) {
     };
     let mut rounds = BTreeMap::new();
     while let Some(device) = weak.upgrade() {
-        let mut open = locked(&device.registry).contents().sent.clone();
-        open.retain(|it| it.expires_at > now_seconds());
+        let open = device.sent_offers();
         let deliveries = open.iter().map(|offer| async {
             let round = rounds.get(&offer.invite).map_or(1, |last| last + 1);
             let due = device.due(offer).await?;
@@ -69,6 +68,27 @@ struct Due {
 }
 
 impl Device {
+    fn sent_offers(&self) -> Vec<SentOffer> {
+        let mut sent = locked(&self.registry).contents().sent.clone();
+        sent.retain(|it| it.expires_at > now_seconds());
+        sent
+    }
+
+    /// Returns the unexpired offers, each with its recipient's name; empty if that is no longer a member of any folder.
+    pub(in crate::device) fn recipients(&self) -> Vec<(SentOffer, String)> {
+        let known = std::cell::LazyCell::new(|| self.known_devices());
+        let named = |offer: SentOffer| {
+            let found = DeviceId::from_hex(&offer.device)
+                .ok()
+                .and_then(|id| known.get(&id));
+            (
+                offer,
+                found.map(|(peer, _)| peer.name.clone()).unwrap_or_default(),
+            )
+        };
+        self.sent_offers().into_iter().map(named).collect()
+    }
+
     /// Records an offer, which replaces the queued ones of that folder and device.
     pub(super) fn record_offer(&self, offer: SentOffer) -> Result<(), FolderError> {
         self.change_registry(|contents| {
@@ -86,7 +106,7 @@ impl Device {
 
     /// Returns what can be sent about an offer now. An accepted one is forgotten.
     async fn due(&self, offer: &SentOffer) -> Option<Due> {
-        let to = DeviceId::new(HEXLOWER.decode(offer.device.as_bytes()).ok()?.try_into().ok()?);
+        let to = DeviceId::from_hex(&offer.device).ok()?;
         let opener = self.opener_to(to)?;
         let folder = self
             .folders()
