@@ -148,6 +148,7 @@ impl Device {
             folder.start(&device, rebind, is_alone)?;
         }
         tokio::spawn(sharing::keep_offers(Arc::downgrade(&device), received));
+        tokio::spawn(sharing::accepted::run(Arc::downgrade(&device)));
         tokio::spawn(sharing::outbox::run(Arc::downgrade(&device)));
         Ok(device)
     }

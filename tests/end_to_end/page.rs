@@ -6,6 +6,7 @@ mod facts;
 mod files;
 mod folders;
 mod new_device;
+mod offers;
 mod other_device;
 mod pausing;
 mod rule_editor;

@@ -1,11 +1,11 @@
-//! `/p2p-sync/offer`: a member of one folder offers this device another folder, or withdraws an offer.
+//! `/p2p-sync/offer`: a member of one folder offers this device another folder, or ends an offer.
 //!
 //! The sender opens a stream, writes a message and closes its half. The receiver answers with one byte once it has stored it.
 //!
 //! | Version | Message |
 //! |---|---|
 //! | 1 | name length `u8`, name, ticket |
-//! | 2 | lines of UTF-8: `offer`, name, role, ticket and label; or `withdraw` and the invite's public key in hexadecimal |
+//! | 2 | lines of UTF-8: `offer`, name, role, ticket and label; or `withdraw` or `decline`, and the invite's public key in hexadecimal |
 
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
@@ -45,6 +45,8 @@ pub enum Message {
     Offer(Offer),
     /// The invite with this public key was revoked.
     Withdrawal(String),
+    /// The recipient does not want it.
+    Refusal(String),
 }
 
 /// A message, its sender, and the channel that confirms that it was stored.
@@ -78,6 +80,7 @@ impl Message {
                 "offer\n{name}\n{}\n{ticket}\n{label}",
                 role.map_or("", Role::as_str)
             ),
+            Self::Refusal(invite) => format!("decline\n{invite}"),
             Self::Withdrawal(invite) => format!("withdraw\n{invite}"),
         }
         .into_bytes()
@@ -105,6 +108,7 @@ impl Message {
                     .into_iter()
                     .find(|it| it.as_str() == role),
             })),
+            ["decline", invite] if invite.len() == 64 => Some(Self::Refusal(invite.to_owned())),
             ["withdraw", invite] if invite.len() == 64 => Some(Self::Withdrawal(invite.to_owned())),
             _ => None,
         }
@@ -181,6 +185,7 @@ mod tests {
                     role: Some(Role::Viewer),
                 }),
             ),
+            (format!("decline\n{key}"), Message::Refusal(key.clone())),
             (format!("withdraw\n{key}"), Message::Withdrawal(key)),
         ] {
             assert_eq!(message.to_v2(), text.as_bytes());

@@ -79,7 +79,7 @@ impl StreamOpener {
         self.open_as(device, DELTA_PROTOCOL).await
     }
 
-    /// Sends a connected member an offer or a withdrawal, and returns when it has stored it.
+    /// Sends a connected member a message about an offer, and returns when it has stored it.
     #[doc(hidden)] // Internal.
     pub async fn send_offer(&self, device: DeviceId, message: &Message) -> Result<(), OpenError> {
         let send = |protocol, bytes: Vec<u8>| async move {

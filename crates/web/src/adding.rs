@@ -328,6 +328,11 @@ pub(super) async fn add(
         }
         return Ok(added(folder));
     }
+    if list.has_label(&label) && !list.folders.iter().any(|it| is_meant(&it)) {
+        return Err(Status::already_exists(format!(
+            "Another folder is already called {label}; choose another label"
+        )));
+    }
     if form.get("resume").is_none()
         && let Some(last) = folders
             .service()?
@@ -411,6 +416,11 @@ pub(super) async fn set_label(
 /// Adds the ignore rules first, so that the new group never learns of their files.
 async fn join(folders: &Folders, name: &str, ticket: String, patterns: Vec<String>) -> Result<(), Status> {
     add_rules(folders, name, patterns).await?;
+    if let Ok(device) = folders.service()
+        && device.defer_join(name, &ticket)?
+    {
+        return Ok(());
+    }
     let request = Request::new(v1::JoinRequest {
         ticket,
         ..v1::JoinRequest::default()

@@ -92,7 +92,10 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .iter()
         .map(|(row, it)| attention::finding(&row.visitor, Some(&row.label), it))
         .collect();
-    items.extend(list.offers.iter().map(|offer| offers::row(list, visitor, offer)));
+    items.extend(
+        list.unanswered_offers()
+            .map(|offer| offers::row(list, visitor, offer)),
+    );
     let any = |states: &[FolderState]| {
         rows.len() > 1
             && rows
@@ -119,7 +122,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     html! {
         (ui::heading("Dashboard", "", &actions))
-        @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64, list.offers.len() as u64)) }
+        @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64, list.unanswered_offers().count() as u64)) }
         (attention::section(&items))
         @for row in rows {
             @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.label), now)) }
@@ -180,10 +183,10 @@ fn shared(rows: &[Row<'_>]) -> Vec<Shared> {
         }
     }
     let devices = by_id.into_iter().filter_map(|(id, all)| {
-let is_offered = |row: &&Row<'_>| row.now().is_some_and(|now| now.offered_to(&row.visitor.device).any(|it| it.id == id));
-        let differs = all.windows(2).any(|pair| pair[0].0.label() != pair[1].0.label());
+let offered = rows.iter().filter_map(|row| Some((row, row.now()?.offered_to(&row.visitor.device).find(|(to, _)| to.id == id)?.1)));
+let differs = all.windows(2).any(|pair| pair[0].0.label() != pair[1].0.label());
 let folders = html! { @for (it, row) in &all { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { (it.in_folder(differs)) } }
-            @for row in rows.iter().filter(is_offered) { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { "offered, not accepted yet" } } };
+            @for (row, progress) in offered { dt { a href=(row.visitor.at("/")) { (row.label) } } dd { "offered, " (progress) } } };
 let standing = Standing::merge(all.into_iter().map(|(it, _)| it).collect())?;
         Some(Shared { standing, folders })
     });
@@ -212,7 +215,8 @@ impl Row<'_> {
     }
 
     fn view(&self, list: &List) -> Markup {
-        let (mood, state) = self.report.verdict();
+        let awaited = list.awaited_by(self.folder);
+        let (mood, state) = offers::verdict(&self.report, awaited);
         let now = self.now();
         // Beside an error, "Up to date" could mislead.
         let only_warns = |now: &&Now| {
@@ -222,7 +226,7 @@ impl Row<'_> {
         let activity = now
             .filter(only_warns)
             .and_then(Now::activity)
-            .filter(|(_, text)| *text != state);
+            .filter(|(_, text)| *text != state && awaited.is_none());
         let is_paused = now.is_some_and(|now| now.folder().state() == FolderState::Paused);
         let buttons = now
             .map(|now| controls::buttons(&self.visitor, now.folder().state(), Some(&self.label)))
@@ -237,6 +241,7 @@ impl Row<'_> {
                     dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::of_folder(&self.visitor, list, self.folder, now)) }
                 }
             } @else { p { (escape(&self.folder.path)) } }
+            @if let Some(offer) = awaited { (offers::waiting(&self.visitor.outside(), offer)) }
             @if is_paused { div.acts { (buttons) } }
             @if let Some(now) = now {
                 @if let Some(own) = &now.downloads() { (devices::amount(now.download_verb(), own)) }

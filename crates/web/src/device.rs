@@ -14,6 +14,7 @@ use p2p_sync_proto::words::escape;
 use tonic::Status;
 
 use super::folders::{DeviceInfo, List};
+use super::form_errors::{self, beside, both, invalid};
 use super::frame::Reply;
 use super::guard::Refusal;
 use super::query::Query;
@@ -29,26 +30,26 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
     let (visitor, sites) = (&call.visitor, server.folders.running(list));
-    let error = match (&*call.path, &call.form) {
+    let refused = match (&*call.path, &call.form) {
         (DEVICE, None) => None,
         (DEVICE, Some(form)) => match save(server, list, visitor, form).await {
             Ok(reply) => return Ok(reply),
-            Err(error) => Some(ui::failure(&error) + "\nNothing was saved."),
+            Err(error) => Some(form_errors::attach(form, &error)),
         },
         (sync_settings::DEFAULTS, form) => {
             return Ok(sync_settings::defaults(server.folders.service()?, visitor, form.as_ref()).await?);
         }
         _ => return Err(Refusal::not_found()),
     };
-    let page =
-        html! { @if let Some(error) = error { (ui::notice(&error)) } (view(server, &sites, call).await) };
+    let (entered, notice) = refused.unzip();
+    let page = html! { (notice.unwrap_or_default()) (view(server, &sites, visitor, entered.as_ref()).await) };
     Ok(Reply::view("Device settings", DEVICE, page))
 }
 
 /// Saves only the edited fields, so that an outdated page does not undo a later change. **An invalid one changes nothing.**
 async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
     let (device, sites) = (server.folders.service()?, server.folders.running(list));
-    let (limits, (listen, password)) = (limits::edited(device, form)?, remote::edited(form)?);
+    let (limits, (listen, password)) = both(limits::edited(device, form), remote::edited(form))?;
     let replaces_server = listen.is_some() || password.is_some();
     let mut changes = network::edited(form);
     let mut results = Vec::new();
@@ -63,7 +64,7 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
     let own = [NAME, theme::KEY].into_iter().filter(|key| is_edited(form, key));
     changes.extend(own.map(|key| (key.to_owned(), form.text(key))));
     if changes.get(NAME).is_some_and(String::is_empty) {
-        return Err(Status::invalid_argument("Enter a name."));
+        return Err(invalid(NAME, "Enter a name."));
     }
     // Other users may change the limits, and nothing else.
     if replaces_server || !changes.is_empty() {
@@ -104,9 +105,7 @@ pub(super) fn members(site: &Site) -> Vec<v1::Device> {
 }
 
 /// A refused form is shown again with what was entered, except passwords.
-async fn view(server: &Server, sites: &[Arc<Site>], call: &Call) -> Markup {
-    let visitor = &call.visitor;
-    let entered = call.form.as_ref();
+async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: Option<&Query>) -> Markup {
     let mut others: Vec<_> = sites.iter().flat_map(|site| members(site)).collect();
     others.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
     others.dedup_by(|a, b| a.id == b.id);
@@ -163,6 +162,7 @@ fn about(status: &v1::Status, info: &DeviceInfo, entered: Option<&Query>) -> Mar
         (hidden)
         label for=(NAME) { "Name" }
         input id=(NAME) name=(NAME) type="text" value=(name) required autocomplete="off";
+        (beside(NAME, entered))
         (theme::fields(&info.theme, entered))
     }
 }

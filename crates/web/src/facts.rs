@@ -197,7 +197,7 @@ fn members(visitor: &Visitor, now: &Now) -> String {
     names.sort();
     let offered = now
         .offered_to(&visitor.device)
-        .map(|it| visitor.name_of(it) + " (not accepted yet)");
+        .map(|(to, progress)| format!("offered to {} ({progress})", visitor.name_of(to)));
     abridged(names.into_iter().map(|(_, name)| name).chain(offered))
         .unwrap_or_else(|| "No other devices".to_owned())
 }

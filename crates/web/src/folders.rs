@@ -65,6 +65,9 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     async fn offer(&self, request: v1::ShareFolderRequest)
     -> Result<(v1::ShareFolderResponse, bool), Status>;
 
+    /// Queues a folder's join if the ticket is an offer of an offline device, and returns whether it did.
+    fn defer_join(&self, name: &str, ticket: &str) -> Result<bool, Status>;
+
     /// An empty nickname removes it.
     fn set_nickname(&self, device: &str, nickname: &str) -> Result<(), Status>;
 
@@ -87,15 +90,40 @@ pub struct DeviceInfo {
     pub retention: BTreeMap<String, Duration>,
     /// The device that each offer went to, by the key of its invite.
     pub offered_to: BTreeMap<String, v1::Device>,
-    /// The keys of those that have not been delivered.
+    /// The keys of those that have not been delivered, and of those that were declined.
     pub queued: BTreeSet<String>,
-    /// The label and role of each received offer, by its name; empty if the sender states none.
-    pub offers: BTreeMap<String, (String, String)>,
+    pub declined: BTreeSet<String>,
+    /// The received offers, by name.
+    pub offers: BTreeMap<String, OfferInfo>,
     /// By device id.
     pub nicknames: BTreeMap<String, String>,
     /// `light`, `dark`, or empty to follow the browser.
     pub theme: String,
     pub started_at: Option<SystemTime>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct OfferInfo {
+    /// As the sender states them; empty if it does not.
+    pub label: String,
+    pub role: String,
+    /// The name of the folder that joins once the sender connects.
+    pub accepted: Option<String>,
+    /// Why that join was refused.
+    pub failure: Option<String>,
+}
+
+impl DeviceInfo {
+    /// Says how far the offer with this invite has come.
+    pub(super) fn progress_of(&self, invite: &str) -> &'static str {
+        if self.declined.contains(invite) {
+            "declined"
+        } else if self.queued.contains(invite) {
+            "not delivered yet"
+        } else {
+            "not accepted yet"
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -202,6 +230,26 @@ impl List {
             2.. => format!("{} ({})", escape(label.as_bytes()), folder.name),
             _ => escape(label.as_bytes()),
         }
+    }
+
+    pub(super) fn has_label(&self, label: &str) -> bool {
+        let mut taken = self.device.labels.iter().flat_map(|(name, other)| [name, other]);
+        taken.any(|it| it.to_lowercase() == label.to_lowercase())
+    }
+
+    /// Returns the folder that joins with an offer once its sender connects.
+    pub(super) fn accepted_in(&self, offer: &v1::Offer) -> Option<&v1::Folder> {
+        self.find(self.device.offers.get(&offer.name)?.accepted.as_ref()?)
+            .ok()
+    }
+
+    /// Returns the offer whose sender a folder waits for.
+    pub(super) fn awaited_by(&self, folder: &v1::Folder) -> Option<&v1::Offer> {
+        self.offers.iter().find(|it| self.accepted_in(it) == Some(folder))
+    }
+
+    pub(super) fn unanswered_offers(&self) -> impl Iterator<Item = &v1::Offer> {
+        self.offers.iter().filter(|it| self.accepted_in(it).is_none())
     }
 
     pub(super) fn find(&self, name: &str) -> Result<&v1::Folder, Status> {

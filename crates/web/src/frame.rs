@@ -141,7 +141,7 @@ impl Frame<'_> {
         } else {
             "/"
         };
-        let offers = self.list.offers.len();
+        let offers = self.list.unanswered_offers().count();
         html! {
             details.switcher {
                 summary { (icon("folder")) span.clip { (current.as_deref().unwrap_or("All folders")) } (count(offers)) (icon("chevron")) }

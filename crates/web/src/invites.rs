@@ -99,7 +99,8 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
 fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
     let content = html! {
         div.title {
-            strong { @if let Some(to) = visitor.device.offered_to.get(&invite.key) { "Offered to " (visitor.name_of(to)) } @else { (short(&invite.key)) } }
+            strong { @if let Some(to) = visitor.device.offered_to.get(&invite.key) { "Offered to " (visitor.name_of(to)) ", " (visitor.device.progress_of(&invite.key)) }
+                @else { (short(&invite.key)) } }
             (ui::badge(Mood::Idle, role(invite.role()).unwrap_or("none")))
         }
         p {

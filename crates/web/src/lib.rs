@@ -28,6 +28,7 @@ mod doctor;
 mod facts;
 mod files;
 mod folders;
+mod form_errors;
 mod frame;
 #[cfg(test)]
 #[path = "../../../fuzz/replay.rs"]
@@ -98,7 +99,7 @@ pub use self::config::Web;
 pub use self::config::{Network, Origin};
 use self::folders::Folders;
 #[doc(hidden)] // Internal.
-pub use self::folders::{DeviceInfo, FolderSource};
+pub use self::folders::{DeviceInfo, FolderSource, OfferInfo};
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;

@@ -6,6 +6,7 @@ use p2p_sync_proto::words::{device_text, listed};
 use tonic::{Request, Status};
 
 use super::folders::FolderSource;
+use super::form_errors::{beside, both, invalid};
 use super::query::Query;
 use super::sessions::Visitor;
 use super::sync_settings::{is_edited, remembered};
@@ -35,6 +36,7 @@ fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered:
             label for=(name) { (label) }
             input id=(name) name=(name) type="text" value=(value)
                 placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
+            (beside(name, entered))
         }
         p.hint id="limit-hint" { "A rate such as " code { "5MB/s" } ", or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
     }
@@ -76,7 +78,8 @@ pub(super) async fn section(
 
 fn entered_rule(form: &Query, name: &str) -> Result<String, Status> {
     match &*form.text(name) {
-        "0" => Err(Status::invalid_argument(
+        "0" => Err(invalid(
+            name,
             "For no limit, leave the field empty. To stop transfers, use Pause.",
         )),
         "" => Ok(NONE.to_owned()),
@@ -96,14 +99,13 @@ pub(super) fn edited(
 ) -> Result<Option<v1::SetLimitsRequest>, Status> {
     let checked = |name| {
         let text = entered_rule(form, name)?;
-        device
-            .check_limit(&text)
-            .map_err(|why| Status::invalid_argument(format!("Check the {name} limit: {why}")))?;
+        device.check_limit(&text).map_err(|why| invalid(name, why))?;
         Ok::<_, Status>(is_edited(form, name).then_some(text))
     };
+    let (download, upload) = both(checked("download"), checked("upload"))?;
     let request = v1::SetLimitsRequest {
-        download: checked("download")?,
-        upload: checked("upload")?,
+        download,
+        upload,
         exempt_lan: is_edited(form, "exempt").then(|| form.get("exempt").is_some()),
         ..Default::default()
     };

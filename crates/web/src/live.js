@@ -117,6 +117,14 @@
   });
 })();
 
+// Marks the fields that the server has refused, and goes to the first.
+for (const error of [...document.querySelectorAll(".error[data-field]")].reverse()) {
+  const field = document.getElementById(error.getAttribute("data-field") ?? "");
+  field?.setAttribute("aria-invalid", "true");
+  field?.setAttribute("aria-describedby", error.id);
+  field?.focus();
+}
+
 // A browser cannot point at an invalid field in a collapsed group.
 document.addEventListener(
   "invalid",

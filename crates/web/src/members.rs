@@ -262,7 +262,7 @@ pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
             li { "It needs an invite to come back, and stays in any other folder that it shares." }
         }
         (invites::revoke_option("1", "this folder", &invites::open(site).await?, true))
-        (removal_controls(&visitor.at(MEMBERS)))
+        (removal_controls("Remove device", &visitor.at(MEMBERS)))
     };
     let form = visitor.form(&link("/member/remove", "device", device.id.as_bytes()), &fields);
     Ok(ui::dialog(
@@ -272,11 +272,11 @@ pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
     ))
 }
 
-pub(super) fn removal_controls(back: &str) -> Markup {
+pub(super) fn removal_controls(button: &str, back: &str) -> Markup {
     html! {
         label for="reason" { "Reason (optional, visible to all members)" }
         input id="reason" name="reason" type="text" autocomplete="off";
-        (ui::confirm("Remove device", back))
+        (ui::confirm(button, back))
     }
 }
 

@@ -180,13 +180,13 @@ impl Now {
         (backlog.paths() > 0 || self.is_settled() || only_downloads).then_some(backlog)
     }
 
-    /// Returns the devices that have not accepted their offers of this folder.
+    /// Returns the devices that have not accepted their offers of this folder, each with the reason.
     pub(super) fn offered_to<'a>(
         &'a self,
         info: &'a super::DeviceInfo,
-    ) -> impl Iterator<Item = &'a v1::Device> {
+    ) -> impl Iterator<Item = (&'a v1::Device, &'static str)> {
         let invites = self.facts.iter().flat_map(|facts| &facts.invites);
-        invites.filter_map(|it| info.offered_to.get(&it.key))
+        invites.filter_map(|it| Some((info.offered_to.get(&it.key)?, info.progress_of(&it.key))))
     }
 
     pub(super) fn has_connection(&self) -> bool {

@@ -13,6 +13,7 @@ use super::frame::Reply;
 use super::guard::Refusal;
 use super::query::{Query, link};
 use super::sessions::Visitor;
+use super::site::Report;
 use super::ui::{self, Mood};
 
 pub(super) const ACCEPT: &str = "/folders/accept";
@@ -43,7 +44,7 @@ fn sender(offer: &v1::Offer) -> String {
 }
 
 fn label<'a>(list: &'a List, offer: &'a v1::Offer) -> &'a str {
-    let stated = list.device.offers.get(&offer.name).map(|(label, _)| label.trim());
+    let stated = list.device.offers.get(&offer.name).map(|it| it.label.trim());
     stated.filter(|label| !label.is_empty()).unwrap_or(&offer.name)
 }
 
@@ -52,15 +53,23 @@ fn terms(list: &List, offer: &v1::Offer) -> Markup {
         .device
         .offers
         .get(&offer.name)
-        .map(|(_, role)| role)
+        .map(|it| &it.role)
         .filter(|role| !role.is_empty());
     html! { (sender(offer)) " offers this folder" @if let Some(role) = role { ", with the role " (role) } "." }
 }
 
 /// Returns an offer's row on the dashboard.
 pub(super) fn row(list: &List, visitor: &Visitor, offer: &v1::Offer) -> Markup {
-    let content =
-        html! { strong { (escape(label(list, offer).as_bytes())) } p.text { (terms(list, offer)) } };
+    let failure = list
+        .device
+        .offers
+        .get(&offer.name)
+        .and_then(|it| it.failure.as_ref());
+    let content = html! {
+        strong { (escape(label(list, offer).as_bytes())) }
+        p.text { (terms(list, offer)) }
+        @if let Some(why) = failure { p.error { "Could not join: " (ui::message(&escape(why.as_bytes()))) } }
+    };
     let actions = html! {
         (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Decline" } }))
         a.button href=(address(ACCEPT, offer)) { "Accept\u{2026}" }
@@ -68,15 +77,34 @@ pub(super) fn row(list: &List, visitor: &Visitor, offer: &v1::Offer) -> Markup {
     ui::row(&ui::tile(Mood::Busy, "inbox"), &content, &actions)
 }
 
+/// Returns a folder's state. Its problems matter more than the offer that it waits for.
+pub(super) fn verdict(report: &Report, awaited: Option<&v1::Offer>) -> (Mood, String) {
+    match (report.verdict(), awaited.and_then(|it| it.device.as_ref())) {
+        ((Mood::Idle, _), Some(sender)) => (Mood::Idle, format!("Waiting for {}", device_text(sender))),
+        (own, _) => own,
+    }
+}
+
+/// Describes an offer that was accepted while its sender was offline.
+pub(super) fn waiting(visitor: &Visitor, offer: &v1::Offer) -> Markup {
+    html! {
+        p { "This folder joins when " (sender(offer)) " connects, and its files are then shared." }
+        div.acts {
+            (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Cancel joining" } }))
+            a.button.quiet href=(address(ACCEPT, offer)) { "Try now\u{2026}" }
+        }
+    }
+}
+
 pub(super) fn page(list: &List, visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
     let offer = find(list, query)?;
     let label = label(list, offer);
-    let is_taken = list.device.labels.iter().any(|(name, other)| {
-        [name, other]
-            .iter()
-            .any(|it| it.to_lowercase() == label.to_lowercase())
-    });
-    let entered = Query::default().with("name", if is_taken { "" } else { label });
+    let entered = match list.accepted_in(offer) {
+        Some(folder) => Query::default()
+            .with("path", &String::from_utf8_lossy(&folder.path))
+            .with("mode", &folder.mode.to_string()),
+        None => Query::default().with("name", if list.has_label(label) { "" } else { label }),
+    };
     Ok(form_view(list, offer, visitor, &entered, None))
 }
 
@@ -129,6 +157,16 @@ pub(super) async fn accept(
         return Ok(Reply::Done {
             back: DASHBOARD.to_owned(),
             notice: ui::warning(&format!("{} has withdrawn this offer.", sender(offer))),
+        });
+    }
+    let now = folders.list().await?;
+    if matches!(added, Ok(Reply::Done { .. }))
+        && list.accepted_in(offer).is_none()
+        && now.accepted_in(offer).is_some()
+    {
+        return Ok(Reply::Done {
+            back: DASHBOARD.to_owned(),
+            notice: format!("Accepted. Sync starts when {} connects.", sender(offer)),
         });
     }
     Ok(added.unwrap_or_else(|error| form_view(list, offer, visitor, form, Some(&error))))

@@ -14,6 +14,7 @@ use tonic::Status;
 use super::dashboard::{self, DASHBOARD};
 use super::device::ask;
 use super::folders::{Folders, List};
+use super::form_errors::{self, both};
 use super::frame::{self, Reply};
 use super::guard::Refusal;
 use super::query::{Query, link};
@@ -61,13 +62,16 @@ pub(super) async fn answer(folders: &Folders, list: &List, call: &Call) -> Resul
     }
     let page = Page::load(folders, list, &call.visitor, &id).await?;
     Ok(match (&*call.path, &call.form) {
-        (PATH, None) => page.view(None, None).await,
+        (PATH, None) => page.view(None, &html! {}).await,
         (PATH, Some(form)) => match page.save(form).await {
             Ok(notice) => Reply::Done {
                 back: url(&page.device),
                 notice,
             },
-            Err(error) => page.view(Some(form), Some(&error)).await,
+            Err(error) => {
+                let (entered, notice) = form_errors::attach(form, &error);
+                page.view(Some(&entered), &notice).await
+            }
         },
         (REMOVE, None) => roles::removal(&page, &call.query),
         (REMOVE, Some(form)) => roles::remove(&page, &call.query, form).await,
@@ -143,8 +147,8 @@ impl<'a> Page<'a> {
 
     /// A mistyped address or limit fails before anything changes. Addresses come last, because they restart the folders.
     async fn save(&self, form: &Query) -> Result<String, Status> {
-        let (addresses, nickname) = (addresses::edited(self, form)?, nickname::edited(form)?);
-        let limits = limits::edited(self.folders.service()?, form)?;
+        let texts = both(nickname::edited(form), addresses::edited(self, form));
+        let ((nickname, addresses), limits) = both(texts, limits::edited(self.folders.service()?, form))?;
         let mut results = roles::save(self, form).await;
         if let Some(mut request) = limits {
             request.device.clone_from(&self.device.id);
@@ -160,7 +164,7 @@ impl<'a> Page<'a> {
         Ok(ui::summary(results))
     }
 
-    async fn view(&self, entered: Option<&Query>, error: Option<&Status>) -> Reply {
+    async fn view(&self, entered: Option<&Query>, notice: &maud::Markup) -> Reply {
         let (id, name) = (&self.device.id, self.visitor.name_of(&self.device));
         let limits = ask(self.site().map(|site| limits::device_fields(site, id, entered))).await;
         let state = dashboard::device(self.folders, self.list, self.visitor, id).await;
@@ -179,7 +183,7 @@ impl<'a> Page<'a> {
             @if self.shared().any(Share::may_manage) { a.button.quiet.danger href=(self.link(REMOVE)) { "Remove device\u{2026}" } }
         };
         let view = html! {
-            @if let Some(error) = error { (ui::notice(&(ui::failure(error) + "\nNothing was saved."))) }
+            (notice)
             (ui::heading(&name, "What you share with it, and how you connect.", &remove))
             div.columns.even {
                 (settings::section("Settings", &help::link(self.visitor, "web-ui.md#other-devices"), Ok(form)))

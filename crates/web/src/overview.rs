@@ -41,7 +41,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         rows.push(html! { li { "and " (more) " more" } });
     }
     // With several folders, the dashboard has them.
-    let offered = list.offers.iter().filter(|_| list.is_single());
+    let offered = list.unanswered_offers().filter(|_| list.is_single());
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
@@ -51,7 +51,8 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         (attention::reverted(visitor, None, now))
         (stuck(visitor, &folder))
         @if now.is_loaded() {
-            @if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
+            @if let Some(offer) = list.awaited_by(listed) { section { h2 { "Waiting to join" } (offers::waiting(&visitor.outside(), offer)) } }
+            @else if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
             dl.stats {
                 div {
                     dt { "Total size" }

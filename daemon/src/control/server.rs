@@ -231,6 +231,7 @@ impl ControlService {
         let runtime = tokio::runtime::Handle::current();
         Served {
             routes: routes.prepare(),
+            health: rpcs.health.clone(),
             site: Arc::new(Site::new(Arc::new(rpcs), runtime.clone())),
             runtime,
         }

@@ -245,6 +245,10 @@ impl Device {
         let _unwritable = block_in_place(|| plan::mark_unsynced(plan.state_dir()));
         self.change_registry(|contents| {
             forget(contents, plan);
+            // Adding the directory again must not share it.
+            for offer in &mut contents.offers {
+                offer.accepted.take_if(|state| state == plan.state_dir());
+            }
             contents.removed.extend(removed);
             contents.unshared.extend(unshared);
         })?;

@@ -1,7 +1,7 @@
 //! The folders that were added, moved or removed by command, and the offers of other devices.
 //!
 //! The file is JSON with a `version`, and is replaced atomically. It exists only once such a command was used or a
-//! folder was declared. Version 2 adds `sent`, and version 3 queued offers, the labels and roles of offers, and nicknames.
+//! folder was declared. Version 2 adds `sent`, and version 3 nicknames, and the labels, roles and progress of offers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -54,6 +54,8 @@ pub(super) struct SentOffer {
     pub(super) state_dir: PathBuf,
     /// The ticket, until the recipient has stored it.
     pub(super) queued: Option<String>,
+    #[serde(default)]
+    pub(super) is_declined: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +90,10 @@ pub(super) struct StoredOffer {
     pub(super) label: String,
     #[serde(default)]
     pub(super) role: String,
+    /// The state directory of the folder that joins once the sender connects.
+    pub(super) accepted: Option<PathBuf>,
+    /// Why that join was refused.
+    pub(super) failure: Option<String>,
 }
 
 impl Entry {

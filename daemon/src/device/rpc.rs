@@ -226,7 +226,8 @@ impl FolderService for FolderRpcs {
         &self,
         request: Request<v1::GetOfferRequest>,
     ) -> Result<Response<v1::GetOfferResponse>, Status> {
-        let ticket = self.device()?.offer(&request.into_inner().name)?.ticket;
+        let device = self.device()?;
+        let ticket = device.ticket_of(&device.offer(&request.into_inner().name)?);
         Ok(Response::new(v1::GetOfferResponse { ticket }))
     }
 

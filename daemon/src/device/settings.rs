@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use tokio::task::block_in_place;
 
-use super::overrides::Overrides;
+use super::overrides::{Overrides, refusal};
 use super::{Device, FolderError, locked, registry};
 use crate::config::Settings;
 use crate::config::editable::PORT;
@@ -43,7 +43,7 @@ impl Device {
         for (key, value) in &current {
             let value = changes.get(key).unwrap_or(value);
             if *value != configured[key] {
-                edited.edit(key, value).map_err(FolderError::Refused)?;
+                edited.edit(key, value).map_err(refusal(key))?;
             }
         }
         let values = edited.editable_of_device();
@@ -51,7 +51,7 @@ impl Device {
         if values[PORT] != current[PORT] {
             let checked = self.hosts.check_port(&options);
             checked.map_err(|error| {
-                FolderError::Refused(format!("Cannot use port {}: {}", values[PORT], error.kind()))
+                refusal(PORT)(format!("Cannot use port {}: {}", values[PORT], error.kind()))
             })?;
         }
         self.web_access

@@ -3,6 +3,7 @@
 //! The offer is an ordinary single-use invite, sent over the connection of a common folder. Nothing is synced until the
 //! other device's user accepts it.
 
+pub(super) mod accepted;
 pub(super) mod outbox;
 
 use std::collections::BTreeMap;
@@ -140,6 +141,7 @@ impl Device {
             expires_at: now_seconds() + valid_for.as_secs(),
             state_dir: folder.plan.state_dir().to_owned(),
             queued: opener.is_none().then(|| ticket.to_string()),
+            is_declined: false,
         };
         let _sending = self.outbox.sending.lock().await;
         let Some(opener) = opener else {
@@ -201,9 +203,20 @@ impl Device {
         })
     }
 
+    /// The sender learns of it only if it is connected.
     pub(super) fn decline(&self, name: &str) -> Result<(), FolderError> {
         let offer = self.offer(name)?;
-        self.change_registry(|contents| contents.offers.retain(|other| *other != offer))
+        self.change_registry(|contents| contents.offers.retain(|other| *other != offer))?;
+        if let (Ok(sender), Ok(ticket)) = (DeviceId::from_hex(&offer.device), Ticket::parse(&offer.ticket))
+            && let Some(opener) = self.opener_to(sender)
+        {
+            self.runtime.spawn(async move {
+                opener
+                    .send_offer(sender, &OfferMessage::Refusal(invite_id(&ticket)))
+                    .await
+            });
+        }
+        Ok(())
     }
 
     /// A device can withdraw only its own offers.
@@ -221,6 +234,10 @@ impl Device {
             other.device == device
                 && Ticket::parse(&other.ticket).is_ok_and(|old| old.group == offer.ticket.group)
         };
+        let accepted = offers
+            .iter()
+            .find(|other| is_same(other))
+            .and_then(|old| old.accepted.clone());
         offers.retain(|other| !is_same(other));
         if offers.iter().filter(|other| other.device == device).count() >= MAX_OFFERS_PER_DEVICE {
             return None;
@@ -233,6 +250,8 @@ impl Device {
             device_name: self.known_devices().remove(&from)?.0.name,
             ticket: offer.ticket.to_string(),
             received_at: now_seconds(),
+            accepted,
+            failure: None,
             label: offer
                 .label
                 .chars()
@@ -252,6 +271,10 @@ pub(super) async fn keep_offers(device: Weak<Device>, mut received: mpsc::Receiv
     while let Some(((from, message, confirm), device)) = received.recv().await.zip(device.upgrade()) {
         let offer = match message {
             OfferMessage::Offer(offer) => offer,
+            OfferMessage::Refusal(invite) => {
+                let _stays_open = device.record_refusal(from, &invite).map(|()| confirm.send(()));
+                continue;
+            }
             OfferMessage::Withdrawal(invite) => {
                 let _repeated_unless_confirmed = device.drop_offer(from, &invite).map(|()| confirm.send(()));
                 continue;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-use p2p_sync_daemon_web::{DeviceInfo, FolderSource, Site};
+use p2p_sync_daemon_web::{DeviceInfo, FolderSource, OfferInfo, Site};
 use p2p_sync_proto::v1;
 
 use super::rpc::{FolderRpcs, MODES, addition};
@@ -105,6 +105,11 @@ impl FolderSource for FolderRpcs {
         self.share(request, true).await
     }
 
+    fn defer_join(&self, name: &str, ticket: &str) -> Result<bool, tonic::Status> {
+        let device = self.device()?;
+        Ok(device.defer_join(&*device.folder(name)?, ticket)?)
+    }
+
     fn set_nickname(&self, device: &str, nickname: &str) -> Result<(), tonic::Status> {
         Ok(self.device()?.change_registry(|contents| {
             contents.nicknames.insert(device.to_owned(), nickname.to_owned());
@@ -120,9 +125,17 @@ impl FolderSource for FolderRpcs {
         let device = self.device.upgrade()?;
         let folders = device.folders().into_iter();
         let stored = locked(&device.registry).contents().clone();
-        let queued = stored.sent.iter().filter(|it| it.queued.is_some());
+        let keys = |test: fn(&&super::registry::SentOffer) -> bool| {
+            stored
+                .sent
+                .iter()
+                .filter(test)
+                .map(|it| it.invite.clone())
+                .collect()
+        };
         Some(DeviceInfo {
-            queued: queued.map(|it| it.invite.clone()).collect(),
+            queued: keys(|it| it.queued.is_some()),
+            declined: keys(|it| it.is_declined),
             offered_to: device
                 .recipients()
                 .into_iter()
@@ -140,7 +153,20 @@ impl FolderSource for FolderRpcs {
             offers: stored
                 .offers
                 .into_iter()
-                .map(|it| (it.name, (it.label, it.role)))
+                .map(|it| {
+                    let accepted = folders
+                        .clone()
+                        .find(|folder| Some(folder.plan.state_dir()) == it.accepted.as_deref());
+                    (
+                        it.name,
+                        OfferInfo {
+                            label: it.label,
+                            role: it.role,
+                            accepted: accepted.map(|folder| folder.plan.name.clone()),
+                            failure: it.failure,
+                        },
+                    )
+                })
                 .collect(),
             nicknames: stored.nicknames,
             retention: folders

@@ -140,6 +140,8 @@ fn a_refused_form_keeps_its_input_except_passwords() -> Result<()> {
         ),
         ("download=3MB/s&upload=fast", r#"value="3MB/s""#),
         ("network.port=70000", r#"value="70000""#),
+        ("network.port=70000", r#"data-field="network.port""#),
+        ("download=0&upload=fast", r#"data-field="upload""#),
     ] {
         let page = browser.send("/this-device", fields)?;
         ensure!(

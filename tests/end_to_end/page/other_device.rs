@@ -147,7 +147,7 @@ fn an_offer_waits_for_an_offline_device_unless_it_is_withdrawn() -> Result<()> {
         browser.submit(&browser.get(&url)?, "/other-device?", &fields)?;
     }
     browser.wait_for(&url, "It gets the offer when it connects.")?;
-    browser.wait_for("/folders", "ben (not accepted yet)")?;
+    browser.wait_for("/folders", "ben (not delivered yet)")?;
     browser.wait_for("/folder/tax-2026/members", "Offered to ben")?;
     group[0].restart()?;
     group[1].start()?;

@@ -36,6 +36,7 @@ pub(super) fn section(
         input type="hidden" name=(original(PORT)) value=(before(PORT));
         label for=(PORT) { "Port" }
         input id=(PORT) name=(PORT) type="number" min="1" max="65535" value=(shown(PORT)) placeholder="Default";
+        (crate::form_errors::beside(PORT, entered))
         p.hint { "Leave it empty for the configured port, normally 22010. After a change, update your firewall and router rules." }
         @for (key, label, hint) in SWITCHES {
             input type="hidden" name=(original(key)) value=(before(key));

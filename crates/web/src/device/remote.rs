@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use tonic::Status;
 
+use crate::form_errors::{beside, invalid};
 use crate::frame::{self, Reply};
 use crate::query::Query;
 use crate::sync_settings::{original, remembered};
@@ -23,11 +24,13 @@ pub(super) fn section(access: &v1::WebAccess, entered: Option<&Query>) -> Markup
         label.check { input type="checkbox" name="enabled" value="1" checked[is_on]; "Allow signing in with a password" }
         label for=(LISTEN) { "Address" }
         input id=(LISTEN) name=(LISTEN) type="text" value=(address) required autocomplete="off";
+        (beside(LISTEN, entered))
         p.hint { code { "0.0.0.0" } " means every network of this device, and " code { "127.0.0.1" } " only the device itself." }
         @for (name, label) in [("password", "New password"), ("again", "Repeat the password")] {
             label for=(name) { (label) }
             input id=(name) name=(name) type="password" minlength="8" autocomplete="new-password"
                 placeholder=[access.has_password.then_some("Unchanged")];
+            (beside(name, entered))
         }
         p.hint { "At least 8 characters. It gives full access to your files. A change signs out all remote browsers." }
     };
@@ -51,7 +54,7 @@ fn addresses(access: &v1::WebAccess) -> Markup {
 /// Returns the address, empty for off, and the password, each if it was changed.
 pub(super) fn edited(form: &Query) -> Result<(Option<String>, Option<String>), Status> {
     if form.get("password") != form.get("again") {
-        return Err(Status::invalid_argument("The two passwords differ."));
+        return Err(invalid("again", "The two passwords differ."));
     }
     let password = form
         .get("password")
@@ -59,7 +62,8 @@ pub(super) fn edited(form: &Query) -> Result<(Option<String>, Option<String>), S
         .map(|it| String::from_utf8_lossy(it).into_owned());
     let listen = form.get("enabled").map(|_| form.text(LISTEN)).unwrap_or_default();
     if password.is_some() && listen.is_empty() {
-        return Err(Status::invalid_argument(
+        return Err(invalid(
+            "password",
             "Tick \"Allow signing in with a password\" to use this password.",
         ));
     }

@@ -8,6 +8,7 @@ use tonic::Status;
 
 use super::{Page, Share};
 use crate::adding::as_user;
+use crate::form_errors::{beside, invalid};
 use crate::query::Query;
 use crate::sync_settings::original;
 
@@ -48,6 +49,7 @@ pub(super) fn fields(page: &Page<'_>, entered: Option<&Query>) -> Result<Markup,
         label for="addresses" { "Fixed addresses" }
         textarea #addresses name="addresses" rows="2" placeholder="Found automatically" autocapitalize="none" spellcheck="false"
             aria-describedby="addresses-hint" { (text) }
+        (beside("addresses", entered))
         p.hint #addresses-hint { "One per line, such as nas.example.org:22010. They are tried besides those that are found automatically." }
         input type="hidden" name=(original("addresses")) value=(before);
     })
@@ -65,11 +67,12 @@ pub(super) fn edited(page: &Page<'_>, form: &Query) -> Result<Option<BTreeSet<St
     let (mut wanted, suffix) = (BTreeSet::new(), suffix(page));
     for word in form.text("addresses").replace(',', " ").split_whitespace() {
         let address = parse_address(word.trim_start_matches("tcp://").trim_end_matches(&suffix))
-            .map_err(|error| Status::invalid_argument(error.to_string()))?;
+            .map_err(|error| invalid("addresses", error))?;
         if address.iter().last().is_some_and(|part| part.tag() == "p2p") {
-            return Err(Status::invalid_argument(format!(
-                "{word} is the address of another device."
-            )));
+            return Err(invalid(
+                "addresses",
+                format!("{word} is the address of another device."),
+            ));
         }
         wanted.insert(format!("{address}{suffix}"));
     }

@@ -63,7 +63,9 @@ fn row(page: &Page<'_>, share: &Share<'_>, entered: Option<&Query>) -> Markup {
                     " \u{b7} " a href=(link(&page.link(REMOVE), "only", share.folder.name.as_bytes())) { "Stop sharing\u{2026}" }
                 }
             } @else if let Some(offer) = offer {
-                @if page.list.device.queued.contains(&offer.key) { "It gets the offer when it connects." } @else { "It has not accepted yet." }
+                @if page.list.device.queued.contains(&offer.key) { "It gets the offer when it connects." }
+                @else if page.list.device.declined.contains(&offer.key) { strong { "It has declined." } }
+                @else { "It has not accepted yet." }
                 " Choose Not shared to withdraw the offer."
             } @else if share.may_manage() { "Choose a role to offer it. The device has a week to accept." }
         }
@@ -139,6 +141,7 @@ fn out_of_reach(page: &Page<'_>) -> Vec<String> {
 }
 
 pub(super) fn removal(page: &Page<'_>, query: &Query) -> Reply {
+    let is_partial = query.get("only").is_some();
     let is_meant = |share: &Share<'_>| {
         query
             .get("only")
@@ -159,9 +162,12 @@ pub(super) fn removal(page: &Page<'_>, query: &Query) -> Reply {
             li { "Its changes that have not reached this device are rejected, and its locks end." }
             li { "If it helps grant locks, locking may be unavailable until another device takes over." }
         }
-        (members::removal_controls(&url(&page.device)))
+        (members::removal_controls(if is_partial { "Stop sharing" } else { "Remove device" }, &url(&page.device)))
     };
-    let title = format!("Remove {name}");
+    let title = format!(
+        "{} {name}",
+        if is_partial { "Stop sharing with" } else { "Remove" }
+    );
     let view = ui::dialog(&title, None, &page.visitor.form(&page.link(REMOVE), &fields));
     Reply::view(title, DASHBOARD, view)
 }

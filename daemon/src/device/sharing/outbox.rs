@@ -21,13 +21,14 @@ use crate::network::{OfferMessage, Reach, StreamOpener, is_relayed};
 use crate::sync::api::ControlCommand;
 
 /// How often open offers are compared with the ledger and the connections.
-const INTERVAL: Duration = Duration::from_secs(2);
+pub(super) const INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(in crate::device) struct Outbox {
     /// Keeps a queued offer from overtaking the one that replaces it.
     pub(super) sending: Mutex<()>,
-    added: watch::Sender<()>,
+    /// Signals that an offer was sent or accepted.
+    pub(super) added: watch::Sender<()>,
 }
 
 /// Runs until the device is dropped, and is idle while no offer is open.
@@ -104,6 +105,19 @@ impl Device {
         Ok(())
     }
 
+    /// Only an offer's recipient can decline it.
+    pub(super) fn record_refusal(&self, from: DeviceId, invite: &str) -> Result<(), FolderError> {
+        self.change_registry(|contents| {
+            for offer in contents
+                .sent
+                .iter_mut()
+                .filter(|it| it.invite == invite && it.device == from.to_hex())
+            {
+                (offer.is_declined, offer.queued) = (true, None);
+            }
+        })
+    }
+
     /// Returns what can be sent about an offer now. An accepted one is forgotten.
     async fn due(&self, offer: &SentOffer) -> Option<Due> {
         let to = DeviceId::from_hex(&offer.device).ok()?;
@@ -139,7 +153,7 @@ impl Device {
         }
         let _repeated_on_failure = match message {
             OfferMessage::Offer(_) => self.record_delivery(offer),
-            OfferMessage::Withdrawal(_) => self.forget_offer(offer),
+            _ => self.forget_offer(offer),
         };
     }
 

@@ -1,0 +1,60 @@
+//! Answering offers after their sender has changed its address or gone offline.
+
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::{Group, free_port};
+
+use super::Browser;
+use super::folders::between;
+use crate::folders::{add, arrives, dir, text};
+use crate::monitoring::wait_for;
+
+fn offered(names: &[&str]) -> Result<Group> {
+    let group = Group::of(2)?;
+    for name in names {
+        add(&group[0], name)?;
+        group[0].ctl_ok(["folder", "share", name, "ben"])?;
+    }
+    Ok(group)
+}
+
+#[test]
+fn an_offer_outlives_the_senders_port_and_a_refusal_is_reported() -> Result<()> {
+    let (group, port) = (offered(&["art", "junk"])?, free_port()?);
+    let (anna, ben) = (&group[0], &group[1]);
+    let browser = Browser::open(anna)?;
+    browser.send("/this-device", &format!("network.port={port}"))?;
+    Browser::open(ben)?.wait_for("/folders", &format!("127.0.0.1:{port}"))?;
+    ben.ctl_ok(["folder", "accept", "art", "--path", text(&dir(ben, "art"))])?;
+    ben.ctl_ok(["folder", "decline", "junk"])?;
+    browser.wait_for("/folders", "ben (declined)")?;
+    arrives(anna, ben, "art", "first")
+}
+
+#[test]
+fn an_offer_of_an_offline_device_is_joined_later_unless_that_is_cancelled() -> Result<()> {
+    const NAMES: [&str; 3] = ["cancelled", "removed", "wanted"];
+    let mut group = offered(&NAMES)?;
+    group[0].stop()?;
+    let (ben, browser) = (&group[1], Browser::open(&group[1])?);
+    let page = browser.wait_for("/folders", ">Offline<")?;
+    let sender = between(&page, "&amp;from=", "\"")?;
+    for name in NAMES {
+        browser.send(
+            &format!("/folders/accept?offer={name}&from={sender}"),
+            &format!("name={name}&path={}", text(&dir(ben, name))),
+        )?;
+        ensure!(browser.get("/folders")?.contains("Sync starts when anna"));
+    }
+    browser.wait_for("/folders", "Waiting for anna")?;
+    browser.send(&format!("/folders/decline?offer=cancelled&from={sender}"), "")?;
+    ben.ctl_ok(["folder", "remove", "removed"])?;
+    add(ben, "removed")?;
+    ensure!(browser.get("/folders")?.matches("Cancel joining").count() == 1);
+    group[1].restart()?;
+    group[0].start()?;
+    let members = |name| group[0].ctl_ok(["--folder", name, "member", "list"]);
+    wait_for(&["ben"], || members("wanted"))?;
+    arrives(&group[0], &group[1], "wanted", "first")?;
+    ensure!(!members("cancelled")?.contains("ben") && !members("removed")?.contains("ben"));
+    Ok(())
+}
