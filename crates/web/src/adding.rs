@@ -1,5 +1,6 @@
 //! Adds a directory as a new folder, or joins another device's folder in it, as `syncctl folder add` and `join` do.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Component, Path};
 
@@ -9,7 +10,7 @@ use p2p_sync_daemon_api::caller::{Reach, require_own_user};
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::{escape, listed};
 use tonic::{Request, Status};
 
 use super::folders::{Folders, List, base_of};
@@ -134,6 +135,7 @@ fn confirm_resuming(
     request: &v1::AddFolderRequest,
     form: &Query,
     last: v1::FolderMode,
+    members: &Markup,
 ) -> Reply {
     const TITLE: &str = "Sync this folder again";
     // Only a one-way direction is certain to be a choice.
@@ -147,6 +149,7 @@ fn confirm_resuming(
             "including the changes made since."
             @if let Some((_, label, _)) = MODES.iter().find(|(mode, ..)| *mode == last) { " Its direction was " strong { (label) } "." }
         }
+        (members)
         @if !form.text("ignore").is_empty() {
             (ui::notice(&ui::warning(ignoring::NOT_WITHDRAWN)))
             p { "To start without that history, move the files to a new directory, leave out " code { ".p2p-sync" } ", and add that." }
@@ -159,6 +162,31 @@ fn confirm_resuming(
     };
     let form = visitor.form(if request.for_join { JOIN } else { ADD }, &fields);
     Reply::view(TITLE, "", ui::dialog(TITLE, None, &form))
+}
+
+/// Warns about the members that are in no other folder: the user may believe that they were removed everywhere.
+fn former_members(folders: &Folders, list: &List, members: &BTreeMap<String, String>) -> Markup {
+    let known: BTreeMap<_, _> = list
+        .folders
+        .iter()
+        .flat_map(|it| super::lifecycle::members(folders, it))
+        .collect();
+    let name = |(_, name): (&String, &String)| escape(name.as_bytes());
+    let unknown = listed(
+        members
+            .iter()
+            .filter(|(id, _)| !known.contains_key(*id))
+            .map(name)
+            .collect(),
+    );
+    html! {
+        @if let Some(all) = listed(members.iter().map(name).collect()) { p { "It was last shared with " strong { (all) } "." } }
+        @if let Some(names) = unknown {
+            (ui::notice(&ui::warning(&format!("You share no other folder with {names}. Removing a device from those did not remove it from this one."))))
+            p { "To start without these members, move the files to a new directory, leave out " code { ".p2p-sync" } ", and add that." }
+            label.check { input type="checkbox" required; "Send this folder's files to " (names) }
+        }
+    }
 }
 
 fn mode_of(form: &Query) -> i32 {
@@ -334,12 +362,18 @@ pub(super) async fn add(
         )));
     }
     if form.get("resume").is_none()
-        && let Some(last) = folders
+        && let Some((last, members)) = folders
             .service()?
             .resumed_mode(as_user(visitor, request.clone()))?
         && !(request.for_join && request.mode() == last && patterns.is_empty())
     {
-        return Ok(confirm_resuming(visitor, &request, form, last));
+        return Ok(confirm_resuming(
+            visitor,
+            &request,
+            form,
+            last,
+            &former_members(folders, list, &members),
+        ));
     }
     // A folder that was never shared resumes too, with all that it has scanned.
     let own_dir = Path::new(OsStr::from_bytes(&request.path)).join(".p2p-sync/versions");
@@ -356,6 +390,7 @@ pub(super) async fn add(
             &request,
             form,
             v1::FolderMode::SendReceive,
+            &html! {},
         ));
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.

@@ -81,6 +81,9 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
         {
             format!("Changes made here are not sent, because {why}")
         }
+        _ if finding.code == "LOCKS_UNAVAILABLE" && finding.fix.contains("syncctl ") => {
+            format!("{}. Files still sync.", finding.message)
+        }
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         // Such a message ends with its own advice.
         _ if finding.code == "FOLDER_FAILED" && finding.message.contains(" resumes ") => {

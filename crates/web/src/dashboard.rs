@@ -244,6 +244,7 @@ impl Row<'_> {
             @if let Some(offer) = awaited { (offers::waiting(&self.visitor.outside(), offer)) }
             @if is_paused { div.acts { (buttons) } }
             @if let Some(now) = now {
+                (offers::withdrawn(list, self.folder, now))
                 @if let Some(own) = &now.downloads() { (devices::amount(now.download_verb(), own)) }
                 @if let Some(error) = last_error(now) { p.error { "Not synced: " (ui::message(&error)) } }
             }

@@ -230,6 +230,7 @@ impl Standing {
     /// Orders a device's standings in several folders; the greatest represents it.
     fn weight(&self) -> (u8, Option<i64>) {
         let rank = match self.mood {
+            _ if self.state == BLOCKED => 5,
             Mood::Idle => u8::from(self.is_connected()),
             Mood::Well => 2,
             Mood::Busy => 3,

@@ -64,7 +64,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         @if let Some(kept) = list.device.retention.get(&listed.name) {
             dt { "Old versions" } dd { a href=(visitor.at(SETTINGS)) { "Kept for up to " (storage::period(kept.as_secs())) } }
         }
-        dt { "Your role" } dd { (role(now.status.role()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
+        dt { "Your role" } dd { (role(now.status.role()).filter(|_| list.awaited_by(listed).is_none()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
         dt { "Shared with" } dd { (members(visitor, now)) }
         @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
             dt { "Last change" } dd { (change.markup(visitor)) }

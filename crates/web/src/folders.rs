@@ -55,8 +55,8 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         patterns: Vec<String>,
     ) -> Result<v1::Folder, Status>;
 
-    /// Returns the last mode of the shared or one-way folder that a request would resume, if any; `Unspecified` if unknown.
-    fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<v1::FolderMode>, Status>;
+    /// Describes the shared or one-way folder that a request would resume, if any.
+    fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<Resumed>, Status>;
 
     /// Returns the name for a new folder with this label: the label itself if that is a valid name, or empty.
     fn name_for(&self, label: &str) -> Result<String, Status>;
@@ -81,6 +81,9 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     fn site(&self, name: &str) -> Option<Arc<Site>>;
 }
 
+/// A removed folder's last mode, and the names of its other members by their ids; `Unspecified` and empty if unknown.
+pub type Resumed = (v1::FolderMode, BTreeMap<String, String>);
+
 /// What every page may need to know about the device.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DeviceInfo {
@@ -95,6 +98,10 @@ pub struct DeviceInfo {
     pub declined: BTreeSet<String>,
     /// The received offers, by name.
     pub offers: BTreeMap<String, OfferInfo>,
+    /// The device that withdrew the offer which a folder waited for, by folder name.
+    pub withdrawn: BTreeMap<String, String>,
+    /// The label of each removed folder, with the ids of its members.
+    pub removed: Vec<(String, BTreeSet<String>)>,
     /// By device id.
     pub nicknames: BTreeMap<String, String>,
     /// `light`, `dark`, or empty to follow the browser.

@@ -99,7 +99,7 @@ pub use self::config::Web;
 pub use self::config::{Network, Origin};
 use self::folders::Folders;
 #[doc(hidden)] // Internal.
-pub use self::folders::{DeviceInfo, FolderSource, OfferInfo};
+pub use self::folders::{DeviceInfo, FolderSource, OfferInfo, Resumed};
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;

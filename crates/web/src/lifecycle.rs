@@ -227,6 +227,7 @@ impl Subject<'_> {
                         "to end that, " a href=(self.visitor.at("/leave-group")) { "leave the folder" } " first."
                     }
                 }
+                li { "Its open offers are withdrawn." }
                 li { "If you add the directory again, it resumes where it stopped." }
             }
             (ui::confirm("Remove folder", &self.visitor.at(SETTINGS)))

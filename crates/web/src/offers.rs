@@ -48,14 +48,13 @@ fn label<'a>(list: &'a List, offer: &'a v1::Offer) -> &'a str {
     stated.filter(|label| !label.is_empty()).unwrap_or(&offer.name)
 }
 
+fn role<'a>(list: &'a List, offer: &v1::Offer) -> &'a str {
+    list.device.offers.get(&offer.name).map_or("", |it| &it.role)
+}
+
 fn terms(list: &List, offer: &v1::Offer) -> Markup {
-    let role = list
-        .device
-        .offers
-        .get(&offer.name)
-        .map(|it| &it.role)
-        .filter(|role| !role.is_empty());
-    html! { (sender(offer)) " offers this folder" @if let Some(role) = role { ", with the role " (role) } "." }
+    let role = role(list, offer);
+    html! { (sender(offer)) " offers this folder" @if !role.is_empty() { ", with the role " (role) } "." }
 }
 
 /// Returns an offer's row on the dashboard.
@@ -96,6 +95,22 @@ pub(super) fn waiting(visitor: &Visitor, offer: &v1::Offer) -> Markup {
     }
 }
 
+/// Explains why a folder that waited for an offer's sender is still alone.
+pub(super) fn withdrawn(list: &List, folder: &v1::Folder, now: &super::now::Now) -> Markup {
+    let sender = list
+        .device
+        .withdrawn
+        .get(&folder.name)
+        .filter(|_| now.progress.elsewhere() == v1::Elsewhere::Alone);
+    let text = |name: &String| {
+        format!(
+            "{} withdrew the offer before this folder could join. Ask for a new one, or remove the folder.",
+            escape(name.as_bytes())
+        )
+    };
+    html! { @if let Some(name) = sender { p.notice.look { (text(name)) } } }
+}
+
 pub(super) fn page(list: &List, visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
     let offer = find(list, query)?;
     let label = label(list, offer);
@@ -118,6 +133,7 @@ fn form_view(
 ) -> Reply {
     let fields = html! {
         p { (terms(list, offer)) }
+        input type="hidden" name="offered" value=(role(list, offer));
         (adding::fields(entered, true))
         (ui::submit("Accept", DASHBOARD))
     };
@@ -138,6 +154,13 @@ pub(super) async fn accept(
     form: &Query,
 ) -> Result<Reply, Refusal> {
     let offer = find(list, query)?;
+    if form
+        .get("offered")
+        .is_some_and(|shown| shown != role(list, offer).as_bytes())
+    {
+        let error = Status::aborted("The offered role has changed. Check it, and accept again.");
+        return Ok(form_view(list, offer, visitor, form, Some(&error)));
+    }
     let current = async || {
         let request = Request::new(v1::GetOfferRequest {
             name: offer.name.clone(),

@@ -49,6 +49,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         }))
         (attention::section(&rows))
         (attention::reverted(visitor, None, now))
+        (offers::withdrawn(list, listed, now))
         (stuck(visitor, &folder))
         @if now.is_loaded() {
             @if let Some(offer) = list.awaited_by(listed) { section { h2 { "Waiting to join" } (offers::waiting(&visitor.outside(), offer)) } }
@@ -68,7 +69,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                 (transfers(now))
                 (members(now, visitor))
                 (merges::recent(visitor, &now.status.merges))
-                @if !advice.is_empty() {
+                @if !advice.is_empty() && list.awaited_by(listed).is_none() {
                     section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } }
                 }
             }

@@ -231,6 +231,7 @@ impl Device {
     pub(crate) async fn remove(&self, name: &str) -> Result<(), FolderError> {
         let _changing = self.begin_change().await?;
         let folder = self.changeable_folder(name)?;
+        self.end_offers(&folder).await?;
         let (plan, status) = (&folder.plan, folder.last_status());
         // Just after a join, the events that name the members have not arrived yet.
         let is_joining = status.engine.group.is_some() && status.engine.role.is_none();
@@ -238,6 +239,10 @@ impl Device {
         let removed = status.engine.group.filter(|_| is_shared).map(|group| Removed {
             state_dir: plan.state_dir().to_owned(),
             group: group.to_hex(),
+            label: plan.label().to_owned(),
+            members: other_members(&status.engine)
+                .map(|it| (it.device.to_hex(), it.name.clone()))
+                .collect(),
         });
         let is_loaded = folder.current().is_some_and(|run| run.live.is_some());
         let unshared = (is_loaded && !is_shared).then(|| plan.state_dir().to_owned());
@@ -245,10 +250,6 @@ impl Device {
         let _unwritable = block_in_place(|| plan::mark_unsynced(plan.state_dir()));
         self.change_registry(|contents| {
             forget(contents, plan);
-            // Adding the directory again must not share it.
-            for offer in &mut contents.offers {
-                offer.accepted.take_if(|state| state == plan.state_dir());
-            }
             contents.removed.extend(removed);
             contents.unshared.extend(unshared);
         })?;

@@ -1,7 +1,8 @@
 //! The folders that were added, moved or removed by command, and the offers of other devices.
 //!
 //! The file is JSON with a `version`, and is replaced atomically. It exists only once such a command was used or a
-//! folder was declared. Version 2 adds `sent`, and version 3 nicknames, and the labels, roles and progress of offers.
+//! folder was declared. Version 2 adds `sent`, and version 3 nicknames, the members of removed folders, and the labels, roles and
+//! progress of offers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -36,6 +37,9 @@ pub(super) struct Contents {
     pub(super) offers: Vec<StoredOffer>,
     #[serde(default)]
     pub(super) sent: Vec<SentOffer>,
+    /// The states of the folders whose accepted offers were withdrawn, each with the sender's name.
+    #[serde(default)]
+    pub(super) withdrawn: BTreeMap<PathBuf, String>,
     /// What the web UI calls other devices, by their ids in hexadecimal.
     #[serde(default)]
     pub(super) nicknames: BTreeMap<String, String>,
@@ -56,6 +60,9 @@ pub(super) struct SentOffer {
     pub(super) queued: Option<String>,
     #[serde(default)]
     pub(super) is_declined: bool,
+    /// Its folder was removed.
+    #[serde(default)]
+    pub(super) is_withdrawn: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +81,11 @@ pub(super) struct Removed {
     pub(super) state_dir: PathBuf,
     /// In hexadecimal.
     pub(super) group: String,
+    #[serde(default)]
+    pub(super) label: String,
+    /// The names of the other members by their ids; empty if unknown.
+    #[serde(default)]
+    pub(super) members: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -142,6 +142,7 @@ impl Device {
             state_dir: folder.plan.state_dir().to_owned(),
             queued: opener.is_none().then(|| ticket.to_string()),
             is_declined: false,
+            is_withdrawn: false,
         };
         let _sending = self.outbox.sending.lock().await;
         let Some(opener) = opener else {
@@ -225,7 +226,13 @@ impl Device {
             offer.device == from.to_hex()
                 && Ticket::parse(&offer.ticket).is_ok_and(|it| invite_id(&it) == invite)
         };
-        self.change_registry(|contents| contents.offers.retain(|offer| !is_meant(offer)))
+        self.change_registry(|contents| {
+            for offer in contents.offers.extract_if(.., |offer| is_meant(offer)) {
+                contents
+                    .withdrawn
+                    .extend(offer.accepted.map(|state| (state, offer.device_name)));
+            }
+        })
     }
 
     fn store_offer(&self, from: DeviceId, offer: &Offer) -> Option<StoredOffer> {

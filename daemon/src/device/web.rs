@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-use p2p_sync_daemon_web::{DeviceInfo, FolderSource, OfferInfo, Site};
+use p2p_sync_daemon_web::{DeviceInfo, FolderSource, OfferInfo, Resumed, Site};
 use p2p_sync_proto::v1;
 
 use super::rpc::{FolderRpcs, MODES, addition};
@@ -78,14 +78,23 @@ impl FolderSource for FolderRpcs {
     fn resumed_mode(
         &self,
         request: tonic::Request<v1::AddFolderRequest>,
-    ) -> Result<Option<v1::FolderMode>, tonic::Status> {
+    ) -> Result<Option<Resumed>, tonic::Status> {
         crate::control::require_own_user(&request, "add folders")?;
         let (device, addition) = (self.device()?, addition(request.into_inner())?);
         tokio::task::block_in_place(|| {
             Ok(device.resumed_state(&addition)?.map(|state| {
                 let last = plan::last_mode(&state);
                 let known = MODES.iter().find(|(mode, _)| Some(*mode) == last);
-                known.map_or(v1::FolderMode::Unspecified, |(_, mode)| *mode)
+                let registry = locked(&device.registry);
+                let removed = registry
+                    .contents()
+                    .removed
+                    .iter()
+                    .rfind(|it| it.state_dir == state);
+                (
+                    known.map_or(v1::FolderMode::Unspecified, |(_, mode)| *mode),
+                    removed.map(|it| it.members.clone()).unwrap_or_default(),
+                )
             }))
         })
     }
@@ -169,6 +178,20 @@ impl FolderSource for FolderRpcs {
                 })
                 .collect(),
             nicknames: stored.nicknames,
+            withdrawn: folders
+                .clone()
+                .filter_map(|it| {
+                    Some((
+                        it.plan.name.clone(),
+                        stored.withdrawn.get(it.plan.state_dir())?.clone(),
+                    ))
+                })
+                .collect(),
+            removed: stored
+                .removed
+                .into_iter()
+                .map(|it| (it.label, it.members.into_keys().collect()))
+                .collect(),
             retention: folders
                 .clone()
                 .map(|it| {

@@ -58,3 +58,52 @@ fn an_offer_of_an_offline_device_is_joined_later_unless_that_is_cancelled() -> R
     ensure!(!members("cancelled")?.contains("ben") && !members("removed")?.contains("ben"));
     Ok(())
 }
+
+#[test]
+fn removing_a_folder_ends_its_offers_and_its_members_are_named_before_it_resumes() -> Result<()> {
+    let mut group = offered(&["shared", "zed"])?;
+    group[1].ctl_ok([
+        "folder",
+        "accept",
+        "shared",
+        "--path",
+        text(&dir(&group[1], "shared")),
+    ])?;
+    arrives(&group[0], &group[1], "shared", "first")?;
+    let bens = Browser::open(&group[1])?;
+    group[0].stop()?;
+    let page = bens.wait_for("/folders", ">Offline<")?;
+    let sender = between(&page, "&amp;from=", "\"")?;
+    bens.send(
+        &format!("/folders/accept?offer=zed&from={sender}"),
+        &format!("path={}", text(&dir(&group[1], "zed"))),
+    )?;
+    group[1].stop()?;
+    group[0].start()?;
+    for name in ["shared", "zed"] {
+        group[0].ctl_ok(["--folder", name, "member", "list"])?;
+        group[0].ctl_ok(["folder", "remove", name])?;
+    }
+    group[1].start()?;
+    Browser::open(&group[1])?.wait_for("/folders", "anna withdrew the offer")?;
+
+    let (anna, browser) = (&group[0], Browser::open(&group[0])?);
+    let page = browser.wait_for("/folders", "/other-device?")?;
+    let removal = format!("/other-device/remove?{}", between(&page, "/other-device?", "\"")?);
+    ensure!(
+        browser
+            .get(&removal)?
+            .contains("stays in the removed folder shared")
+    );
+    browser.send(&removal, "from=folder")?;
+    wait_for(&["share no other folder with ben"], || {
+        browser.send("/add", &format!("path={}", text(&dir(anna, "shared"))))
+    })?;
+    add(anna, "zed")?;
+    ensure!(
+        !browser
+            .wait_for("/folder/zed/members", "Create invite")?
+            .contains("Open invites")
+    );
+    Ok(())
+}

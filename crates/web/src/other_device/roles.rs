@@ -137,7 +137,19 @@ fn out_of_reach(page: &Page<'_>) -> Vec<String> {
         .stopped
         .iter()
         .map(|label| format!("{label} is not running; check its members once it runs."));
-    foreign.chain(stopped).collect()
+    let removed = page
+        .list
+        .device
+        .removed
+        .iter()
+        .filter(|(_, members)| members.contains(&page.device.id));
+    let removed = removed.map(|(label, _)| {
+        format!(
+            "It stays in the removed folder {}, and gets its files if you add that again.",
+            words::escape(label.as_bytes())
+        )
+    });
+    foreign.chain(stopped).chain(removed).collect()
 }
 
 pub(super) fn removal(page: &Page<'_>, query: &Query) -> Reply {

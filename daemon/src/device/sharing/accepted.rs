@@ -10,7 +10,7 @@ use p2p_sync_core::ticket::Ticket;
 use tonic::Code;
 
 use super::outbox::INTERVAL;
-use crate::control::from_error;
+use crate::control::{from_error, invite_id};
 use crate::device::registry::StoredOffer;
 use crate::device::{Device, Folder, FolderError, locked};
 use crate::network::peer_of;
@@ -72,6 +72,7 @@ impl Device {
     /// Queues a join if the ticket is that of an offer whose sender is offline, and returns whether it did. Accepting it again
     /// in the same folder tries at once, since the sender may be reachable without a common folder.
     pub(in crate::device) fn defer_join(&self, folder: &Folder, ticket: &str) -> Result<bool, FolderError> {
+        self.change_registry(|contents| drop(contents.withdrawn.remove(folder.plan.state_dir())))?;
         let secret = |text| Ticket::parse(text).ok().map(|it| it.secret);
         let offers = self.offers();
         let Some(offer) = offers.iter().find(|it| secret(&it.ticket) == secret(ticket)) else {
@@ -94,12 +95,14 @@ impl Device {
 
     async fn redeem(&self, offer: &StoredOffer) -> Option<()> {
         let state = offer.accepted.as_ref()?;
-        self.opener_to(DeviceId::from_hex(&offer.device).ok()?)?;
+        let sender = DeviceId::from_hex(&offer.device).ok()?;
+        self.opener_to(sender)?;
         let folder = self
             .folders()
             .into_iter()
             .find(|it| it.plan.state_dir() == state)?;
         let ticket = Ticket::parse(&self.ticket_of(offer)).ok()?;
+        let invite = invite_id(&ticket);
         let error = from_error(
             &folder
                 .ask(|reply| ControlCommand::Join {
@@ -112,6 +115,9 @@ impl Device {
         );
         if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
             return None;
+        }
+        if error.message().contains("was revoked") {
+            return self.drop_offer(sender, &invite).ok();
         }
         tracing::warn!(
             offer = offer.name,

@@ -105,6 +105,23 @@ impl Device {
         Ok(())
     }
 
+    /// Ends the offers that a folder has sent or waits for. **Adding its directory again must not share it with a new device.**
+    pub(in crate::device) async fn end_offers(&self, folder: &Folder) -> Result<(), FolderError> {
+        let state = folder.plan.state_dir();
+        let sent = self.sent_offers();
+        let own = sent.iter().filter(|it| it.state_dir == state);
+        futures::future::join_all(own.map(|it| revoke(folder, &it.invite))).await;
+        self.change_registry(|contents| {
+            for offer in contents.sent.iter_mut().filter(|it| it.state_dir == state) {
+                (offer.is_withdrawn, offer.queued) = (true, None);
+            }
+            for offer in &mut contents.offers {
+                offer.accepted.take_if(|it| it == state);
+            }
+            contents.withdrawn.remove(state);
+        })
+    }
+
     /// Only an offer's recipient can decline it.
     pub(super) fn record_refusal(&self, from: DeviceId, invite: &str) -> Result<(), FolderError> {
         self.change_registry(|contents| {
@@ -121,11 +138,22 @@ impl Device {
     /// Returns what can be sent about an offer now. An accepted one is forgotten.
     async fn due(&self, offer: &SentOffer) -> Option<Due> {
         let to = DeviceId::from_hex(&offer.device).ok()?;
-        let opener = self.opener_to(to)?;
         let folder = self
             .folders()
             .into_iter()
-            .find(|it| it.plan.state_dir() == offer.state_dir)?;
+            .find(|it| it.plan.state_dir() == offer.state_dir);
+        if offer.is_withdrawn {
+            // A folder that had failed could not revoke it when it was removed.
+            if let Some(folder) = folder {
+                revoke(&folder, &offer.invite).await;
+            }
+            return Some(Due {
+                to,
+                opener: self.opener_to(to)?,
+                message: OfferMessage::Withdrawal(offer.invite.clone()),
+            });
+        }
+        let (opener, folder) = (self.opener_to(to)?, folder?);
         let invite = find_invite(&folder, &offer.invite).await?;
         if invite.uses >= invite.max_uses {
             self.forget_offer(offer).ok()?;
@@ -167,6 +195,20 @@ impl Device {
 
     fn forget_offer(&self, offer: &SentOffer) -> Result<(), FolderError> {
         self.change_registry(|contents| contents.sent.retain(|it| it != offer))
+    }
+}
+
+async fn revoke(folder: &Folder, key: &str) {
+    if let Some(invite) = find_invite(folder, key)
+        .await
+        .filter(|it| it.is_open && it.uses < it.max_uses)
+    {
+        let command = MembersCommand::CancelInvite { key: invite.key };
+        let _repeated = timeout(
+            PATIENCE,
+            folder.ask(|reply| ControlCommand::Members { command, reply }),
+        )
+        .await;
     }
 }
 
