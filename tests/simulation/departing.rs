@@ -267,3 +267,37 @@ fn an_owner_replaces_a_chosen_voter_that_left() {
     assert!(matches!(peers.acquire(0, "a"), Err(CommandError::Locked(_))));
     peers.acquire(0, "b").expect("locks work");
 }
+
+#[test]
+fn only_a_ledger_that_no_other_device_has_seen_can_be_reset() {
+    let mut peers = TestGroup::new(2, false);
+    let reset = |peers: &mut TestGroup| {
+        let (now, before) = (peers.now(), peers.devices[0].group());
+        let device = &mut peers.devices[0];
+        let expected = device.engine.can_reset_ledger();
+        device.engine.reset_ledger(LEAVE, now, device.store.durable());
+        peers.flush(0);
+        peers.pass(10_000);
+        assert_eq!(peers.devices[0].group() != before, expected);
+        expected
+    };
+    peers.report(0, &[file("private", 1), file("public", 2)]);
+    peers.pass(10_000);
+    assert!(peers.has_file(0, "private"));
+    for _ in 0..2 {
+        peers.members(0, MembersCommand::ForgetRecovery).expect("stored");
+        let (now, device) = (peers.now(), &mut peers.devices[0]);
+        device.engine.renew_recovery(LEAVE, now, device.store.durable());
+        peers.flush(0);
+    }
+    peers.devices[0].next_scan = vec![file("public", 2)];
+    assert!(reset(&mut peers));
+    peers.rejoin(1, 0, Role::Editor);
+    assert!(peers.has_file(1, "public") && !peers.has_file(1, "private"));
+    assert!(!reset(&mut peers));
+    peers.leave(1, None).expect("left");
+    assert!(
+        !reset(&mut peers),
+        "a former member's events are part of the audit trail"
+    );
+}

@@ -10,6 +10,7 @@ use crate::engine::io::{CommandId, StateView};
 use crate::engine::locks::status::{Break, BrokenLock, LockStatus, VoterStatus};
 use crate::fold::Fences;
 use crate::ids::DeviceId;
+use crate::ledger::Policy;
 use crate::lock::quorum;
 use crate::rel_path::RelPath;
 use crate::time::Now;
@@ -88,6 +89,10 @@ impl SyncEngine {
         };
         LockStatus {
             is_automatic: group.has_automatic_voters(),
+            is_required: group
+                .rules()
+                .iter()
+                .any(|rule| group.policy_set_at(rule.path.as_ref()) == Some(Policy::Required)),
             lacks_quorum: could_lock && voters.iter().filter(|voter| voter.is_online).count() < needed,
             voters,
             needed,

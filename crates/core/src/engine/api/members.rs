@@ -60,6 +60,22 @@ impl SyncEngine {
         });
     }
 
+    /// Starts a new ledger for a folder that was never shared, so that it forgets the files that are ignored now. Only lock
+    /// policies are kept. The reply is that of [`Command::Leave`](crate::engine::Command::Leave).
+    pub fn reset_ledger(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
+        self.with(now, view, |parts, cx| {
+            let reply = parts.reset_ledger(cx);
+            cx.emit(Output::Reply { id, reply });
+        });
+    }
+
+    /// Returns whether [`reset_ledger`](Self::reset_ledger) would succeed.
+    #[must_use]
+    pub fn can_reset_ledger(&self) -> bool {
+        let parts = &self.parts;
+        parts.joining.unshared_group(&parts.global, &parts.folder).is_ok()
+    }
+
     /// Returns the state of the group's recovery phrases; `None` without the group's ledger.
     #[must_use]
     pub fn recovery_status(&self) -> Option<RecoveryStatus> {

@@ -1,5 +1,6 @@
 //! Carries out the steps of leaving a group, which `membership::departure` decides, in every layer.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use super::Parts;
@@ -13,8 +14,8 @@ use crate::engine::membership::LEFT;
 use crate::engine::membership::commands::plan_succession;
 use crate::engine::membership::leaving::{Attempt, Step};
 use crate::engine::replica::group::departures::departure_item;
-use crate::ids::DeviceId;
-use crate::ledger::EventKind;
+use crate::ids::{DeviceId, GroupId};
+use crate::ledger::{EventKind, Item};
 
 impl Parts {
     pub(in crate::engine) fn start_leaving(
@@ -132,6 +133,27 @@ impl Parts {
             ControlFlow::Break(reply) => return Ok(reply),
             ControlFlow::Continue(group) => group,
         };
+        self.refound(Some(left), cx)
+    }
+
+    /// Replaces a ledger that no other device has seen with one that has only its lock policies. The scan that follows skips
+    /// what is ignored now.
+    pub(in crate::engine) fn reset_ledger(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
+        let group = self.joining.unshared_group(&self.global, &self.folder)?;
+        let policies: BTreeMap<_, _> = group
+            .rules()
+            .iter()
+            .map(|rule| (rule.path.clone(), rule.policy))
+            .collect();
+        let reply = self.refound(self.joining.left, cx)?;
+        for (path, policy) in policies {
+            self.publish(EventKind::Admin, vec![Item::Policy { path, policy }], cx);
+        }
+        Ok(reply)
+    }
+
+    /// Deletes the group's state and founds a group of one. The members of `left` are refused from then on.
+    fn refound(&mut self, left: Option<GroupId>, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
         let modes = self.global.write_bits_back(cx.store());
         self.leave_group(cx);
         self.folder.work.restore_modes(modes, cx);
@@ -139,7 +161,8 @@ impl Parts {
         // Otherwise founding would count as the readmission of a removed device, which waits for a member's ledger.
         self.folder.state.phase = Phase::NoGroup;
         self.peers.forget_group();
-        cx.pending.set_setting(LEFT, Some(left.as_bytes().to_vec()));
+        cx.pending
+            .set_setting(LEFT, left.map(|id| id.as_bytes().to_vec()));
         self.found_group(cx);
         let group = self
             .global

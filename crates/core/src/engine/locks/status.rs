@@ -38,6 +38,8 @@ pub struct LockStatus {
     pub needed: usize,
     /// Whether this device could take locks, but too few voters are online. It is `false` just after a start.
     pub lacks_quorum: bool,
+    /// Whether a policy requires locks for some path.
+    pub is_required: bool,
     /// This device's explicit locks that were recently broken and not taken again, oldest first.
     pub broken: Vec<BrokenLock>,
 }

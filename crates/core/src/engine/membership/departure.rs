@@ -24,6 +24,7 @@ use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId, CopyDepth, LeaveError, LeaveReport, Output, Reply};
 use crate::engine::peers::Peers;
 use crate::engine::peers::holders::{Scope, VerifiedFiles};
+use crate::engine::replica::group::Group;
 use crate::engine::timers;
 use crate::ids::{DeviceId, Dot, GroupId};
 use crate::ledger::Item;
@@ -367,6 +368,24 @@ impl Joining {
         };
         global.replica.presented.clear();
         Ok(ControlFlow::Continue(left))
+    }
+
+    /// Returns the group if this device has always been its only member, and is not meant to be in another.
+    pub(in crate::engine) fn unshared_group<'g>(
+        &self,
+        global: &'g GlobalState,
+        folder: &Folder,
+    ) -> Result<&'g Group, CommandError> {
+        let group = folder.state.group_to_change(global)?;
+        if self.is_joining() || self.must_compare || self.refused().is_some() {
+            return Err(CommandError::Busy);
+        }
+        if !group.was_never_shared() || self.former_group().is_some() {
+            return Err(CommandError::Invalid(
+                "This folder has been shared, so its history cannot be reset",
+            ));
+        }
+        Ok(group)
     }
 
     /// Drops what belongs to the group whose state is being deleted.

@@ -75,6 +75,11 @@ impl Group {
         self.has_authority(key) && self.key_creator(key).is_some_and(|creator| !is_owner(creator))
     }
 
+    /// Returns whether the founder is the only device that ever had a role; recovery keys do not count.
+    pub(in crate::engine) fn was_never_shared(&self) -> bool {
+        self.devices().filter(|id| !self.is_unlisted(id)).count() == 1
+    }
+
     /// Returns whether lists of members omit this id. They show an orphan, so that it can be removed.
     pub(super) fn is_unlisted(&self, id: &DeviceId) -> bool {
         self.recovery() == Some(*id)
