@@ -20,6 +20,7 @@ mod output;
 mod place;
 mod progress;
 mod queries;
+mod recorded;
 mod roles;
 mod samba;
 mod view;

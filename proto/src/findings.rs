@@ -5,6 +5,9 @@ use std::cmp::Reverse;
 
 use crate::v1::{Finding, Severity, Warning};
 
+/// The code of a folder that has accepted an offer, and waits for its sender.
+pub const JOIN_QUEUED: &str = "JOIN_QUEUED";
+
 /// Status warnings that mean that some changes do not sync until the user acts.
 const BLOCKING: &[&str] = &[
     "DAMAGE_UNREPAIRED",
@@ -28,13 +31,22 @@ const RECOMMENDATIONS: &[&str] = &[
     "FOLDER_PUT_BACK",
     "FOLDER_RESET",
     "FOLDER_SHARED",
+    "IGNORED_BUT_RECORDED",
     "LONE_OWNER",
     "PAUSED_ELSEWHERE",
     "RECOVERY_MISSING",
     "RECOVERY_UNREAD",
+    "VOTER_REMOVED",
 ];
 /// Codes that repeat the folder's state, which every display shows anyway.
 const STATES: &[&str] = &["FOLDER_PAUSED", "FOLDER_STARTING"];
+/// Pairs of a code and another that covers it, so that one cause is one problem.
+const COVERED_BY: &[(&str, &str)] = &[
+    ("DISK_UNAVAILABLE", "FOLDER_FAILED"),
+    ("PATH_STUCK", "FOLDER_FAILED"),
+    ("LOCKS_UNAVAILABLE", "ALL_PEERS_OFFLINE"),
+    ("LOCKS_UNAVAILABLE", "LOCKS_BLOCKED"),
+];
 /// The start of the fix for a warning that names no command.
 const SEE_MANUAL: &str = "look up ";
 
@@ -61,11 +73,12 @@ impl Kind {
         }
     }
 
-    /// Classifies one of a folder's findings. A failed folder is one problem, with its missing disk and its stuck paths.
+    /// Classifies one of a folder's findings. A consequence of another problem is not counted again.
     #[must_use]
     pub fn among(finding: &Finding, all: &[Finding]) -> Self {
-        if matches!(&*finding.code, "DISK_UNAVAILABLE" | "PATH_STUCK")
-            && all.iter().any(|it| it.code == "FOLDER_FAILED")
+        if all
+            .iter()
+            .any(|it| COVERED_BY.contains(&(&finding.code, &it.code)))
         {
             return Self::Information;
         }
@@ -99,7 +112,10 @@ impl Kind {
 /// Returns whether a finding may only mean that other devices are switched off.
 #[must_use]
 pub fn is_about_absence(finding: &Finding) -> bool {
-    matches!(&*finding.code, "ALL_PEERS_OFFLINE" | "LOCKS_UNAVAILABLE")
+    matches!(
+        &*finding.code,
+        "ALL_PEERS_OFFLINE" | "LOCKS_UNAVAILABLE" | JOIN_QUEUED
+    )
 }
 
 /// Puts the most urgent findings first.

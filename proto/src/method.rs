@@ -77,6 +77,7 @@ mod tests {
         "RenewRecovery",
         "ReportOpenFiles",
         "Rescan",
+        "ResetLedger",
         "Restore",
         "RestoreChanges",
         "RestoreChangesIn",

@@ -66,16 +66,49 @@ fn a_device_that_is_switched_off_is_not_shown_as_an_error() -> Result<()> {
         || browser.get("/"),
     )?;
     ensure!(!page.contains(" bad\"") && !page.contains("\"error\""), "{page}");
-    let dashboard = wait_for(&["anna (offline)", "Waiting for offline devices"], || {
+    let dashboard = wait_for(&["anna: Offline since", "anna is offline"], || {
         browser.get("/folders")
     })?;
     ensure!(!dashboard.contains("attention"), "{dashboard}");
+    browser.wait_for("/health", "1 problem found")?;
     let status = group[1].ctl_ok(["status"])?;
     ensure!(
         status.contains("offline since") && !status.contains("refused"),
         "{status}"
     );
     Ok(())
+}
+
+#[test]
+fn an_offline_voter_needs_attention_only_where_locks_are_required() -> Result<()> {
+    let mut group = Group::of(3)?;
+    group[0].ctl_ok(["voters", "set", "anna"])?;
+    group[1].ctl_ok(["peers", "connect", &group[2].address()])?;
+    group.settle()?;
+    group[0].stop()?;
+    let browser = Browser::open(&group[1])?;
+    wait_for(
+        &[
+            "<h1>Up to date",
+            "While devices are offline",
+            "locked until anna is connected",
+        ],
+        || browser.get("/"),
+    )?;
+    ensure!(
+        !browser
+            .wait_for("/folders", "anna is offline")?
+            .contains("attention")
+    );
+    ensure!(group[1].ctl(["doctor"])?.code == Some(1));
+    group[0].start()?;
+    group[0].ctl_ok(["policy", "set", "cad", "required"])?;
+    group.settle()?;
+    group[0].stop()?;
+    wait_for(&["1 problem needs attention", "cannot be edited"], || {
+        browser.get("/folders")
+    })
+    .map(drop)
 }
 
 #[test]

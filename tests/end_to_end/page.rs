@@ -9,6 +9,7 @@ mod new_device;
 mod offers;
 mod other_device;
 mod pausing;
+mod recorded;
 mod rule_editor;
 mod selection;
 mod settings;

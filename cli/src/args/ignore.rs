@@ -37,6 +37,20 @@ Examples:
   syncctl ignore remove '*.tmp'
   syncctl ignore remove --group node_modules/")]
     Remove(Patterns),
+    /// Keep files private that were scanned before they were ignored
+    #[command(
+        after_help = "Works only before the folder is first shared, and starts a new ledger. Files and
+lock policies stay. The log, old versions, locks, invites and the recovery
+phrase do not.
+
+Example:
+  syncctl ignore forget"
+    )]
+    Forget {
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// List the entries that stay unpublished because a pattern applied earlier
     #[command(after_help = "Examples:
   syncctl ignore withheld")]

@@ -129,6 +129,8 @@ async fn share(session: &mut Session<'_>, request: v1::ShareFolderRequest) -> Re
         client.share_folder(request).await
     })
     .await?;
+    session.global.folder = Some(name.clone());
+    crate::recorded::warn(session).await;
     let (role, device) = (role(shared.role()), shared.device.unwrap_or_default());
     let json = serde_json::json!({
         "schema": "p2psync.folder-share/1",

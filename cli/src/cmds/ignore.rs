@@ -1,5 +1,6 @@
 //! `syncctl ignore`.
 
+mod forget;
 mod withheld;
 
 use std::path::Path;
@@ -12,7 +13,7 @@ use crate::args::{IgnoreCommand, Patterns};
 use crate::client::{Channel, MAX_RESPONSE};
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose, shell, table};
-use crate::{CALL_TIMEOUT, Session, place, queries};
+use crate::{CALL_TIMEOUT, Session, place, queries, recorded};
 
 #[derive(Debug, Serialize)]
 struct ListJson {
@@ -83,6 +84,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
                 verdicts.iter().map(sentence).collect::<Vec<_>>().join("\n")
             })
         }
+        IgnoreCommand::Forget { yes } => forget::run(session, yes).await,
         IgnoreCommand::Withheld => withheld::list(session).await,
         IgnoreCommand::Release { paths, .. } => withheld::release(session, &paths).await,
         IgnoreCommand::Add(Patterns { patterns, group }) => {
@@ -165,6 +167,9 @@ async fn change(
     let warnings = queries::status(session).await.unwrap_or_default().warnings;
     for warning in warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
         session.warn(&prose(&warning.message));
+    }
+    if changed && !removes {
+        recorded::warn(session).await;
     }
     let schema = "p2psync.ignore_change/1";
     session.out.answer(&ChangeJson { schema, changed }, || {

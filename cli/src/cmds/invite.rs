@@ -65,6 +65,7 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
     };
     let call = async |mut client: Client| client.create_invite(request).await;
     let invite = session.call(CALL_TIMEOUT, call).await?;
+    crate::recorded::warn(session).await;
     if invite.addresses.is_empty() {
         session.warn("the ticket contains no address, so it works only on the local network");
     }

@@ -35,7 +35,14 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             progress: progress.as_ref(),
             peers: &peers,
         };
-        let offers = folders::fetch(session, true).await.unwrap_or_default();
+        let mut offers = folders::fetch(session, true).await.unwrap_or_default();
+        // The warning about an accepted offer ends with its name.
+        let queued = status
+            .warnings
+            .iter()
+            .find(|it| it.code == p2p_sync_proto::findings::JOIN_QUEUED);
+        let accepted = queued.and_then(|it| it.message.rsplit(' ').next());
+        offers.offers.retain(|it| Some(&*it.name) != accepted);
         let text = text::render(&status, &rest, SystemTime::now());
         text + &folder::render_offers(&offers)
     };

@@ -22,6 +22,7 @@ use p2p_sync_proto::v1::member_service_server::MemberService;
 use p2p_sync_proto::v1::merge_service_server::MergeService;
 use p2p_sync_proto::v1::overview_service_server::OverviewService;
 use p2p_sync_proto::v1::progress_service_server::ProgressService;
+use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
 use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalService;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryService;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
@@ -60,6 +61,7 @@ pub trait FolderApi:
     + MemberService
     + MergeService
     + ProgressService<FollowProgressStream = Responses<v1::FollowProgressResponse>>
+    + RecordedFileService
     + RecoveryService
     + RecoveryRenewalService
     + OverviewService

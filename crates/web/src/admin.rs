@@ -4,7 +4,7 @@
 
 use super::frame::{self, Reply};
 use super::guard::Refusal;
-use super::ignoring::withheld;
+use super::ignoring::{recorded, withheld};
 use super::query::Query;
 use super::routes::Call;
 use super::{
@@ -49,6 +49,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             frame::QUESTIONS,
             withheld::confirmation(site, visitor, query).await?,
         ),
+        recorded::FORGET => (recorded::TITLE, SETTINGS, recorded::preview(site, visitor).await?),
         HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
         SETTINGS => ("Settings", SETTINGS, settings::view(site, call).await),
         "/ignore/remove" => (
@@ -93,7 +94,7 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             Ok(view) => return Ok(Reply::view("Invite", MEMBERS, view)),
             Err(status) => (MEMBERS, Err(status)),
         },
-        "/invite/revoke" => (MEMBERS, invites::revoke(site, query).await),
+        "/invite/revoke" => (MEMBERS, invites::revoke_listed(site, visitor, query).await),
         "/connect" => (MEMBERS, members::connect(site, form).await),
         "/member" => (MEMBERS, members::change_role(site, query, form).await),
         "/member/remove" => (MEMBERS, members::remove(site, query, form).await),
@@ -116,6 +117,7 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         withheld::RELEASE => (frame::QUESTIONS, withheld::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
 
+        recorded::FORGET => (SETTINGS, recorded::forget(site).await),
         "/limits" => (SETTINGS, limits::save(site, form).await),
         "/prune" => (SETTINGS, storage::prune(site, query).await),
         "/recovery" => match recovery::show(site, visitor).await {

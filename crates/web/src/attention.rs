@@ -38,9 +38,11 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
         "PATH_STUCK" => ("/#stuck", "Show why"),
-        "FOLDER_FAILED" | "DEVICE_REMOVED" | "FOLDER_PAUSED" => ("/", "Overview"),
+        "FOLDER_FAILED" | "DEVICE_REMOVED" | "JOIN_QUEUED" | "FOLDER_PAUSED" => ("/", "Overview"),
         "DISK_FULL" | "DISK_LOW" => (SETTINGS, "Free space"),
         "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
+        "LOCKS_BLOCKED" | "VOTER_REMOVED" => (SETTINGS, "Lock settings"),
+        "IGNORED_BUT_RECORDED" => (super::ignoring::recorded::FORGET, "Keep private\u{2026}"),
         "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),
         _ => return None,
     })
@@ -81,8 +83,8 @@ pub(super) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
         {
             format!("Changes made here are not sent, because {why}")
         }
-        _ if finding.code == "LOCKS_UNAVAILABLE" && finding.fix.contains("syncctl ") => {
-            format!("{}. Files still sync.", finding.message)
+        _ if finding.code == "LOCKS_UNAVAILABLE" => {
+            format!("{}. You can still edit files that need no lock.", finding.message)
         }
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         // Such a message ends with its own advice.
@@ -124,11 +126,12 @@ fn row(folder: Option<&str>, mood: Mood, text: &str, button: &Markup) -> Markup 
     ui::row(&ui::tile(mood, mood.icon()), &content, button)
 }
 
-/// Returns the section with these rows; nothing if there are none.
-pub(super) fn section(rows: &[Markup]) -> Markup {
+/// Returns the section with these rows; nothing if there are none. Those about offline devices are not urgent.
+pub(super) fn section(rows: &[Markup], is_urgent: bool) -> Markup {
     html! {
         @if !rows.is_empty() {
-            section.attention { h2 { "Needs attention" } ul.rows { @for row in rows { (row) } } }
+            section.attention[is_urgent] {
+                h2 { @if is_urgent { "Needs attention" } @else { "While devices are offline" } } ul.rows { @for row in rows { (row) } } }
         }
     }
 }

@@ -123,7 +123,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     html! {
         (ui::heading("Dashboard", "", &actions))
         @if !rows.is_empty() { (summary::view(rows, &devices, problems.len() as u64, list.unanswered_offers().count() as u64)) }
-        (attention::section(&items))
+        (attention::section(&items, true))
         @for row in rows {
             @if let Some(now) = row.now() { (attention::reverted(&row.visitor, Some(&row.label), now)) }
         }
@@ -216,7 +216,7 @@ impl Row<'_> {
 
     fn view(&self, list: &List) -> Markup {
         let awaited = list.awaited_by(self.folder);
-        let (mood, state) = offers::verdict(&self.report, awaited);
+        let (mood, state) = self.report.verdict();
         let now = self.now();
         // Beside an error, "Up to date" could mislead.
         let only_warns = |now: &&Now| {
@@ -241,7 +241,7 @@ impl Row<'_> {
                     dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::of_folder(&self.visitor, list, self.folder, now)) }
                 }
             } @else { p { (escape(&self.folder.path)) } }
-            @if let Some(offer) = awaited { (offers::waiting(&self.visitor.outside(), offer)) }
+            @if let Some(offer) = awaited { (offers::waiting(offer)) }
             @if is_paused { div.acts { (buttons) } }
             @if let Some(now) = now {
                 (offers::withdrawn(list, self.folder, now))

@@ -281,6 +281,11 @@ impl Standing {
         )
     }
 
+    /// Returns its line in the dashboard's summary.
+    pub(super) fn summary(&self) -> Markup {
+        html! { (self.name) ": " @if self.is_connected() { (self.label()) } @else { (self.brief()) } }
+    }
+
     fn brief(&self) -> Markup {
         let missed = backlog::amount(&self.backlogs.iter().flatten().collect::<Vec<_>>())
             .filter(|_| !self.is_connected());

@@ -1,7 +1,7 @@
 //! The Health view: the findings of `syncctl doctor`, the most serious first.
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::{Kind, sort};
+use p2p_sync_proto::findings::{Kind, is_about_absence, sort};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
 use tonic::{Request, Status};
@@ -30,6 +30,10 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
             "This device is fine, but another one needs attention.".to_owned()
         }
         0 => "No problems found.".to_owned(),
+        count if Kind::Problem.select(&findings).all(is_about_absence) => format!(
+            "{} found. This ends when the other devices are back online.",
+            counted(count, "problem", "problems")
+        ),
         count => format!("{} found.", counted(count, "problem", "problems")),
     };
     let again = html! { a.button.quiet href=(visitor.at(HEALTH)) { (icon("sync")) "Check again" } };

@@ -194,14 +194,7 @@ impl Folders {
     /// Returns the folders that run.
     pub(super) fn running(&self, list: &List) -> Vec<Arc<Site>> {
         let sites = list.folders.iter().filter_map(|folder| self.site(&folder.name));
-        let runs = |site: &Arc<Site>| {
-            let status = site.rpcs.last_status();
-            status.warnings.iter().all(|it| it.code != "FOLDER_EJECTED")
-                && status
-                    .folder
-                    .is_some_and(|it| it.state() != v1::FolderState::Failed)
-        };
-        sites.filter(runs).collect()
+        sites.filter(|site| site.is_running()).collect()
     }
 
     pub(super) fn service(&self) -> Result<&dyn FolderSource, Status> {

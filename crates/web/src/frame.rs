@@ -248,6 +248,7 @@ pub(super) fn refusal(refusal: &Refusal) -> Response<Body> {
     let title = match refusal.status {
         // Its standard name would suggest a conflict between files.
         StatusCode::CONFLICT => "Not possible now",
+        StatusCode::NOT_FOUND => "Not available",
         status => status.canonical_reason().unwrap_or("Error"),
     };
     let content = html! {

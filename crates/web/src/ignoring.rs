@@ -3,6 +3,7 @@
 pub(super) mod editor;
 mod matches;
 mod preview;
+pub(super) mod recorded;
 mod walk;
 pub(super) mod withheld;
 
@@ -26,7 +27,7 @@ use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, ui};
 
-pub(super) const NOT_WITHDRAWN: &str = "A new rule does not hide files that were already scanned: members still get them, even if they join later.";
+pub(super) const NOT_WITHDRAWN: &str = "Once the folder is shared, a new rule does not hide files that were already scanned, even from later members.";
 
 /// How long the folder is searched for the settings page, and for a form.
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
@@ -55,6 +56,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
     };
     Ok(html! {
         p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " strong { (NOT_WITHDRAWN) } }
+        (recorded::notice(site, visitor).await)
         @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
             p.notice.look { span { (ui::message(&escape_line(warning.message.as_bytes()))) } }
         }
@@ -107,7 +109,7 @@ pub(super) fn initial_field(entered: &Query) -> Markup {
             (entered.text("ignore"))
         }
         p.hint id="ignore-hint" {
-            "One per line, such as /Private/ or *.iso. Name private files now: a later rule cannot unshare them."
+            "One per line, such as /Private/ or *.iso. Matching files stay on this device. A later rule cannot take back what was shared."
         }
         @if !entered.text("ignore").is_empty() {
             label.check { input type="checkbox" name="unmatched" value="1"; "Allow rules that match nothing yet" }

@@ -112,11 +112,16 @@ fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
             @if invite.max_uses > 1 { ", used " (invite.uses) " of " (invite.max_uses) " times" }
         }
     };
+    let verb = if visitor.device.offered_to.contains_key(&invite.key) {
+        "Withdraw"
+    } else {
+        "Revoke"
+    };
     let action = link("/invite/revoke", "key", invite.key.as_bytes());
     ui::row(
         &html! {},
         &content,
-        &visitor.form(&action, &html! { button.quiet { "Revoke" } }),
+        &visitor.form(&action, &html! { button.quiet { (verb) } }),
     )
 }
 
@@ -177,17 +182,24 @@ pub(super) fn show(invite: &v1::CreateInviteResponse, footer: &Markup) -> Result
     Ok(ui::dialog("Single-use invite", None, &content))
 }
 
-pub(super) async fn revoke(site: &Site, query: &Query) -> Result<String, Status> {
-    let invite = query.text("key");
+async fn revoke(site: &Site, invite: String) -> Result<(), Status> {
     site.rpcs
         .revoke_invite(Request::new(v1::RevokeInviteRequest { invite }))
-        .await?;
-    Ok("Invite revoked.".to_owned())
+        .await
+        .map(drop)
+}
+
+pub(super) async fn revoke_listed(site: &Site, visitor: &Visitor, query: &Query) -> Result<String, Status> {
+    revoke(site, query.text("key")).await?;
+    Ok(match visitor.device.offered_to.get(&query.text("key")) {
+        Some(to) => format!("Withdrew the offer to {}.", visitor.name_of(to)),
+        None => "Invite revoked.".to_owned(),
+    })
 }
 
 pub(super) async fn revoke_all(site: &Site, invites: &[v1::Invite]) -> Result<(), Status> {
     for invite in invites {
-        revoke(site, &Query::default().with("key", &invite.key)).await?;
+        revoke(site, invite.key.clone()).await?;
     }
     Ok(())
 }

@@ -13,7 +13,7 @@ use super::folders::{Folders, List};
 use super::frame::Reply;
 use super::query::{Query, encoded};
 use super::sessions::Visitor;
-use super::{adding, bundle, invites, new_device, sync_settings, ui};
+use super::{adding, bundle, invites, new_device, ui};
 
 pub(super) const SHARE: &str = "/share";
 /// Part of the failure of a folder that awaits the end of a restore.
@@ -54,7 +54,7 @@ impl Subject<'_> {
             }
             (SHARE, Some(form)) => Some(self.share(form).await),
             (MOVE, Some(form)) => Some(self.relocate(form).await),
-            (sync_settings::EDIT, Some(form)) => Some(sync_settings::save(self, form).await),
+
             (REMOVE, Some(_)) => Some(self.remove().await),
             _ => None,
         };
@@ -63,9 +63,6 @@ impl Subject<'_> {
             Some(Err(status)) => Some(status),
             None => None,
         };
-        let refused = form
-            .zip(error.as_ref())
-            .map(|(form, error)| sync_settings::Refused::new(form, error));
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
             MOVE if self.failure().is_some_and(|why| why.contains(RESTORED)) => {
@@ -80,21 +77,11 @@ impl Subject<'_> {
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
-            sync_settings::EDIT => (
-                "Settings of",
-                SETTINGS,
-                sync_settings::fields(self, refused.as_ref())
-                    .unwrap_or_else(|error| ui::notice(&ui::failure(&error))),
-            ),
             REMOVE => ("Remove", SETTINGS, self.removal_fields()),
             _ => return None,
         };
         let title = format!("{verb} {}", self.list.label(self.folder));
-        let view = ui::dialog(
-            &title,
-            refused.as_ref().map(|it| &it.error),
-            &self.visitor.form(path, &fields),
-        );
+        let view = ui::dialog(&title, error.as_ref(), &self.visitor.form(path, &fields));
         Some(Reply::view(title, place, view))
     }
 
@@ -118,7 +105,8 @@ impl Subject<'_> {
             } @else {
                 p { "The device gets an offer on its dashboard, now or when it connects. The offer lasts a week." }
                 label for="device" { "Device" }
-                select id="device" name="device" {
+                select id="device" name="device" required {
+                    @if candidates.len() > 1 { option value="" { "Choose a device" } }
                     @for (id, device) in &candidates { option value=(id) { (self.visitor.name_of(device)) " (" (short(id)) ")" } }
                 }
                 (invites::roles("role", if is_send_only { v1::Role::Viewer } else { v1::Role::Editor }))

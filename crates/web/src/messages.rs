@@ -113,7 +113,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("was removed from the group", "was removed from this folder"),
     (
         "Removed from the group but still counted as a lock voter",
-        "Removed, but still needed to grant locks",
+        "Locking works, but a removed device is still among those that grant locks",
     ),
     ("from the group's version", "from the shared version"),
     ("against the group's versions", "against the shared versions"),

@@ -61,7 +61,7 @@ fn may_invite(folders: &Folders, folder: &v1::Folder) -> bool {
         .is_some_and(|site| site.rpcs.last_status().role() >= v1::Role::Admin)
 }
 
-fn is_ticked(form: &Query, folder: &v1::Folder) -> bool {
+pub(super) fn is_ticked(form: &Query, folder: &v1::Folder) -> bool {
     form.all("share").any(|name| name == folder.name.as_bytes())
 }
 

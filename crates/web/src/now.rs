@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
-use p2p_sync_proto::findings::{Kind, is_about_absence};
+use p2p_sync_proto::findings::{JOIN_QUEUED, Kind, is_about_absence};
 use p2p_sync_proto::words::{device_text, listed};
 use p2p_sync_proto::{v1, v1::Elsewhere, v1::FolderState};
 use tonic::{Request, Status};
@@ -155,11 +155,18 @@ impl Now {
         kind.select(&self.overview.findings)
     }
 
-    /// Returns whether there are problems beyond all other devices being offline.
+    /// Returns whether there are problems beyond other devices being offline.
     pub(super) fn needs_attention(&self) -> bool {
-        let is_alone = self.progress.elsewhere() == Elsewhere::NobodyConnected;
-        self.findings(Kind::Problem)
-            .any(|it| !(is_alone && is_about_absence(it)))
+        self.findings(Kind::Problem).any(|it| !is_about_absence(it))
+    }
+
+    pub(super) fn finding(&self, code: &str) -> Option<&v1::Finding> {
+        self.overview.findings.iter().find(|it| it.code == code)
+    }
+
+    /// Returns "Waiting for DEVICE" if the folder has accepted the offer of an offline device.
+    pub(super) fn queued_join(&self) -> Option<&str> {
+        Some(self.finding(JOIN_QUEUED)?.message.rsplit_once(": ")?.0)
     }
 
     pub(super) fn details(&self, progress: &v1::DeviceProgress) -> Option<&v1::PeerDetails> {
@@ -314,7 +321,10 @@ impl Now {
                 Elsewhere::Everywhere if self.has_pause() => (Mood::Idle, self.paused_devices()),
                 Elsewhere::Everywhere if self.all_omit_files() => (Mood::Idle, PARTLY_ELSEWHERE.to_owned()),
                 Elsewhere::Everywhere => (Mood::Well, "Up to date".to_owned()),
-                Elsewhere::Alone => (Mood::Idle, "Not shared yet".to_owned()),
+                Elsewhere::Alone => (
+                    Mood::Idle,
+                    self.queued_join().unwrap_or("Not shared yet").to_owned(),
+                ),
                 Elsewhere::NobodyConnected if self.has_pause() => (Mood::Idle, self.paused_devices()),
                 Elsewhere::NobodyConnected if self.overview.peers.iter().any(|it| it.online_elsewhere) => (
                     Mood::Idle,

@@ -13,7 +13,7 @@ use super::frame::Reply;
 use super::guard::Refusal;
 use super::query::{Query, link};
 use super::sessions::Visitor;
-use super::site::Report;
+
 use super::ui::{self, Mood};
 
 pub(super) const ACCEPT: &str = "/folders/accept";
@@ -76,23 +76,32 @@ pub(super) fn row(list: &List, visitor: &Visitor, offer: &v1::Offer) -> Markup {
     ui::row(&ui::tile(Mood::Busy, "inbox"), &content, &actions)
 }
 
-/// Returns a folder's state. Its problems matter more than the offer that it waits for.
-pub(super) fn verdict(report: &Report, awaited: Option<&v1::Offer>) -> (Mood, String) {
-    match (report.verdict(), awaited.and_then(|it| it.device.as_ref())) {
-        ((Mood::Idle, _), Some(sender)) => (Mood::Idle, format!("Waiting for {}", device_text(sender))),
-        (own, _) => own,
-    }
-}
-
 /// Describes an offer that was accepted while its sender was offline.
-pub(super) fn waiting(visitor: &Visitor, offer: &v1::Offer) -> Markup {
+pub(super) fn waiting(offer: &v1::Offer) -> Markup {
     html! {
         p { "This folder joins when " (sender(offer)) " connects, and its files are then shared." }
         div.acts {
-            (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Cancel joining" } }))
+            a.button.quiet href=(address(DECLINE, offer)) { "Cancel joining\u{2026}" }
             a.button.quiet href=(address(ACCEPT, offer)) { "Try now\u{2026}" }
         }
     }
+}
+
+pub(super) fn cancellation(list: &List, visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
+    let offer = find(list, query)?;
+    let fields = html! {
+        ul.effects {
+            li { "The offer is declined. To join later, ask " (sender(offer)) " for a new one." }
+            li { "The folder and its files stay on this device, and are not shared. You can remove it in its Settings." }
+        }
+        div.acts { button.danger { "Decline the offer" } a.button.quiet href=(DASHBOARD) { "Keep waiting" } }
+    };
+    let title = format!("Cancel joining {}", escape(label(list, offer).as_bytes()));
+    Ok(Reply::view(
+        &title,
+        DASHBOARD,
+        ui::dialog(&title, None, &visitor.form(&address(DECLINE, offer), &fields)),
+    ))
 }
 
 /// Explains why a folder that waited for an offer's sender is still alone.
@@ -134,8 +143,14 @@ fn form_view(
     let fields = html! {
         p { (terms(list, offer)) }
         input type="hidden" name="offered" value=(role(list, offer));
-        (adding::fields(entered, true))
-        (ui::submit("Accept", DASHBOARD))
+        @if list.accepted_in(offer).is_some() {
+            @for name in ["path", "mode"] { input type="hidden" name=(name) value=(entered.text(name)); }
+            p { "You have accepted it. If that device is on but shows as offline, try its addresses directly. This can take a minute." }
+            (ui::submit("Try now", DASHBOARD))
+        } @else {
+            (adding::fields(entered, true))
+            (ui::submit("Accept", DASHBOARD))
+        }
     };
     let form = visitor.form(&address(ACCEPT, offer), &fields);
     let view = ui::dialog(

@@ -11,6 +11,7 @@ use p2p_sync_proto::v1;
 
 use tonic::Status;
 
+pub(super) use self::roles::gives_role;
 use super::dashboard::{self, DASHBOARD};
 use super::device::ask;
 use super::folders::{Folders, List};

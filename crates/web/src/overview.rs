@@ -1,7 +1,7 @@
 //! A folder's overview: its state, what needs attention, and each device's progress.
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::Kind;
+use p2p_sync_proto::findings::{JOIN_QUEUED, Kind};
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
 use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, size, speed};
 
@@ -32,6 +32,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     let folder = now.folder();
     let rows_of = |kind| -> Vec<Markup> {
         now.findings(kind)
+            .filter(|it| it.code != JOIN_QUEUED)
             .map(|it| attention::finding(visitor, None, it))
             .collect()
     };
@@ -42,17 +43,19 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     }
     // With several folders, the dashboard has them.
     let offered = list.unanswered_offers().filter(|_| list.is_single());
+    let mut offered = offered.peekable();
+    let is_urgent = now.needs_attention() || offered.peek().is_some();
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
             @if !folder.failure.contains(super::lifecycle::RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
         }))
-        (attention::section(&rows))
+        (attention::section(&rows, is_urgent))
         (attention::reverted(visitor, None, now))
         (offers::withdrawn(list, listed, now))
         (stuck(visitor, &folder))
         @if now.is_loaded() {
-            @if let Some(offer) = list.awaited_by(listed) { section { h2 { "Waiting to join" } (offers::waiting(&visitor.outside(), offer)) } }
+            @if let Some(offer) = list.awaited_by(listed) { section { h2 { "Waiting to join" } (offers::waiting(offer)) } }
             @else if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
             dl.stats {
                 div {
@@ -129,6 +132,9 @@ fn explanation(now: &Now) -> String {
             "A paused device may have changes that are not here yet."
         }
         (FolderState::InSync, Elsewhere::Everywhere) => "All connected devices have the latest changes.",
+        (FolderState::InSync, _) if now.queued_join().is_some() => {
+            "You have accepted the offer. There is nothing more to do."
+        }
         (FolderState::InSync, Elsewhere::Alone) => "These files are only on this device.",
         (FolderState::InSync, Elsewhere::NobodyConnected) => {
             "Changes will sync when another device connects."
@@ -170,7 +176,7 @@ pub(super) fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Ma
                 dt { (name) }
                 dd { (size(rate)) "/s" }
                 @if let Some(limit) = limit { dd.hint { "limited to " (rate_limit(limit)) } }
-                @else if limits.of_devices { dd.hint { "per-device limits apply" } }
+                @else if limits.of_devices && rate > 0 { dd.hint { "some devices have limits" } }
             }
         }
     }

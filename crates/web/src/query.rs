@@ -1,5 +1,7 @@
 //! Query strings and form fields. Values are bytes, like paths.
 
+use std::borrow::Cow;
+
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
 /// Everything but the slash and the unreserved characters of a URL.
@@ -43,6 +45,12 @@ impl Query {
     pub(super) fn with(&self, name: &str, value: &str) -> Self {
         let others = self.0.iter().filter(|(key, _)| key != name.as_bytes());
         Self(others.cloned().chain([(name.into(), value.into())]).collect())
+    }
+
+    pub(super) fn fields(&self) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+        self.0
+            .iter()
+            .map(|(name, value)| (String::from_utf8_lossy(name), String::from_utf8_lossy(value)))
     }
 
     pub(super) fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {

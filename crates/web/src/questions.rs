@@ -144,7 +144,7 @@ fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
                 @if site.rpcs.is_send_only() {
                     p {
                         "A send-only folder downloads nothing. To restore them, first "
-                        a href=(visitor.at(super::sync_settings::EDIT)) { "change the direction" } "."
+                        a href=(visitor.at(super::admin::SETTINGS)) { "change the direction" } "."
                     }
                 } @else { button name="answer" value="restore" { "No, restore them" } }
                 button.quiet.danger name="answer" value="delete" { "Yes, delete them everywhere" }

@@ -24,6 +24,7 @@ use super::folders::{self, List, base_of};
 use super::frame::{self, Frame, Reply, typed};
 use super::guard::{self, Refusal};
 use super::headers::cookie;
+use super::ignoring::recorded::before_sharing;
 use super::lifecycle::Subject;
 use super::login::{self, LOGIN};
 use super::query::{Query, link};
@@ -53,8 +54,8 @@ pub(super) struct Call {
     /// The verified form of a POST.
     pub(super) form: Option<Query>,
     pub(super) transfer: Transfer,
-    /// The folder's options, if the answer may be its Settings view.
-    pub(super) settings: Option<sync_settings::Values>,
+    /// The form with the folder's options, if the answer may be its Settings view.
+    pub(super) settings: Option<maud::Markup>,
 }
 
 pub(super) async fn answer(
@@ -197,7 +198,9 @@ fn open(
 /// Answers a request whose path names no folder.
 async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
     let visitor = &call.visitor;
+    let question = before_sharing(&server.folders, list, None, &call).await?;
     let reply = match (&*call.path, &call.form) {
+        _ if let Some(question) = question => question,
         ("/", None) if !list.is_single() => dashboard::page(&server.folders, list, visitor).await,
         (DASHBOARD, None) => dashboard::page(&server.folders, list, visitor).await,
         (dashboard::LIVE, None) => dashboard::update(&server.folders, list, visitor).await,
@@ -213,6 +216,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (offers::ACCEPT, Some(form)) => {
             offers::accept(&server.folders, list, visitor, &call.query, form).await?
         }
+        (offers::DECLINE, None) => offers::cancellation(list, visitor, &call.query)?,
         (offers::DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
         (new_device::arrival::LIVE, None) => {
             new_device::arrival::update(&server.folders, list, &call.query).await
@@ -264,10 +268,14 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         folder,
         visitor: &visitor,
     };
-    if matches!(&*call.path, super::admin::SETTINGS | "/ignore") {
-        call.settings = sync_settings::current(&subject).ok();
-    }
-    let reply = subject.answer(&call.path, call.form.as_ref()).await;
+    let reply = match before_sharing(&server.folders, list, Some(folder), &call).await? {
+        Some(question) => Some(question),
+        None => sync_settings::answer(&subject, &mut call).await,
+    };
+    let reply = match reply {
+        Some(reply) => Some(reply),
+        None => subject.answer(&call.path, call.form.as_ref()).await,
+    };
     let reply = match reply.or_else(|| help::page(&call.path, &call.query)) {
         Some(reply) => reply,
         None => views::answer(site, folder, list, call).await?,

@@ -14,7 +14,7 @@ use super::lifecycle::{MOVE, REMOVE};
 use super::query::Query;
 use super::routes::Call;
 use super::sessions::Visitor;
-use super::{Site, help, ignoring, lock_settings, storage, sync_settings, ui};
+use super::{Site, help, ignoring, lock_settings, storage, ui};
 
 pub(super) async fn view(site: &Site, call: &Call) -> Markup {
     filled(site, call, &Query::default()).await
@@ -43,8 +43,8 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         }))
         div.columns.even {
             div {
-                @if let Some(current) = &call.settings {
-                    (section("Options", "web-ui.md#folder-settings", Ok(sync_settings::embedded(visitor, current))))
+                @if let Some(form) = &call.settings {
+                    (section("Options", "web-ui.md#folder-settings", Ok(form.clone())))
                 }
                 (section("Folder", "folders.md", Ok(folder(visitor, &status))))
                 (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))

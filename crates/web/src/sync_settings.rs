@@ -17,8 +17,9 @@ use super::folders::FolderSource;
 use super::frame::Reply;
 use super::lifecycle::Subject;
 use super::query::Query;
+use super::routes::Call;
 use super::sessions::Visitor;
-use super::{adding, help, ui};
+use super::{adding, ui};
 
 pub(super) const EDIT: &str = "/settings/sync";
 pub(super) const DEFAULTS: &str = "/this-device/defaults";
@@ -44,33 +45,69 @@ pub(super) fn is_edited(form: &Query, key: &str) -> bool {
 }
 
 /// A form that was not saved.
-pub(super) struct Refused<'a> {
+struct Refused<'a> {
     form: &'a Query,
-    /// The key at fault, with the reason.
-    fault: Option<(&'static str, String)>,
-    /// The error for the top of the page.
-    pub(super) error: Status,
+    /// The reason for each key at fault.
+    faults: BTreeMap<&'static str, String>,
+    /// The error for the top of the form.
+    error: Status,
 }
 
 impl<'a> Refused<'a> {
-    /// An error about one setting starts with its key.
-    pub(super) fn new(form: &'a Query, error: &Status) -> Self {
-        let named = error.message().split_once(": ");
-        let fault = named.and_then(|(key, why)| Some((fields::all().find(|it| it.key == key)?, why)));
-        Self {
-            form,
-            fault: fault.map(|(field, why)| (field.key, why.to_owned())),
-            error: fault.map_or_else(
-                || error.clone(),
-                |(field, _)| {
-                    Status::invalid_argument(format!("Nothing was saved. Check \"{}\".", field.label))
-                },
-            ),
-        }
+    /// A line about one setting starts with its key.
+    fn new(form: &'a Query, error: &Status) -> Self {
+        let reason = |key| {
+            error
+                .message()
+                .lines()
+                .find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
+        };
+        let faults: BTreeMap<_, _> = fields::all()
+            .filter_map(|it| Some((it.key, reason(it.key)?.to_owned())))
+            .collect();
+        let labels = fields::all()
+            .filter(|it| faults.contains_key(it.key))
+            .map(|it| format!("\"{}\"", it.label));
+        let error = listed(labels.collect()).map_or_else(
+            || error.clone(),
+            |labels| Status::invalid_argument(format!("Nothing was saved. Check {labels}.")),
+        );
+        Self { form, faults, error }
     }
 }
 
-pub(super) fn current(subject: &Subject<'_>) -> Result<Values, Status> {
+/// Saves the options. Returns `None` if another view answers, and then leaves the form in `call` if that view shows it. A refused
+/// form returns to the Settings view.
+pub(super) async fn answer(subject: &Subject<'_>, call: &mut Call) -> Option<Reply> {
+    if !matches!(&*call.path, EDIT | SETTINGS | "/ignore") {
+        return None;
+    }
+    let entered = call.form.take_if(|_| call.path == EDIT);
+    let mut refused = None;
+    if let Some(form) = &entered {
+        match save(subject, form).await {
+            Ok(reply) => return Some(reply),
+            Err(error) => refused = Some(Refused::new(form, &error)),
+        }
+    }
+    call.settings = current(subject)
+        .ok()
+        .map(|it| form(subject.visitor, &it, refused.as_ref()));
+    if call.path == EDIT {
+        // Unlike the other sections, this one works while the folder cannot start.
+        if subject.folders.site(&subject.folder.name).is_none() {
+            return Some(Reply::view(
+                "Settings",
+                SETTINGS,
+                ui::dialog("Options", None, call.settings.as_ref()?),
+            ));
+        }
+        SETTINGS.clone_into(&mut call.path);
+    }
+    None
+}
+
+fn current(subject: &Subject<'_>) -> Result<Values, Status> {
     let mut current = subject.folders.service()?.settings(&subject.folder.name)?;
     if let Some(label) = current.get_mut(LABEL).filter(|label| label.is_empty()) {
         let name = &subject.folder.name;
@@ -79,37 +116,29 @@ pub(super) fn current(subject: &Subject<'_>) -> Result<Values, Status> {
     Ok(current)
 }
 
-/// Returns the form for the Settings view, with all groups but the first collapsed.
-pub(super) fn embedded(visitor: &Visitor, current: &Values) -> Markup {
+/// All groups but the first are collapsed, unless they have unsaved edits.
+fn form(visitor: &Visitor, current: &Values, refused: Option<&Refused<'_>>) -> Markup {
     let [(.., general), rest @ ..] = GROUPS;
-    let views = |fields: &[Field]| html! { @for it in fields { @if let Some(value) = current.get(it.key) { (it.view(value, None)) } } };
+    let views = |fields: &[Field]| html! { @for it in fields { @if let Some(value) = current.get(it.key) { (it.view(value, refused)) } } };
+    let is_edited =
+        |fields: &[Field]| refused.is_some_and(|it| fields.iter().any(|field| field.is_edited(it.form)));
     let fields = html! {
+        @if let Some(refused) = refused {
+            (ui::notice(&ui::failure(&refused.error)))
+            @if refused.faults.is_empty() && is_edited(RETENTION) {
+                label.check { input type="checkbox" name="prune" value="1"; strong { "Delete the old versions beyond these limits" } }
+            }
+        }
         (views(general))
         @for (title, contents, fields) in rest {
-            details.group { summary { (title) " " span.hint { (contents) } } (views(fields)) }
+            details.group open[is_edited(fields)] { summary { (title) " " span.hint { (contents) } } (views(fields)) }
         }
         div.sticky { button { "Save options" } }
     };
     visitor.form(EDIT, &fields)
 }
 
-/// Shows all settings, or those of a form that was refused. It does not need a running folder.
-pub(super) fn fields(subject: &Subject<'_>, refused: Option<&Refused<'_>>) -> Result<Markup, Status> {
-    let current = current(subject)?;
-    let manual = help::link(subject.visitor, "web-ui.md#folder-settings");
-    let changes_retention = refused
-        .is_some_and(|it| it.fault.is_none() && RETENTION.iter().any(|field| field.is_edited(it.form)));
-    Ok(html! {
-        @if changes_retention {
-            label.check { input type="checkbox" name="prune" value="1"; strong { "Delete the old versions beyond these limits" } }
-        }
-        p.faint { "These apply to this folder on this device. " a href=(manual) { "More about them" } }
-        (groups(&current, refused))
-        div.sticky { (ui::submit("Save", &subject.visitor.at(SETTINGS))) }
-    })
-}
-
-pub(super) async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
+async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
     let (device, changes) = (
         subject.folders.service()?,
         adding::as_user(subject.visitor, changes(form)?),
@@ -226,15 +255,13 @@ impl Field {
         } = self;
         let shown =
             |field: &str, current: &str| refused.map_or_else(|| current.to_owned(), |it| it.form.text(field));
-        let fault = refused
-            .and_then(|it| it.fault.as_ref())
-            .filter(|(faulty, _)| faulty == key);
+        let fault = refused.and_then(|it| it.faults.get(key));
         let is_faulty = fault.is_some();
         let labelled = |control: Markup| {
             html! {
                 label for=(key) { (label) }
                 (control)
-                @if let Some((_, why)) = fault { p.error { (why) } }
+                @if let Some(why) = fault { p.error id={ "error." (key) } data-field=(key) { (why) } }
                 p.hint { (hint) }
             }
         };

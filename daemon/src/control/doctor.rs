@@ -127,7 +127,7 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
         findings.extend(group::peers(&status, &peer_list(snapshot, report), report));
         findings.extend(group::paused_elsewhere(snapshot, report));
         findings.extend(group::blocked_elsewhere(snapshot, report));
-        findings.push(group::locking(snapshot, report));
+        findings.extend(group::locking(snapshot, report));
         findings.push(group::clock(snapshot, report, SystemTime::now()));
         findings.push(group::recovery(
             snapshot.engine.recovery_unread,

@@ -1,6 +1,7 @@
 //! RPCs for ignore rules.
 
 mod group_file;
+mod recorded;
 
 use std::ffi::OsStr;
 use std::io;

@@ -228,7 +228,10 @@ impl Rpcs {
         Ok(())
     }
 
-    async fn read_files<T>(&self, command: impl FnOnce(ReplyTo<T>) -> FilesCommand) -> Result<T, Status> {
+    pub(super) async fn read_files<T>(
+        &self,
+        command: impl FnOnce(ReplyTo<T>) -> FilesCommand,
+    ) -> Result<T, Status> {
         let answer = self.request(|reply| LoopRequest::Files(command(reply)));
         answer.await?.map_err(|error| from_error(&error))
     }

@@ -30,6 +30,7 @@ use p2p_sync_proto::v1::overview_service_server::OverviewServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
+use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileServiceServer;
 use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
 use p2p_sync_proto::v1::samba_service_server::SambaServiceServer;
@@ -227,6 +228,7 @@ impl ControlService {
             .add_service(OverviewServiceServer::new(rpcs.clone()))
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(RecoveryRenewalServiceServer::new(rpcs.clone()))
+            .add_service(RecordedFileServiceServer::new(rpcs.clone()))
             .add_service(health);
         let runtime = tokio::runtime::Handle::current();
         Served {
@@ -327,6 +329,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <OverviewServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryRenewalServiceServer<Rpcs> as NamedService>::NAME,
+        <RecordedFileServiceServer<Rpcs> as NamedService>::NAME,
     ];
     for service in services {
         reporter.set_service_status(service, health).await;

@@ -45,9 +45,9 @@ impl Device {
         let _changing = self.begin_change().await?;
         let mut edited = locked(&self.settings).clone();
         let configured = edited.editable_defaults();
-        for (key, value) in self.defaults()?.iter().chain(&changes) {
-            edited.edit(key, value).map_err(overrides::refusal(key))?;
-        }
+        let mut values = self.defaults()?;
+        values.extend(changes);
+        overrides::refuse_all(&overrides::edit_each(&mut edited, &values))?;
         Ok(store(
             Overrides::between(configured, edited.editable_defaults()),
             file(&edited),

@@ -74,6 +74,10 @@ pub(super) struct Siblings {
 }
 
 impl OtherFolders for Siblings {
+    fn awaited_offer(&self) -> Option<(String, String)> {
+        self.device.upgrade()?.awaited_offer(&self.of)
+    }
+
     fn connected(&self) -> BTreeSet<DeviceId> {
         let folders = self
             .device

@@ -186,6 +186,23 @@ pub(super) fn refusal(key: &str) -> impl FnOnce(String) -> FolderError {
     move |why| FolderError::Refused(format!("{key}: {why}"))
 }
 
+/// Applies the valid values, and returns the refusals of the others.
+pub(super) fn edit_each(settings: &mut Settings, values: &BTreeMap<String, String>) -> Vec<FolderError> {
+    values
+        .iter()
+        .filter_map(|(key, value)| settings.edit(key, value).map_err(refusal(key)).err())
+        .collect()
+}
+
+/// Fails with one line for each fault, if there are any.
+pub(super) fn refuse_all(faults: &[FolderError]) -> Result<(), FolderError> {
+    if faults.is_empty() {
+        return Ok(());
+    }
+    let lines: Vec<_> = faults.iter().map(ToString::to_string).collect();
+    Err(FolderError::Refused(lines.join("\n")))
+}
+
 /// Refuses a reserve that would stop every download.
 pub(super) fn check_reserve(settings: &Settings) -> Result<(), String> {
     match block_in_place(|| free_space::size_of(std::fs::File::open(&settings.folder).ok()?)) {
@@ -243,14 +260,17 @@ impl Device {
         let _changing = self.begin_change().await?;
         let (folder, current) = (self.folder(name)?, self.editable_settings(name)?);
         let mut plan = self.configured_plan(name)?;
-        let edit = |mut settings: Settings, values: &BTreeMap<String, String>| {
-            let done = values
-                .iter()
-                .try_for_each(|(key, value)| settings.edit(key, value).map_err(refusal(key)));
-            done.map(|()| settings)
-        };
-        let before = edit(plan.settings.clone(), &current)?;
-        let edited = edit(before.clone(), &changes)?;
+        let mut before = plan.settings.clone();
+        refuse_all(&edit_each(&mut before, &current))?;
+        let mut edited = before.clone();
+        let mut faults = edit_each(&mut edited, &changes);
+        if edited.folders.label != before.folders.label {
+            faults.extend(self.check_label(&folder.plan, &edited.folders.label).err());
+        }
+        if edited.min_free != before.min_free {
+            faults.extend(check_reserve(&edited).map_err(refusal(MIN_FREE)).err());
+        }
+        refuse_all(&faults)?;
         if !may_prune && edited.may_keep_fewer_versions_than(&before) {
             return Err(FolderError::Refused(
                 "The new limits may permanently delete old versions. Tick the box below to confirm that, and save again"
@@ -259,12 +279,6 @@ impl Device {
         }
         if edited.editable() == current {
             return Ok(());
-        }
-        if edited.folders.label != before.folders.label {
-            self.check_label(&folder.plan, &edited.folders.label)?;
-        }
-        if edited.min_free != before.min_free {
-            check_reserve(&edited).map_err(refusal(MIN_FREE))?;
         }
         let mode = edited.folders.mode;
         if mode != folder.plan.settings.folders.mode && states::is_read_only(plan.state_dir()) {

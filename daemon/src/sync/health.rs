@@ -55,6 +55,9 @@ pub(crate) struct Report {
     /// The first of the deletions that await confirmation.
     pub(crate) held_deletions: Vec<RelPath>,
     pub(crate) voters: Vec<VoterStatus>,
+    /// Whether this device may edit, but cannot get the locks that a policy requires.
+    pub(crate) lacks_required_locks: bool,
+    pub(crate) can_reset_ledger: bool,
     pub(crate) recovery: Option<RecoveryStatus>,
     pub(crate) reverted_edits: Vec<RelPath>,
     pub(crate) paused: PausedDevices,
@@ -81,10 +84,12 @@ pub(crate) struct DeviceHealth {
     pub(crate) traffic: Arc<Both<AtomicU64>>,
 }
 
-/// The device's other folders.
+/// The device's other folders, and the offers that came through them.
 pub(crate) trait OtherFolders: std::fmt::Debug + Send + Sync {
     /// Returns their connected members. Never waits.
     fn connected(&self) -> BTreeSet<DeviceId>;
+    /// Returns the names of the offer that this folder has accepted but not yet redeemed, and of its sender.
+    fn awaited_offer(&self) -> Option<(String, String)>;
 }
 
 /// A cloneable handle to the monitoring data of one run of the daemon.

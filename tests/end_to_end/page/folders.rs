@@ -29,7 +29,7 @@ impl Browser {
         Ok(location(&response)?.to_owned())
     }
 
-    pub(super) fn wait_for(&self, path: &str, part: &str) -> Result<String> {
+    pub(crate) fn wait_for(&self, path: &str, part: &str) -> Result<String> {
         wait_until(part, PATIENCE, || {
             let page = self.get(path)?;
             Ok(if page.contains(part) { Ok(page) } else { Err(page) })

@@ -45,7 +45,20 @@ fn an_offer_of_an_offline_device_is_joined_later_unless_that_is_cancelled() -> R
         )?;
         ensure!(browser.get("/folders")?.contains("Sync starts when anna"));
     }
-    browser.wait_for("/folders", "Waiting for anna")?;
+    for view in ["/folders", "/folder/wanted/", "/folder/wanted/health"] {
+        let page = browser.wait_for(view, "Waiting for anna")?;
+        ensure!(!page.contains("shared yet"), "{page}");
+    }
+    let waited = ben.ctl(["--folder", "wanted", "--timeout", "1s", "wait"])?;
+    ensure!(waited.code != Some(0), "{waited:?}");
+    ensure!(
+        !ben.ctl_ok(["--folder", "wanted", "status"])?
+            .contains("accept wanted")
+    );
+    browser.wait_for(
+        &format!("/folders/decline?offer=wanted&from={sender}"),
+        "Keep waiting",
+    )?;
     browser.send(&format!("/folders/decline?offer=cancelled&from={sender}"), "")?;
     ben.ctl_ok(["folder", "remove", "removed"])?;
     add(ben, "removed")?;

@@ -35,7 +35,7 @@ fn only_edited_roles_change_and_a_removal_covers_the_ticked_folders() -> Result<
     };
 
     let open_invites =
-        || Ok::<_, anyhow::Error>(browser.get("/folder/art/members")?.matches(">Revoke<").count());
+        || Ok::<_, anyhow::Error>(browser.get("/folder/art/members")?.matches(">Withdraw<").count());
     for (role, open) in [(Role::Admin, 1), (Role::Viewer, 1), (Role::Unspecified, 0)] {
         save(&browser.get(&url)?, Role::Editor, role)?;
         let page = browser.get(&url)?;

@@ -347,3 +347,21 @@ fn a_rename_keeps_permissions_that_are_not_synced() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn all_invalid_options_are_marked_at_once_on_the_settings_page() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let page = Browser::open(&anna)?.send(
+        EDIT,
+        "network.peers=a+b&folder.scan_interval=9999&folder.scan_interval.unit=seconds&folder.label=Kept",
+    )?;
+    for part in [
+        r#"data-field="network.peers""#,
+        r#"data-field="folder.scan_interval""#,
+        r#"value="Kept""#,
+        "Ignore rules",
+    ] {
+        ensure!(page.contains(part), "{part}: {page}");
+    }
+    Ok(())
+}

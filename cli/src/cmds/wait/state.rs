@@ -87,14 +87,23 @@ fn what_is_missing(condition: Condition, status: &v1::Status) -> &'static str {
     let state = status.folder.as_ref().map(v1::FolderStatus::state);
     match (condition, state) {
         (Condition::Connected, _) => "no other device is connected",
+        (Condition::InSync, _) if is_queued(status) => "the device that offered the folder is offline",
         (Condition::InSync, Some(v1::FolderState::Starting)) => "the group's file list has not arrived yet",
         (Condition::InSync, Some(v1::FolderState::Scanning)) => "the folder is being scanned",
         (Condition::InSync, _) => "changes are still being synced",
     }
 }
 
+fn is_queued(status: &v1::Status) -> bool {
+    status
+        .warnings
+        .iter()
+        .any(|it| it.code == p2p_sync_proto::findings::JOIN_QUEUED)
+}
+
 fn is_met(condition: Condition, status: &v1::Status) -> bool {
     match condition {
+        Condition::InSync if is_queued(status) => false,
         Condition::InSync => status
             .folder
             .as_ref()

@@ -1,14 +1,17 @@
 //! The dashboard's answer to "Is everything fine?".
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::Kind;
-use p2p_sync_proto::v1::{Elsewhere, FolderState};
-use p2p_sync_proto::words::{counted, device_text, listed};
+
+use p2p_sync_proto::v1::{Elsewhere, FolderState, Role};
+use p2p_sync_proto::words::{counted, listed};
 
 use super::{Row, Shared};
 use crate::now::Now;
 use crate::ui::{self, Mood};
 use crate::{attention, facts};
+
+/// Devices that get a line of their own.
+const MAX_DEVICES: usize = 4;
 
 pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: u64) -> Markup {
     let folders = |test: fn(&Now) -> bool| {
@@ -37,26 +40,21 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
     let notes = [
         ("Paused", paused.clone()),
         (
-            "Other devices",
-            listed(
-                others
-                    .map(|it| format!("{} ({})", device_text(&it.device), it.label().to_lowercase()))
-                    .collect(),
-            ),
-        ),
-        (
             "Not shared yet",
-            folders(|now| now.progress.elsewhere() == Elsewhere::Alone).filter(|_| problems == 0),
+            folders(|now| now.progress.elsewhere() == Elsewhere::Alone && now.queued_join().is_none())
+                .filter(|_| problems == 0),
         ),
         ("Not sent yet", listed(unsent.collect())),
         (
-            "Locking is unavailable in",
+            "Locking waits for offline devices",
             folders(|now| {
-                now.findings(Kind::Problem)
-                    .any(|it| it.code == "LOCKS_UNAVAILABLE")
+                !now.needs_attention()
+                    && now.status.role() > Role::Viewer
+                    && now.finding("LOCKS_UNAVAILABLE").is_some()
             }),
         ),
     ];
+    let offline: Vec<_> = devices.iter().filter(|it| !it.standing.is_connected()).collect();
     let all = |test: fn(Mood) -> bool| rows.iter().all(|row| test(row.report.verdict().0));
     let (mood, headline) = match problems {
         1.. => (Mood::Look, attention::headline(problems)),
@@ -70,9 +68,8 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
             Mood::Idle,
             any_paused.map_or_else(|| "Paused".to_owned(), |names| format!("Paused: {names}")),
         ),
-        0 if devices.iter().any(|it| !it.standing.is_connected()) => {
-            (Mood::Idle, "Waiting for offline devices".to_owned())
-        }
+        0 if let [only] = offline[..] => (Mood::Idle, format!("{} is offline", only.standing.name)),
+        0 if !offline.is_empty() => (Mood::Idle, format!("{} devices are offline", offline.len())),
         0 if devices
             .iter()
             .any(|it| it.standing.state == crate::devices::PARTLY_CONNECTED) =>
@@ -82,19 +79,29 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
                 "Some folders are not running on another device".to_owned(),
             )
         }
-        0 if all(|mood| mood == Mood::Well) && notes.iter().all(|(_, names)| names.is_none()) => {
+        0 if all(|mood| mood == Mood::Well)
+            && others.clone().next().is_none()
+            && notes.iter().all(|(_, names)| names.is_none()) =>
+        {
             (Mood::Well, "Everything is up to date".to_owned())
         }
         0 => (Mood::Idle, "No problems found".to_owned()),
     };
+    let queued = rows
+        .iter()
+        .filter_map(|row| Some(format!("{}: {}", row.now()?.queued_join()?, row.label)));
     let lines = notes
         .into_iter()
-        .filter_map(|(label, names)| Some(format!("{label}: {}", names?)));
+        .filter_map(|(label, names)| Some(format!("{label}: {}", names?)))
+        .chain(queued);
+    let more = others.clone().count().saturating_sub(MAX_DEVICES);
     html! {
         section.verdict {
             (ui::tile(mood, mood.icon()))
             div.heading { div {
                 h2 { (headline) }
+                @for device in others.take(MAX_DEVICES) { p { (device.summary()) } }
+                @if more > 0 { p { "and " (counted(more as u64, "more device", "more devices")) } }
                 @for line in lines.filter(|line| *line != headline) { p { (line) } }
             } }
         }

@@ -76,6 +76,10 @@ fn is_edited(form: &Query, name: &str) -> bool {
     form.get(name).is_some() && form.number(name) != form.number(&original(name))
 }
 
+pub(crate) fn gives_role(form: &Query, folder: &v1::Folder) -> bool {
+    is_edited(form, &field(folder)) && form.number(&field(folder)) != 0
+}
+
 /// Saves only the edited roles, so that an outdated page does not undo a later change.
 pub(super) async fn save(page: &Page<'_>, form: &Query) -> Vec<Result<String, Status>> {
     let mut results = Vec::new();

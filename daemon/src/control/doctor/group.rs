@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::engine::RecoveryStatus;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::findings::of_warning;
+use p2p_sync_proto::findings::{JOIN_QUEUED, of_warning};
 use p2p_sync_proto::v1::{self, Finding, PeerState, RelayState};
 use p2p_sync_proto::words::{counted, device_text, listed, span};
 
@@ -31,6 +31,9 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
         .iter()
         .filter(|peer| peer.state() == PeerState::Disconnected);
     let mut findings = vec![match (total, connected) {
+        (0, _) if status.warnings.iter().any(|it| it.code == JOIN_QUEUED) => {
+            check.skipped("The folder has not joined yet")
+        }
         (0, _) => check.ok("The folder is not shared yet"),
         (_, 0) if offline.clone().all(|peer| is_paused(peer, paused)) => {
             check.skipped("All other devices are paused")
@@ -135,30 +138,30 @@ fn name(device: Option<&v1::Device>) -> String {
     device.map(device_text).unwrap_or_default()
 }
 
-pub(super) fn locking(snapshot: &StatusSnapshot, report: &Report) -> Finding {
+/// Adds `LOCKS_BLOCKED` if the missing voters stop work, or cannot return.
+pub(super) fn locking(snapshot: &StatusSnapshot, report: &Report) -> Vec<Finding> {
     if snapshot.engine.role.is_none() || report.voters.is_empty() {
-        return Check("voters").skipped("This device is not in a group");
+        return vec![Check("voters").skipped("This device is not in a group")];
     }
     let all = report.voters.iter().map(|voter| v1::Voter {
         device: Some(crate::control::convert::device(voter.device, &voter.name)),
         reachable: voter.is_online,
         removed: !voter.is_member,
     });
-    let mut finding = voters(&all.collect::<Vec<_>>());
-    // The engine's warning, which only devices that may lock get, also says why each voter is missing.
-    if let Some(warning) = snapshot
-        .to_proto()
-        .warnings
-        .iter()
-        .find(|it| it.code == finding.code)
-    {
-        Finding {
-            message: finding.message,
-            fix: finding.fix,
-            ..
-        } = of_warning(warning);
-    }
-    finding
+    let finding = voters(&all.collect::<Vec<_>>());
+    let members = report.voters.iter().filter(|voter| voter.is_member).count();
+    let consequence = if members <= report.voters.len() / 2 {
+        "An owner must choose other devices to grant locks"
+    } else if report.lacks_required_locks {
+        "Files that require a lock cannot be edited until then"
+    } else {
+        return vec![finding];
+    };
+    let message = format!("{}. {consequence}", finding.message);
+    vec![
+        Check("voters").error("LOCKS_BLOCKED", message, &finding.fix),
+        finding,
+    ]
 }
 
 pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
@@ -179,11 +182,30 @@ pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
         counted(voters.len() as u64, "lock voter", "lock voters")
     );
     if available <= voters.len() / 2 {
-        let missing = names(&|voter| !is_available(voter)).unwrap_or_default();
+        let remaining = voters.iter().filter(|voter| !voter.removed).count();
+        let message = if remaining <= voters.len() / 2 {
+            format!(
+                "Files cannot be locked since the removal of {}",
+                names(&|voter| voter.removed).unwrap_or_default()
+            )
+        } else {
+            let offline = voters.iter().filter(|voter| !voter.reachable && !voter.removed);
+            let offline: Vec<_> = offline.map(|voter| name(voter.device.as_ref())).collect();
+            match voters.len() / 2 + 1 - available {
+                1 => format!(
+                    "Files cannot be locked until {} is connected",
+                    offline.join(" or ")
+                ),
+                more => format!(
+                    "Files cannot be locked until {more} of {} are connected",
+                    offline.join(", ")
+                ),
+            }
+        };
         check.error(
             "LOCKS_UNAVAILABLE",
-            format!("Files cannot be locked: {count}; missing: {missing}"),
-            "bring the voters online; if they are gone for good, an owner can run: syncctl voters set DEVICE... --force",
+            message,
+            "if a device is gone for good, an owner can run: syncctl voters auto --force",
         )
     } else if let Some(removed) = names(&|voter| voter.removed) {
         check.warning(

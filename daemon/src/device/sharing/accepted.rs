@@ -93,6 +93,15 @@ impl Device {
         Ok(true)
     }
 
+    /// Returns the names of the offer that a folder waits to redeem, and of its sender.
+    pub(in crate::device) fn awaited_offer(&self, folder: &str) -> Option<(String, String)> {
+        let folder = self.folder(folder).ok()?;
+        let registry = locked(&self.registry);
+        let mut offers = registry.contents().offers.iter();
+        let offer = offers.find(|it| it.accepted.as_deref() == Some(folder.plan.state_dir()))?;
+        Some((offer.name.clone(), offer.device_name.clone()))
+    }
+
     async fn redeem(&self, offer: &StoredOffer) -> Option<()> {
         let state = offer.accepted.as_ref()?;
         let sender = DeviceId::from_hex(&offer.device).ok()?;

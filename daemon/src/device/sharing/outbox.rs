@@ -18,7 +18,7 @@ use super::{PATIENCE, now_seconds, offer_of};
 use crate::device::registry::SentOffer;
 use crate::device::{Device, Folder, FolderError, locked};
 use crate::network::{OfferMessage, Reach, StreamOpener, is_relayed};
-use crate::sync::api::ControlCommand;
+use crate::sync::api::{ControlCommand, ControlError};
 
 /// How often open offers are compared with the ledger and the connections.
 pub(super) const INTERVAL: Duration = Duration::from_secs(2);
@@ -154,7 +154,15 @@ impl Device {
             });
         }
         let (opener, folder) = (self.opener_to(to)?, folder?);
-        let invite = find_invite(&folder, &offer.invite).await?;
+        let Some(invite) = find_invite(&folder, &offer.invite).await.ok()? else {
+            // The folder has a new ledger, unless it is still fetching its own.
+            let message = OfferMessage::Withdrawal(offer.invite.clone());
+            return (folder.last_status().engine.own_events_missing == 0).then_some(Due {
+                to,
+                opener,
+                message,
+            });
+        };
         if invite.uses >= invite.max_uses {
             self.forget_offer(offer).ok()?;
             return None;
@@ -199,9 +207,9 @@ impl Device {
 }
 
 async fn revoke(folder: &Folder, key: &str) {
-    if let Some(invite) = find_invite(folder, key)
-        .await
-        .filter(|it| it.is_open && it.uses < it.max_uses)
+    if let Ok(Some(invite)) = find_invite(folder, key).await
+        && invite.is_open
+        && invite.uses < invite.max_uses
     {
         let command = MembersCommand::CancelInvite { key: invite.key };
         let _repeated = timeout(
@@ -212,18 +220,17 @@ async fn revoke(folder: &Folder, key: &str) {
     }
 }
 
-async fn find_invite(folder: &Folder, key: &str) -> Option<InviteReport> {
+async fn find_invite(folder: &Folder, key: &str) -> Result<Option<InviteReport>, ControlError> {
     let command = MembersCommand::ListInvites;
-    match timeout(
+    let asked = timeout(
         PATIENCE,
         folder.ask(|reply| ControlCommand::Members { command, reply }),
-    )
-    .await
-    {
-        Ok(Ok(Reply::Members(MembersReply::Invites(all)))) => {
-            all.into_iter().find(|it| HEXLOWER.encode(&it.key) == key)
+    );
+    match asked.await.map_err(|_| ControlError::TimedOut)?? {
+        Reply::Members(MembersReply::Invites(all)) => {
+            Ok(all.into_iter().find(|it| HEXLOWER.encode(&it.key) == key))
         }
-        _ => None,
+        _ => Err(ControlError::Internal("unexpected reply to a list of invites")),
     }
 }
 

@@ -51,6 +51,8 @@ pub(crate) enum FilesCommand {
     Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
     /// Count the synced files on this device, and their bytes.
     LocalSize(ReplyTo<p2p_sync_daemon_api::folder::LocalSize>),
+    /// List the first ignored files that the ledger has, and count all.
+    IgnoredButRecorded(ReplyTo<(Vec<RelPath>, u64)>),
     /// Look up the SMB user who saved each version.
     SavedBy(Vec<Option<Dot>>, ReplyTo<Vec<Option<String>>>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),

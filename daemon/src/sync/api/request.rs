@@ -93,6 +93,7 @@ pub(crate) enum DeviceCommand {
         reply: LeaveReply,
     },
     RenewRecovery(ReplyTo<()>),
+    ResetLedger(ReplyTo<()>),
     AutomateVoters {
         is_forced: bool,
         reply: ReplyTo<LockReply>,

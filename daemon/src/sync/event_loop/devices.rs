@@ -37,6 +37,11 @@ impl EventLoop {
                 let id = self.await_reply(Waiting::Done(reply));
                 self.with_engine(|engine, now, view| engine.renew_recovery(id, now, view))
             }
+            DeviceCommand::ResetLedger(reply) => {
+                self.forget_omissions();
+                let id = self.await_reply(Waiting::Done(reply));
+                self.with_engine(|engine, now, view| engine.reset_ledger(id, now, view))
+            }
             DeviceCommand::LockStatus(reply) => {
                 let _ = reply.send(self.engine.lock_status(clock::now().wall_ms));
                 Ok(())

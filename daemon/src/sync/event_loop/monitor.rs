@@ -9,6 +9,8 @@ use p2p_sync_core::engine::{BatchNo, Cause, PeerStatus, StateView as _, Status, 
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
+use p2p_sync_proto::findings::JOIN_QUEUED;
+use p2p_sync_proto::words::escape;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::warn;
@@ -169,6 +171,20 @@ impl Monitor {
             .unwrap_or_default()
     }
 
+    fn queued_join(&self, status: &Status) -> Option<Warning> {
+        let folders = self.health.lock().other_folders.clone();
+        let (offer, sender) = folders
+            .filter(|_| others(status).next().is_none())?
+            .awaited_offer()?;
+        Some(Warning {
+            code: JOIN_QUEUED,
+            message: format!(
+                "Waiting for {}: this folder joins when that device connects; to cancel: syncctl folder decline {offer}",
+                escape(sender.as_bytes())
+            ),
+        })
+    }
+
     /// An event is never received before it is written, so its author's clock is now at least its time plus the time since.
     fn clock_leads(&self, own: Option<DeviceId>) -> BTreeMap<DeviceId, Duration> {
         let now = clock::now();
@@ -231,6 +247,7 @@ impl EventLoop {
             .paused
             .as_ref()
             .map(|it| it.borrow().clone());
+        let locks = self.engine.lock_status(clock::now().wall_ms);
         let report = Report {
             online_elsewhere: monitor.online_elsewhere(status),
             is_live: true,
@@ -253,13 +270,16 @@ impl EventLoop {
                 .filter_map(port_of)
                 .filter(|port| *port != 0)
                 .collect(),
-            voters: self.engine.lock_status(clock::now().wall_ms).voters,
+            lacks_required_locks: locks.is_required && locks.lacks_quorum,
+            can_reset_ledger: self.engine.can_reset_ledger(),
+            voters: locks.voters,
             recovery: self.engine.recovery_status(),
             reverted_edits: self.engine.reverted_edits().to_vec(),
         };
         monitor.save(false);
         let mut warnings = warnings(&report, status);
         warnings.extend(self.listening.warning());
+        warnings.extend(monitor.queued_join(status));
         let mut shared = monitor.health.lock();
         warnings.extend(shared.metrics_error.clone().map(|message| Warning {
             code: "METRICS_UNAVAILABLE",

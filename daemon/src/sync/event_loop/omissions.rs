@@ -4,10 +4,12 @@ use std::time::Instant;
 
 use p2p_sync_core::engine::{BatchNo, FolderState, Status};
 use p2p_sync_folder::ignore_rules::Place;
+use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
 
 use super::EventLoop;
 use crate::network::Omitted;
+use crate::sync::api::Warning;
 
 /// The pause after a count, as a multiple of its duration. A count reads every path.
 const REST: u32 = 100;
@@ -20,6 +22,22 @@ pub(super) struct Omissions {
 }
 
 impl EventLoop {
+    /// Warns while the files can still be kept from the first other member.
+    pub(super) fn recorded_warning(&self) -> Option<Warning> {
+        let files = self.services.monitor.markers.borrow().omitted?.files;
+        (files > 0 && self.engine.can_reset_ledger()).then(|| Warning {
+            code: "IGNORED_BUT_RECORDED",
+            message: format!(
+                "A device that joins would get {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
+                counted(files, "ignored file", "ignored files")
+            ),
+        })
+    }
+
+    pub(super) fn forget_omissions(&mut self) {
+        self.services.monitor.omissions = Omissions::default();
+    }
+
     /// Counts while the folder is in sync, when every missing file is missing on purpose.
     pub(super) fn announce_omissions(&mut self, status: &Status) {
         let mut patterns = self.rules.iter().flat_map(|rules| rules.patterns());

@@ -108,6 +108,7 @@ impl EventLoop {
             .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
             .chain(self.deleted_rules_warning())
             .chain(self.withheld_warning())
+            .chain(self.recorded_warning())
             .chain(self.hidden_warnings())
             .chain(self.mode_warnings(&engine))
             .chain(self.local_only_warning())

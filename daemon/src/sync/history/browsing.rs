@@ -34,6 +34,7 @@ impl History {
                     let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
                     answer(reply, this.query(list)).await;
                 }
+                FilesCommand::IgnoredButRecorded(reply) => answer(reply, this.ignored_but_recorded()).await,
                 FilesCommand::LocalSize(reply) => answer(reply, this.local_size()).await,
                 FilesCommand::Backlogs(report, query, reply) => {
                     answer(reply, this.query(move |view| report.backlogs(view, &query))).await;

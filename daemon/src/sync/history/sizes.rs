@@ -16,6 +16,7 @@ use crate::sync::api::ControlError;
 
 /// The paths of one query, for which other readers wait.
 const PAGE: usize = 1_000;
+const MAX_NAMED: usize = 20;
 
 impl History {
     pub(super) async fn local_size(self: &Arc<Self>) -> Result<LocalSize, ControlError> {
@@ -34,46 +35,67 @@ impl History {
         Ok(size)
     }
 
+    /// Asks the rules, not the installed rows, which learn of a new rule only gradually.
+    pub(super) async fn ignored_but_recorded(self: &Arc<Self>) -> Result<(Vec<RelPath>, u64), ControlError> {
+        let rules = self.ignore_rules().await?;
+        if rules.patterns().iter().all(|it| it.place == Place::BuiltIn) {
+            return Ok(Default::default());
+        }
+        self.fold_live((Vec::new(), 0), move |(named, total), view, path| {
+            if rules.is_ignored(path, false) && file_size(view, path).is_some() {
+                named.extend((named.len() < MAX_NAMED).then(|| path.clone()));
+                *total += 1;
+            }
+        })
+        .await
+    }
+
     pub(crate) async fn count_omitted(
         self: &Arc<Self>,
         filter: impl Fn(&RelPath) -> bool + Clone + Send + 'static,
     ) -> Result<Omitted, ControlError> {
-        let (mut omitted, mut after) = (Omitted::default(), None);
+        self.fold_live(Omitted::default(), move |sum, view, path| {
+            if view.installed(path).is_none_or(|row| row.is_set_aside())
+                && filter(path)
+                && let Some(size) = file_size(view, path)
+            {
+                sum.files += 1;
+                sum.bytes = sum.bytes.saturating_add(size);
+            }
+        })
+        .await
+    }
+
+    /// Visits every live path of the ledger.
+    async fn fold_live<T: Send + 'static>(
+        self: &Arc<Self>,
+        mut sum: T,
+        add: impl Fn(&mut T, &StoreView, &RelPath) + Clone + Send + 'static,
+    ) -> Result<T, ControlError> {
+        let mut after = None;
         loop {
-            let filter = filter.clone();
-            (omitted, after) = self
-                .query(move |view| add_page(view, filter, omitted, after))
-                .await?;
+            let add = add.clone();
+            let page = move |view: &StoreView| {
+                for _ in 0..PAGE {
+                    after = view.next_live_below(None, after.as_ref());
+                    let Some(path) = &after else { break };
+                    add(&mut sum, view, path);
+                }
+                (sum, after)
+            };
+            (sum, after) = self.query(page).await?;
             if after.is_none() {
-                return Ok(omitted);
+                return Ok(sum);
             }
         }
     }
 }
 
-/// Returns the new sum, and the last path unless the end was reached.
-fn add_page(
-    view: &StoreView,
-    filter: impl Fn(&RelPath) -> bool,
-    mut sum: Omitted,
-    mut after: Option<RelPath>,
-) -> (Omitted, Option<RelPath>) {
-    for _ in 0..PAGE {
-        after = view.next_live_below(None, after.as_ref());
-        let Some(path) = &after else { break };
-        if view.installed(path).is_none_or(|row| row.is_set_aside())
-            && filter(path)
-            && let Some(state) = view.path_state(path)
-            && let Some(node) = state
-                .winner()
-                .and_then(Version::node)
-                .filter(|node| !node.is_dir())
-        {
-            sum.files += 1;
-            sum.bytes = sum.bytes.saturating_add(node.size());
-        }
-    }
-    (sum, after)
+/// Returns `None` for a directory.
+fn file_size(view: &StoreView, path: &RelPath) -> Option<u64> {
+    let state = view.path_state(path)?;
+    let node = state.winner().and_then(Version::node)?;
+    (!node.is_dir()).then(|| node.size())
 }
 
 fn installed_size(view: &StoreView) -> LocalSize {

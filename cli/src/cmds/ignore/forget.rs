@@ -1,0 +1,39 @@
+//! `syncctl ignore forget`.
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::recorded_file_service_client::RecordedFileServiceClient as Client;
+
+use crate::Session;
+use crate::client::Channel;
+use crate::confirm::confirm;
+use crate::exit::{Exit, Failure};
+use crate::output::Stop;
+use crate::recorded::{TIMEOUT, describe, list};
+
+pub(super) async fn run(session: &mut Session<'_>, yes: bool) -> Result<(), Stop> {
+    let files = list(session).await?;
+    let json = serde_json::json!({ "schema": "p2psync.ignore_forget/1", "total": files.total });
+    if files.total == 0 {
+        return session.out.answer(&json, || {
+            "Nothing to do: no ignored file would be shared".to_owned()
+        });
+    }
+    if !files.can_reset {
+        let text = format!(
+            "Cannot forget {}: the folder has been shared, or is joining",
+            describe(&files)
+        );
+        let hint = "remove the pattern, move the files out of the folder, then: syncctl purge PATH";
+        return Err(Failure::new(Exit::No, "ALREADY_SHARED", text).hint(hint).into());
+    }
+    let question = format!(
+        "Forget {}? This resets the folder's log, old versions, locks, invites and recovery phrase.",
+        describe(&files)
+    );
+    confirm(session, yes, &question)?;
+    let call = async |channel: Channel| Client::new(channel).reset_ledger(v1::ResetLedgerRequest {}).await;
+    session.call_on(TIMEOUT, call).await?;
+    session.out.answer(&json, || {
+        format!("Forgot {}; earlier invites no longer work", describe(&files))
+    })
+}

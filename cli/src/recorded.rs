@@ -1,0 +1,59 @@
+//! Finds the files that were scanned before a pattern ignored them.
+
+use std::time::Duration;
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::recorded_file_service_client::RecordedFileServiceClient as Client;
+use p2p_sync_proto::words::counted;
+
+use crate::client::Channel;
+use crate::exit::Failure;
+use crate::output::escape;
+use crate::{Session, queries};
+
+/// The calls about them touch every path of the folder.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+const NAMED: usize = 3;
+
+pub(crate) async fn list(session: &Session<'_>) -> Result<v1::ListRecordedFilesResponse, Failure> {
+    let call = async |channel: Channel| {
+        Client::new(channel)
+            .list_recorded_files(v1::ListRecordedFilesRequest {})
+            .await
+    };
+    session.call_on(TIMEOUT, call).await
+}
+
+pub(crate) fn describe(files: &v1::ListRecordedFilesResponse) -> String {
+    let mut names: Vec<_> = files.paths.iter().take(NAMED).map(|path| escape(path)).collect();
+    names.extend((files.paths.len() > NAMED).then(|| "...".to_owned()));
+    format!(
+        "{} ({})",
+        counted(files.total, "ignored file", "ignored files"),
+        names.join(", ")
+    )
+}
+
+/// Warns if the folder has no other member, and one would get ignored files. An older daemon cannot tell.
+pub(crate) async fn warn(session: &mut Session<'_>) {
+    let peers = queries::status(session).await.unwrap_or_default().peers;
+    if peers.is_some_and(|it| it.total == 0)
+        && let Ok(files) = list(session).await
+        && files.total > 0
+    {
+        let folder = session
+            .global
+            .folder
+            .as_ref()
+            .map(|name| format!(" --folder {name}"))
+            .unwrap_or_default();
+        let remedy = files
+            .can_reset
+            .then(|| format!("; to prevent that: syncctl{folder} ignore forget"));
+        session.warn(&format!(
+            "a device that joins gets {}, because the rule came after the scan{}",
+            describe(&files),
+            remedy.unwrap_or_default()
+        ));
+    }
+}

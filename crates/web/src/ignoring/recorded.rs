@@ -1,0 +1,164 @@
+//! Keeps files private that were scanned before a rule ignored them.
+//!
+//! **No form gives such files to a folder's only other member without asking first.**
+
+use std::sync::Arc;
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{counted, escape, number};
+use tonic::{Request, Status};
+
+use super::PAGE_SEARCH;
+use crate::admin::SETTINGS;
+use crate::dashboard::DASHBOARD;
+use crate::folders::{Folders, List};
+use crate::frame::Reply;
+use crate::query::link;
+use crate::routes::Call;
+use crate::sessions::Visitor;
+use crate::{Site, lifecycle, new_device, other_device, ui};
+
+pub(crate) const FORGET: &str = "/ignore/forget";
+pub(crate) const TITLE: &str = "Keep ignored files private";
+
+type Recorded = v1::ListRecordedFilesResponse;
+
+/// Returns `None` if there are no such files, or other members have them already.
+async fn at_risk(site: &Site) -> Result<Option<Recorded>, Status> {
+    if site.rpcs.last_status().peers.is_some_and(|peers| peers.total > 0) {
+        return Ok(None);
+    }
+    let listed = site
+        .rpcs
+        .list_recorded_files(Request::new(v1::ListRecordedFilesRequest {}))
+        .await?;
+    Ok(Some(listed.into_inner()).filter(|it| it.total > 0))
+}
+
+fn risk(files: &Recorded) -> String {
+    format!(
+        "A device that joins would get {}, because the rule came after the scan.",
+        counted(files.total, "ignored file", "ignored files")
+    )
+}
+
+fn explanation(files: &Recorded) -> Markup {
+    let more = files.total.saturating_sub(files.paths.len() as u64);
+    html! {
+        p { (risk(files)) }
+        ul.effects {
+            @for path in &files.paths { li { (escape(path)) } }
+            @if more > 0 { li { "and " (number(more)) " more" } }
+        }
+        @if files.can_reset {
+            p { strong { "Keep private" } " hides their contents and their names. Your files and settings stay as they are." }
+            p.hint {
+                "The folder's history starts again: its log, deleted files, old versions, locks and open invites are dropped, "
+                "and it gets a new recovery phrase."
+            }
+        } @else {
+            p { "This folder was shared before, so they stay in its history. To withdraw them, remove the rule and move them out of the folder." }
+        }
+    }
+}
+
+/// Returns the warning for the Settings view. A folder that is too large for it has the finding in Health.
+pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
+    html! {
+        @if let Ok(Ok(Some(files))) = tokio::time::timeout(PAGE_SEARCH, at_risk(site)).await {
+            p.notice.look { span { (risk(&files)) " " a href=(visitor.at(FORGET)) { "Keep private\u{2026}" } } }
+        }
+    }
+}
+
+pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let (files, back) = (at_risk(site).await?, visitor.at(SETTINGS));
+    let fields = html! {
+        @match &files {
+            Some(files) => (explanation(files)),
+            None => p { "No ignored file would be shared, or the folder is already shared." },
+        }
+        @if files.is_some_and(|it| it.can_reset) {
+            (ui::submit("Keep private", &back))
+        } @else {
+            div.acts { a.button.quiet href=(back) { "Back to settings" } }
+        }
+    };
+    Ok(ui::dialog(TITLE, None, &visitor.form(FORGET, &fields)))
+}
+
+/// Fails if a member has joined and can read the files. Sending the form twice resets the ledger once.
+pub(crate) async fn forget(site: &Site) -> Result<String, Status> {
+    let listed = site
+        .rpcs
+        .list_recorded_files(Request::new(v1::ListRecordedFilesRequest {}))
+        .await?;
+    if listed.get_ref().total > 0 {
+        site.rpcs
+            .reset_ledger(Request::new(v1::ResetLedgerRequest {}))
+            .await?;
+    }
+    Ok("The ignored files stay private.".to_owned())
+}
+
+/// Returns the question that a form which shares folders must answer first, and carries out the answers that it has.
+/// `current` is the folder of the form's URL.
+pub(crate) async fn before_sharing(
+    folders: &Folders,
+    list: &List,
+    current: Option<&v1::Folder>,
+    call: &Call,
+) -> Result<Option<Reply>, Status> {
+    let Some(form) = &call.form else { return Ok(None) };
+    let shared = list.folders.iter().filter(|folder| match &*call.path {
+        "/invite" | "/approve" | lifecycle::SHARE => current == Some(folder),
+        new_device::PATH => new_device::is_ticked(form, folder),
+        other_device::PATH => other_device::gives_role(form, folder),
+        _ => false,
+    });
+    for folder in shared {
+        // A folder that does not run cannot be shared, which the form reports.
+        let Some(site) = folders.site(&folder.name).filter(|site| site.is_running()) else {
+            continue;
+        };
+        let (field, own) = (format!("ignored.{}", folder.name), Arc::clone(&site));
+        match &*form.text(&field) {
+            "share" => {}
+            "forget" => drop(site.run(async move { forget(&own).await }).await??),
+            _ => {
+                if let Some(files) = site.run(async move { at_risk(&own).await }).await?? {
+                    return Ok(Some(question(call, &list.label(folder), &field, &files)));
+                }
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Its buttons send the call again, with the answer in `field`.
+fn question(call: &Call, label: &str, field: &str, files: &Recorded) -> Reply {
+    let action = call.query.fields().fold(call.path.clone(), |url, (name, value)| {
+        link(&url, &name, value.as_bytes())
+    });
+    let entered = call
+        .form
+        .iter()
+        .flat_map(|form| form.fields())
+        .filter(|(name, _)| !["form", "folder", field].contains(&&**name));
+    let fields = html! {
+        @for (name, value) in entered { input type="hidden" name=(name) value=(value); }
+        (explanation(files))
+        div.acts {
+            @if files.can_reset { button name=(field) value="forget" { "Keep private and continue" } }
+            button.quiet.danger name=(field) value="share" { "Share them too" }
+            a.button.quiet href=(DASHBOARD) { "Cancel" }
+        }
+    };
+    let title = format!("Ignored files in {label}");
+    Reply::view(
+        &title,
+        "",
+        ui::dialog(&title, None, &call.visitor.form(&action, &fields)),
+    )
+}
