@@ -109,11 +109,22 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             return Ok(ignoring::editor::append(site, visitor, form).await?);
         }
         withheld::KEEP => (frame::QUESTIONS, withheld::keep_private(site, query).await),
-        "/ignore" => match ignoring::add(site, form).await {
-            Ok(notice) => (SETTINGS, Ok(notice)),
-            Err(error) => return Ok(settings::refused(site, call, form, &error).await),
-        },
-        ignoring::editor::PATH => return Ok(ignoring::editor::submit(site, visitor, form).await?),
+        "/ignore" => {
+            let add = async {
+                Ok(Reply::Done {
+                    notice: ignoring::add(site, form).await?,
+                    back: visitor.at(SETTINGS),
+                })
+            };
+            return Ok(match recorded::watch(site, visitor, add).await {
+                Ok(reply) => reply,
+                Err(error) => settings::refused(site, call, form, &error).await,
+            });
+        }
+        ignoring::editor::PATH => {
+            return Ok(recorded::watch(site, visitor, ignoring::editor::submit(site, visitor, form)).await?);
+        }
+        ignoring::PATH_RULE => ("/", ignoring::add_path(site, query).await),
         withheld::RELEASE => (frame::QUESTIONS, withheld::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
 

@@ -1,6 +1,7 @@
 //! An invite to several folders: a line `[Label] ticket` for each. They are joined one per page, and the form carries the rest.
 
 use maud::html;
+use p2p_sync_core::ticket::Ticket;
 use p2p_sync_proto::words::escape;
 use tonic::Status;
 
@@ -72,10 +73,15 @@ fn step(
     notice: String,
     error: Option<&Status>,
 ) -> Reply {
-    let Some((label, _, rest)) = split_first(remaining) else {
+    let Some((label, ticket, rest)) = split_first(remaining) else {
         let back = DASHBOARD.to_owned();
         return Reply::Done { back, notice };
     };
+    let damage = Ticket::parse(&ticket).is_err().then(|| {
+        Status::invalid_argument(
+            "The invite for this folder is incomplete or damaged. Copy the whole invite again.",
+        )
+    });
     let later = std::iter::successors(split_first(rest), |(.., rest)| split_first(rest));
     let later: Vec<String> = later.map(|(label, ..)| escape(label.as_bytes())).collect();
     let labelled = entered.with("name", &label);
@@ -88,7 +94,7 @@ fn step(
     let title = format!("Join {}", escape(label.as_bytes()));
     let view = html! {
         @if !notice.is_empty() { div.narrow { (ui::notice(&notice)) } }
-        (ui::dialog(&title, error, &visitor.form(adding::JOIN, &fields)))
+        (ui::dialog(&title, error.or(damage.as_ref()), &visitor.form(adding::JOIN, &fields)))
     };
     Reply::view(title, "", view)
 }

@@ -188,7 +188,7 @@ impl Standing {
         html! {
             @if shows_state && !self.is_complete() { div { (ui::badge(self.mood, &self.label())) } }
             (self.role.unwrap_or("member"))
-            @if let Some(lacks) = &self.lacks { ", " (lacks.percent) "% done" }
+            @if let Some(lacks) = self.lacks.filter(|_| self.state != BLOCKED) { ", " (lacks.percent) "% done" }
             @else if self.state == BLOCKED { @if let Some(missed) = missed { ", has not confirmed " (missed) ", but may have them" } }
             @else if let Some(missed) = missed { ", " span.together { "needs " (missed) } }
             @else if let Some((files, _)) = self.shared {

@@ -86,7 +86,9 @@ pub(super) fn brief(visitor: &Visitor, listed: &v1::Folder, now: &Now) -> Markup
             @else if facts.local.files > facts.files {
                 (amount(facts.local.files, facts.local.bytes)) " here, " (number(facts.local.files - facts.files)) " deleted elsewhere"
             }
-            @else { (number(facts.local.files)) " of " (counted(facts.files, "file", "files")) " here, " (size(facts.local.bytes)) }
+            @else if now.is_settled() && facts.local.files < facts.files {
+                (amount(facts.local.files, facts.local.bytes)) " synced, " (number(facts.files - facts.local.files)) " ignored or excluded"
+            } @else { (number(facts.local.files)) " of " (counted(facts.files, "file", "files")) " here, " (size(facts.local.bytes)) }
             @if now.folder().state() == v1::FolderState::InSync && !now.is_settled() { " (recounting)" }
             " \u{b7} "
         }

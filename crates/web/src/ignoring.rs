@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_folder::ignore_rules;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
-use p2p_sync_proto::words::{counted, device_text, escape_line, listed};
+use p2p_sync_proto::words::{counted, device_text, escape, escape_line, listed};
 use tonic::{Request, Status};
 
 use self::matches::Matches;
@@ -27,6 +28,7 @@ use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, ui};
 
+pub(super) const PATH_RULE: &str = "/ignore/path";
 pub(super) const NOT_WITHDRAWN: &str = "Once the folder is shared, a new rule does not hide files that were already scanned, even from later members.";
 
 /// How long the folder is searched for the settings page, and for a form.
@@ -230,6 +232,27 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     } else {
         notice
     })
+}
+
+/// Returns the rule that matches exactly this path.
+fn rule_for(path: &[u8]) -> Result<String, Status> {
+    let pattern = RelPath::parse(path)
+        .ok()
+        .as_ref()
+        .and_then(ignore_rules::pattern_of);
+    let pattern = pattern.ok_or_else(|| {
+        Status::invalid_argument(format!("No rule can name {}. Rename it first.", escape(path)))
+    })?;
+    Ok(pattern.trim_end_matches('/').to_owned())
+}
+
+pub(super) async fn add_path(site: &Site, query: &Query) -> Result<String, Status> {
+    let path = query.get("path").unwrap_or_default();
+    change(site, &Query::default(), vec![rule_for(path)?], Vec::new()).await?;
+    Ok(format!(
+        "This device now ignores {}. To sync it again, remove the rule in Settings.",
+        escape(path)
+    ))
 }
 
 /// Adds a warning about the members that do not get a change of the group's rules now.

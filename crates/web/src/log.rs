@@ -57,7 +57,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 @if !found.is_empty() {
                     ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, files::may_write(site))) } }
                 }
-                @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters. A path must be complete, such as docs/budget.csv.")) }
+                @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters. Enter part of a name, or a whole path such as docs/budget.csv.")) }
                 @else { (ui::empty("log", "No matches so far", "Older changes have not been searched yet.")) }
                 @if !next.is_empty() {
                     div.pager { a.button.quiet href=(link(&filtered("/log"), "from", next.as_bytes())) { "Older changes" } }
@@ -67,15 +67,20 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     })
 }
 
-/// Shows a file that replaces only its own deletion as added. Each check reads an event, so large changes are not checked.
+/// Shows a file that replaces only its own deletion as added or restored. Each check reads an event, so large changes are not checked.
 async fn mark_additions(site: &Site, found: &mut Found) {
     let small = found.iter_mut().filter(|(_, changes)| changes.len() <= FEW);
     for change in small.flat_map(|(_, changes)| changes).take(ENOUGH * FEW) {
         if let Some(What::Put(put)) = &mut change.item.what
             && let [base] = &put.base[..]
-            && let Some(What::Del(_)) = filter::item(&*site.rpcs, base).await
+            && let Some(What::Del(deletion)) = filter::item(&*site.rpcs, base).await
         {
             put.base.clear();
+            if let [last] = &deletion.base[..]
+                && let Some(What::Put(last)) = filter::item(&*site.rpcs, last).await
+            {
+                change.is_restore = (&last.content, last.mtime_ns) == (&put.content, put.mtime_ns);
+            }
         }
     }
 }
@@ -246,7 +251,7 @@ fn sentence(change: &Change) -> Sentence<'_> {
         paths.join(", ")
     };
     let text = match &change.item.what {
-        Some(What::Put(put)) => return put_sentence(put),
+        Some(What::Put(put)) => return put_sentence(put, change.is_restore),
         Some(What::Del(del)) if !del.moved_to.is_empty() => {
             let after = format!(" by moving it to {}", escape(&del.moved_to));
             return Sentence("removed ".to_owned(), &del.path, after);
@@ -278,7 +283,7 @@ fn sentence(change: &Change) -> Sentence<'_> {
     Sentence(text, &[], String::new())
 }
 
-fn put_sentence(put: &v1::PutItem) -> Sentence<'_> {
+fn put_sentence(put: &v1::PutItem, is_restore: bool) -> Sentence<'_> {
     if let Some(merge) = &put.merge {
         return Sentence(String::new(), &merge.path, format!(": {}", merge.sentence()));
     }
@@ -288,6 +293,7 @@ fn put_sentence(put: &v1::PutItem) -> Sentence<'_> {
         _ if put.is_metadata => ("changed the timestamp or permissions of ", String::new()),
         v1::VersionKind::Directory => ("created the directory ", String::new()),
         v1::VersionKind::Link => ("linked ", format!(" to {}", escape(&put.target))),
+        _ if is_restore => ("restored ", format!(", {}", size(put.size))),
         _ if put.base.is_empty() => ("added ", format!(", {}", size(put.size))),
         _ => ("changed ", format!(", {}", size(put.size))),
     };
@@ -306,7 +312,7 @@ mod tests {
                 ..Default::default()
             };
             let paths = Vec::new();
-            sentence(&Change { item, paths }).markup(&Visitor::default()).0
+            sentence(&Change::new(item, paths)).markup(&Visitor::default()).0
         };
         let put = v1::PutItem {
             path: b"<b>.txt".to_vec(),

@@ -203,10 +203,12 @@ fn transfers(now: &Now) -> Markup {
     let row = |file: &v1::FileProgress| {
         let content = html! {
             div.title { strong { (escape(&file.path)) } }
-            progress max="100" value=(file.percent) aria-label="Progress" {}
-            p {
-                @if let Some(device) = &file.to { "To " (device_text(device)) ": " }
-                (file.percent) "% of " (size(file.bytes_total)) (speed(file.bytes_per_second, file.time_left))
+            // An upload's own progress includes network buffers, so it would run ahead of what the device's row says.
+            @if let Some(device) = &file.to {
+                p { "Sending " (size(file.bytes_total)) " to " (device_text(device)) }
+            } @else {
+                progress max="100" value=(file.percent) aria-label="Progress" {}
+                p { (file.percent) "% of " (size(file.bytes_total)) (speed(file.bytes_per_second, file.time_left)) }
             }
         };
         let symbol = if file.to.is_some() { "upload" } else { "download" };
@@ -237,7 +239,12 @@ fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
                 h2 { (stuck_paths(folder)) }
                 ul.effects {
                     @for stuck in shown {
-                        li { a href=(super::query::link(&visitor.at("/file"), "path", &stuck.path)) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes()))) }
+                        li { a href=(super::query::link(&visitor.at("/file"), "path", &stuck.path)) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes())))
+                        @if stuck.reason.starts_with("no connected device has") {
+                            p.hint { "It arrives when its author is online and not paused. If that device now ignores it, ignore it here too." }
+                            (visitor.form(&super::query::link(super::ignoring::PATH_RULE, "path", &stuck.path), &html! { button.quiet { "Ignore on this device" } }))
+                        }
+                    }
                     }
                     @if more > 0 { li { "and " (number(more)) " more" } }
                 }

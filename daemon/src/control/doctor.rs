@@ -140,7 +140,17 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
     findings.extend(group::reverted_edits(&report.reverted_edits));
     add_other_warnings(&mut findings, status.warnings);
     merge_differences(&mut findings, snapshot);
+    merge_lost_save(&mut findings);
     findings
+}
+
+/// A save that lost to a lock is one of the conflicts.
+fn merge_lost_save(findings: &mut Vec<Finding>) {
+    let position = |code| findings.iter().position(|it| it.code == code);
+    if let (Some(save), Some(all)) = (position("SAVED_UNDER_LOCK"), position("CONFLICTS")) {
+        findings[all].message = format!("{}. {}", findings[save].message, findings[all].message);
+        findings.remove(save);
+    }
 }
 
 /// The paths in which a send-only folder differs are stuck too. If no others are, that is one problem.

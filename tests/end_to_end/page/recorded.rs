@@ -73,6 +73,9 @@ fn every_form_that_shares_a_folder_asks_first() -> Result<()> {
     wait_for(&["secret"], || anna.ctl_ok(["--folder", "art", "log", "--all"]))?;
     let browser = Browser::open(anna)?;
     browser.send("/folder/art/ignore", "pattern=secret")?;
+    wait_for(&["One more step", "Ignored, not private yet"], || {
+        browser.get("/folder/art/files")
+    })?;
     browser.wait_for("/folder/art/settings", "would get 1 ignored file")?;
     let page = browser.wait_for("/folders", "/other-device?")?;
     let device = between(&page, "/other-device?", "\"")?;
@@ -104,4 +107,23 @@ fn every_form_that_shares_a_folder_asks_first() -> Result<()> {
     let log = ben.ctl_ok(["--folder", "art", "log", "--all"])?;
     ensure!(!log.contains("secret"), "{log}");
     Ok(())
+}
+
+#[test]
+fn a_late_rule_in_a_shared_folder_is_explained_on_both_devices() -> Result<()> {
+    let group = Group::of(2)?;
+    group[1].ctl_ok(["pause"])?;
+    group[0].write("run.log", vec![1; 100_000])?;
+    wait_for(&["run.log"], || group[0].ctl_ok(["log"]))?;
+    let (annas, bens) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
+    let page = annas.answer("/ignore", "pattern=*.log")?;
+    ensure!(page.contains("already shared (run.log)"), "{page}");
+    group[0].write("run.log", "later")?;
+    wait_for(&["Ignored, shared earlier", "Last shared"], || {
+        annas.get("/file?path=run.log")
+    })?;
+    group[1].ctl_ok(["resume"])?;
+    bens.submit(&bens.wait_for("/", "Ignore on this device")?, "/ignore/path", "")?;
+    bens.wait_for("/folders", "synced, 1 ignored or excluded")
+        .map(drop)
 }

@@ -187,9 +187,9 @@ fn the_log_does_not_call_an_undeleted_file_changed() -> Result<()> {
     group.settle()?;
     group[1].ctl_ok(["restore", "plan"])?;
     group.settle()?;
-    let page = Browser::open(&group[1])?.get("/log")?;
+    let page = Browser::open(&group[1])?.get("/log?path=PLA")?;
     ensure!(
-        page.matches("added <a").count() == 2 && !page.contains("changed <a"),
+        page.matches("added <a").count() == 1 && page.contains("restored <a") && !page.contains("changed <a"),
         "{page}"
     );
     Ok(())

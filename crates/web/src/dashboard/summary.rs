@@ -38,6 +38,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
         .iter()
         .filter_map(|row| Some(format!("{} in {}", facts::unsent(row.now()?)?, row.label)));
     let notes = [
+        ("Affected", folders(Now::needs_attention)),
         ("Paused", paused.clone()),
         (
             "Not shared yet",
@@ -94,15 +95,16 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
         .into_iter()
         .filter_map(|(label, names)| Some(format!("{label}: {}", names?)))
         .chain(queued);
+    let others = others.filter(|it| problems == 0 || it.mood != Mood::Well);
     let more = others.clone().count().saturating_sub(MAX_DEVICES);
     html! {
         section.verdict {
             (ui::tile(mood, mood.icon()))
             div.heading { div {
                 h2 { (headline) }
+                @for line in lines.filter(|line| *line != headline) { p { (line) } }
                 @for device in others.take(MAX_DEVICES) { p { (device.summary()) } }
                 @if more > 0 { p { "and " (counted(more as u64, "more device", "more devices")) } }
-                @for line in lines.filter(|line| *line != headline) { p { (line) } }
             } }
         }
     }

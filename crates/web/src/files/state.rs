@@ -13,6 +13,8 @@ use crate::ui::Mood;
 /// A busy folder's files are shown without a state after this time.
 const PATIENCE: Duration = Duration::from_secs(3);
 
+/// The start of every label of an ignored path.
+pub(super) const IGNORED: &str = "Ignored";
 pub(super) const UNREADABLE: &str = "Unreadable";
 
 #[derive(Debug)]
@@ -33,14 +35,44 @@ pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<Stat
         && why.failure.is_empty()
         && let Some(rule) = crate::ignoring::rule_of(site, path.as_bytes(), is_dir).await
     {
+        let (label, note) = exposure(site, path).await;
         return Some(State {
-            label: "Ignored",
-            detail: format!("The ignore rule {rule} matches it."),
+            label,
+            detail: format!("The ignore rule {rule} matches it.{note}"),
             ..describe(why)
         });
     }
     let is_plain = matches!(why.cause(), PathCause::InSync | PathCause::Unknown) && why.copies.is_empty();
     (!(is_dir && is_plain)).then(|| describe(why))
+}
+
+/// Returns the label of an ignored path, and what other devices have of it.
+async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
+    let request = v1::GetHistoryRequest {
+        path: path.as_bytes().to_vec(),
+        ..Default::default()
+    };
+    let history = site.rpcs.get_history(tonic::Request::new(request)).await;
+    let versions = history.map(|it| it.into_inner().versions).unwrap_or_default();
+    let (status, mut authors) = (site.rpcs.last_status(), versions.iter().flat_map(|it| &it.author));
+    if !versions
+        .iter()
+        .any(|it| it.current && it.kind() != v1::VersionKind::Deleted)
+    {
+        (IGNORED, "")
+    } else if status.peers.is_none_or(|peers| peers.total == 0) {
+        (
+            "Ignored, not private yet",
+            " A device that joins would get it; see Settings.",
+        )
+    } else if authors.any(|author| status.device.iter().any(|own| own.id == author.id)) {
+        (
+            "Ignored, shared earlier",
+            " Members can read the version from before that rule.",
+        )
+    } else {
+        (IGNORED, " Other devices still share it.")
+    }
 }
 
 /// Asks the connected members to verify their copies of a file.

@@ -60,6 +60,9 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         .into_iter()
         .find(|version| version.current);
 
+    let is_ignored = state
+        .as_ref()
+        .is_some_and(|it| it.label.starts_with(state::IGNORED));
     let copies = match query.get("copies") {
         Some(_) => Some(state::copies(site, bytes).await?),
         None => None,
@@ -105,17 +108,18 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                         @if state.conflict.is_some() { p { a href=(visitor.at(QUESTIONS)) { "Resolve the conflict" } } }
                     }
                     @if let Some(copies) = copies { (copies) }
-                    @else if can_download && selector.is_none() { p { a href={ (here) "&copies=1" } { "Check which devices have it" } } }
+                    @else if can_download && selector.is_none() && !is_ignored { p { a href={ (here) "&copies=1" } { "Check which devices have it" } } }
                     p { (locks.on(bytes)) }
                     @if may_write(site) { (locks.button(visitor, bytes, current.as_ref())) }
                 }
                 section #versions {
                     h2 { "Versions" }
                     @if found.versions.is_empty() { p.faint { "This file has no synced versions." } }
+                    @else if is_ignored { p.hint { "These are the shared versions; your copy may differ. While it is ignored, restoring changes only your copy." } }
                     @else { p.hint { "Restoring a version syncs it to all devices. The current file is kept as an old version." } }
                     ul.rows {
                         @for index in 0..found.versions.len().min(VERSIONS as usize) {
-                            (row(visitor, bytes, &found, index, comparable, may_write(site)))
+                            (row(visitor, bytes, &found, index, comparable, may_write(site), is_ignored))
                         }
                     }
                     @if found.more || found.versions.len() > VERSIONS as usize {
@@ -204,6 +208,7 @@ fn row(
     index: usize,
     current: Option<&v1::PathVersion>,
     may_write: bool,
+    is_ignored: bool,
 ) -> Markup {
     let version = &history.versions[index];
     let kind = version.kind();
@@ -220,6 +225,7 @@ fn row(
         (Some(author), None) => format!("by {}", device_text(author)),
     };
     let badge = match version {
+        v1::PathVersion { current: true, .. } if is_ignored => Some((Mood::Idle, "Last shared")),
         v1::PathVersion { current: true, .. } if version.at_hand() == v1::AtHand::No => {
             Some((Mood::Idle, "Latest"))
         }

@@ -9,7 +9,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, number};
 use tonic::{Request, Status};
 
-use super::PAGE_SEARCH;
+use super::{FORM_SEARCH, PAGE_SEARCH};
 use crate::admin::SETTINGS;
 use crate::dashboard::DASHBOARD;
 use crate::folders::{Folders, List};
@@ -24,16 +24,55 @@ pub(crate) const TITLE: &str = "Keep ignored files private";
 
 type Recorded = v1::ListRecordedFilesResponse;
 
+async fn list(site: &Site) -> Result<Recorded, Status> {
+    let listed = site
+        .rpcs
+        .list_recorded_files(Request::new(v1::ListRecordedFilesRequest {}));
+    Ok(listed.await?.into_inner())
+}
+
+/// Runs an edit of the rules. If it ignores files that are already recorded, the reply says so, and leads to the remedy if there is one.
+pub(crate) async fn watch(
+    site: &Site,
+    visitor: &Visitor,
+    edit: impl Future<Output = Result<Reply, Status>>,
+) -> Result<Reply, Status> {
+    let find = async || tokio::time::timeout(FORM_SEARCH, list(site)).await.ok()?.ok();
+    let before = find().await.unwrap_or_default();
+    let mut reply = edit.await?;
+    if let Reply::Done { back, notice } = &mut reply
+        && let Some(after) = find().await
+    {
+        let new: Vec<_> = after
+            .paths
+            .iter()
+            .filter(|it| !before.paths.contains(it))
+            .collect();
+        let count = after.total.saturating_sub(before.total).max(new.len() as u64);
+        if count > 0 && after.can_reset {
+            *back = visitor.at(FORGET);
+            *notice = ui::warning(&format!("{notice}\nOne more step keeps the files private."));
+        } else if count > 0 {
+            let example = new
+                .first()
+                .map(|path| format!(" ({}{})", escape(path), if count > 1 { ", \u{2026}" } else { "" }));
+            *notice = ui::warning(&format!(
+                "{notice}\n{} already shared{}. Members keep or can still get that version, but no later edits from here.",
+                counted(count, "matching file was", "matching files were"),
+                example.unwrap_or_default()
+            ));
+        }
+    }
+    Ok(reply)
+}
+
 /// Returns `None` if there are no such files, or other members have them already.
 async fn at_risk(site: &Site) -> Result<Option<Recorded>, Status> {
     if site.rpcs.last_status().peers.is_some_and(|peers| peers.total > 0) {
         return Ok(None);
     }
-    let listed = site
-        .rpcs
-        .list_recorded_files(Request::new(v1::ListRecordedFilesRequest {}))
-        .await?;
-    Ok(Some(listed.into_inner()).filter(|it| it.total > 0))
+
+    Ok(Some(list(site).await?).filter(|it| it.total > 0))
 }
 
 fn risk(files: &Recorded) -> String {
@@ -90,11 +129,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
 
 /// Fails if a member has joined and can read the files. Sending the form twice resets the ledger once.
 pub(crate) async fn forget(site: &Site) -> Result<String, Status> {
-    let listed = site
-        .rpcs
-        .list_recorded_files(Request::new(v1::ListRecordedFilesRequest {}))
-        .await?;
-    if listed.get_ref().total > 0 {
+    if list(site).await?.total > 0 {
         site.rpcs
             .reset_ledger(Request::new(v1::ResetLedgerRequest {}))
             .await?;
@@ -125,7 +160,14 @@ pub(crate) async fn before_sharing(
         let (field, own) = (format!("ignored.{}", folder.name), Arc::clone(&site));
         match &*form.text(&field) {
             "share" => {}
-            "forget" => drop(site.run(async move { forget(&own).await }).await??),
+            "forget" => {
+                if let Err(error) = site.run(async move { forget(&own).await }).await? {
+                    return Ok(Some(Reply::Done {
+                        back: list.base(folder) + SETTINGS,
+                        notice: ui::failure(&error),
+                    }));
+                }
+            }
             _ => {
                 if let Some(files) = site.run(async move { at_risk(&own).await }).await?? {
                     return Ok(Some(question(call, &list.label(folder), &field, &files)));

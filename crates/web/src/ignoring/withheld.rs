@@ -3,8 +3,6 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use maud::{Markup, html};
-use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::ignore_rules;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
 use tonic::{Request, Status};
@@ -115,18 +113,10 @@ pub(crate) async fn release(site: &Site, query: &Query) -> Result<String, Status
 /// Adds a rule for exactly each entry.
 pub(crate) async fn keep_private(site: &Site, query: &Query) -> Result<String, Status> {
     let paths = selected(site, query).await?;
-    let rule = |path: &Vec<u8>| {
-        let pattern = RelPath::parse(path.as_slice())
-            .ok()
-            .as_ref()
-            .and_then(ignore_rules::pattern_of);
-        pattern
-            .map(|it| it.trim_end_matches('/').to_owned())
-            .ok_or_else(|| {
-                Status::invalid_argument(format!("No rule can name {}. Rename it first.", escape(path)))
-            })
-    };
-    let rules = paths.iter().map(rule).collect::<Result<_, _>>()?;
+    let rules = paths
+        .iter()
+        .map(|path| super::rule_for(path))
+        .collect::<Result<_, _>>()?;
     super::change(site, &Query::default(), rules, Vec::new()).await?;
     Ok(format!("This device now ignores {}.", named(&paths)))
 }

@@ -15,6 +15,7 @@ fn verb(change: &Change) -> Option<&'static str> {
     match (&change.item.what, kind(&change.item).1) {
         _ if change.item.void => None,
         (Some(v1::event_item::What::DirMove(_)), _) => None,
+        (_, "add") if change.is_restore => Some("restored"),
         (_, "add") => Some("added"),
         (_, "change" | "metadata") => Some("changed"),
         (_, "delete") => Some("deleted"),
@@ -50,6 +51,7 @@ pub(super) fn summary(changes: &[&Change]) -> String {
     };
     let counts = [
         ("added", count("added")),
+        ("restored", count("restored")),
         ("changed", count("changed")),
         // A move is recorded at both of its paths.
         ("moved", count("moved").max(count("moved away"))),

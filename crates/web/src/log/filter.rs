@@ -3,7 +3,9 @@
 
 use jiff::Timestamp;
 use p2p_sync_core::ledger::MAX_ITEMS;
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
+use p2p_sync_daemon_api::files::NameFilter;
 use p2p_sync_daemon_api::folder::FolderApi;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
@@ -39,6 +41,8 @@ pub(super) struct Filter {
     until: Option<Timestamp>,
     /// Whether the path has only ever been a file, whose events the store finds by index.
     is_file: bool,
+    /// The words to look for in names, if the ledger has never had the path.
+    words: Option<NameFilter>,
 }
 
 /// One change, with the paths that it concerns.
@@ -47,6 +51,18 @@ pub(super) struct Change {
     pub(super) item: v1::EventItem,
     /// The path that a move leads to comes first.
     pub(super) paths: Vec<Vec<u8>>,
+    /// Whether it is known to bring a deleted file back.
+    pub(super) is_restore: bool,
+}
+
+impl Change {
+    pub(super) const fn new(item: v1::EventItem, paths: Vec<Vec<u8>>) -> Self {
+        Self {
+            item,
+            paths,
+            is_restore: false,
+        }
+    }
 }
 
 /// Events without their items, each with the changes that match.
@@ -69,8 +85,11 @@ impl Filter {
         let until = next_day
             .and_then(|day| day.tomorrow().ok())
             .map_or(until, |day| day.to_string());
+        let is_file = is_file(rpcs, &path).await;
         Ok(Self {
-            is_file: path == typed && is_file(rpcs, &path).await,
+            is_file: path == typed && is_file == Some(true),
+            words: (is_file.is_none() && !typed.contains(&b'/'))
+                .then(|| NameFilter::new(&query.text("path"))),
             device: query.text("device"),
             since: time::parse(&query.text("since"))?,
             until: time::parse(&until)?,
@@ -114,7 +133,7 @@ impl Filter {
                 item.void |= event.void;
                 if self.has_kind(&item) {
                     let paths = paths(rpcs, &item).await;
-                    changes.extend(self.has_path(&paths).then_some(Change { item, paths }));
+                    changes.extend(self.has_path(&paths).then_some(Change::new(item, paths)));
                 }
             }
             if !(filters_items && changes.is_empty()) {
@@ -138,17 +157,23 @@ impl Filter {
 
     fn has_path(&self, paths: &[Vec<u8>]) -> bool {
         let is_within = |path: &Vec<u8>| matches!(path.strip_prefix(&self.path[..]), Some([] | [b'/', ..]));
-        !self.is_directory() || paths.iter().any(is_within)
+        let is_named = |path: &Vec<u8>| {
+            self.words
+                .as_ref()
+                .is_some_and(|words| RelPath::parse(&path[..]).is_ok_and(|it| words.matches(&it)))
+        };
+        !self.is_directory() || paths.iter().any(|path| is_within(path) || is_named(path))
     }
 }
 
-async fn is_file(rpcs: &dyn FolderApi, path: &[u8]) -> bool {
+/// Returns `None` for a path without a history.
+async fn is_file(rpcs: &dyn FolderApi, path: &[u8]) -> Option<bool> {
     let request = v1::GetHistoryRequest {
         path: path.to_vec(),
         ..Default::default()
     };
     let history = rpcs.get_history(Request::new(request)).await;
-    history.is_ok_and(|history| {
+    history.ok().map(|history| {
         let mut kinds = history.get_ref().versions.iter().map(v1::PathVersion::kind);
         kinds.all(|kind| kind != v1::VersionKind::Directory)
     })

@@ -39,13 +39,7 @@ impl LastChange {
                         && matches!(kind(item), ("write" | "delete", _) | (_, "move"))
                 };
                 if let Some(item) = std::mem::take(&mut event.items).into_iter().rfind(is_wanted) {
-                    return Some(Self(
-                        event,
-                        Change {
-                            item,
-                            paths: Vec::new(),
-                        },
-                    ));
+                    return Some(Self(event, Change::new(item, Vec::new())));
                 }
             }
             page_token = Some(page.next_page_token).filter(|token| !token.is_empty())?;

@@ -382,7 +382,7 @@ impl Joining {
         }
         if !group.was_never_shared() || self.former_group().is_some() {
             return Err(CommandError::Invalid(
-                "This folder has been shared, so its history cannot be reset",
+                "This folder has been shared, so other devices may already have its files",
             ));
         }
         Ok(group)
