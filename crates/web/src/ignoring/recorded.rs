@@ -92,9 +92,9 @@ fn explanation(files: &Recorded) -> Markup {
         }
         @if files.can_reset {
             p { strong { "Keep private" } " hides their contents and their names. Your files and settings stay as they are." }
-            p.hint {
-                "The folder's history starts again: its log, deleted files, old versions, locks and open invites are dropped, "
-                "and it gets a new recovery phrase."
+            p {
+                "The folder's history starts again, so " strong { "restore any deleted files or old versions first." }
+                " Its log, locks and open invites are dropped too, and it gets a new recovery phrase."
             }
         } @else {
             p { "This folder was shared before, so they stay in its history. To withdraw them, remove the rule and move them out of the folder." }
