@@ -89,7 +89,7 @@ fn step(
         @if !later.is_empty() { p { "Next in this invite: " (later.join(", ")) } }
         input type="hidden" name=(REMAINING) value=(remaining);
         (adding::fields(if error.is_some() { entered } else { &labelled }, true))
-        div.acts { button { "Join" } button.quiet name="skip" formnovalidate { "Skip this folder" } }
+        div.acts { @if damage.is_some() { a.button href=(adding::JOIN) { "Paste the invite again" } } @else { button { "Join" } } button.quiet name="skip" formnovalidate { "Skip this folder" } }
     };
     let title = format!("Join {}", escape(label.as_bytes()));
     let view = html! {

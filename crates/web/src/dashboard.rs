@@ -129,7 +129,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         }
         @if !rows.is_empty() {
             dl.stats.slim.wide[needed == 0 && rates == (0, 0)] {
-                (ui::stat("Devices online", &format!("{online} of {}", devices.len())))
+                (ui::stat("Devices online", &if answered().count() == rows.len() { format!("{online} of {}", devices.len()) } else { "\u{2026}".to_owned() }))
                 (ui::stat("To download", &size(needed)))
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }

@@ -46,11 +46,11 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
                 @if let Some(form) = &call.settings {
                     (section("Options", "web-ui.md#folder-settings", Ok(form.clone())))
                 }
-                (section("Folder", "folders.md", Ok(folder(visitor, &status))))
-                (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
+                (section("Ignore rules", "ignoring.md", rules))
             }
             div {
-                (section("Ignore rules", "ignoring.md", rules))
+                (section("Folder", "folders.md", Ok(folder(visitor, &status))))
+                (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
                 (section("Locking", "web-ui.md#locks", lock_settings::section(site, visitor).await))
                 (section("Space used by old versions", "versions.md#retention", versions))
                 (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))

@@ -57,7 +57,7 @@ pub(crate) async fn watch(
                 .first()
                 .map(|path| format!(" ({}{})", escape(path), if count > 1 { ", \u{2026}" } else { "" }));
             *notice = ui::warning(&format!(
-                "{notice}\n{} already shared{}. Members keep or can still get that version, but no later edits from here.",
+                "{notice}\n{} already shared{}. Even members that are offline now get that version. To take it back, remove the rule and move the files out of the folder.",
                 counted(count, "matching file was", "matching files were"),
                 example.unwrap_or_default()
             ));
