@@ -21,6 +21,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(240);
 const HISTORIES: usize = 12;
 /// Problems that an error names.
 const SHOWN: usize = 6;
+const OWN_DIR: &str = ".p2p-sync";
 
 /// What was counted on the way.
 #[derive(Debug, Clone, Copy, Default)]
@@ -155,13 +156,16 @@ fn beside(device: &Device) -> Result<PathBuf> {
         .join("beside"))
 }
 
-/// Returns all files and links below a directory.
+/// Returns all files and links below a directory, except in [`OWN_DIR`], which even an idle daemon changes.
 fn files_below(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(&dir).with_context(|| format!("Listing {}", dir.display()))? {
             let entry = entry.with_context(|| format!("Listing {}", dir.display()))?;
+            if entry.file_name() == OWN_DIR {
+                continue;
+            }
             let kind = entry
                 .file_type()
                 .with_context(|| format!("Listing {}", dir.display()))?;
@@ -200,15 +204,14 @@ fn nothing_is_invented(device: &Device, tree: &Tree, known: &Known) -> Result<()
 fn nothing_is_lost(group: &Group, known: &Known, counted: &mut Counted) -> Result<()> {
     let mut there: HashSet<Hash> = HashSet::new();
     for device in &group.devices {
-        for path in files_below(&device.folder())? {
-            let below = path
-                .strip_prefix(device.folder())
-                .context("A path below the folder")?;
-            let own = below.strip_prefix(".p2p-sync").ok();
-            if own.is_some_and(|own| !own.starts_with("rejected")) {
-                continue;
-            }
-            counted.versions += usize::from(own.is_some());
+        let rejected = device.folder().join(OWN_DIR).join("rejected");
+        let rejected = if rejected.exists() {
+            files_below(&rejected)?
+        } else {
+            Vec::new()
+        };
+        counted.versions += rejected.len();
+        for path in files_below(&device.folder())?.into_iter().chain(rejected) {
             there.insert(hash_at(&path)?);
         }
         let kept = Kept::inspect(&device.folder())?;
