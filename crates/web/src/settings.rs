@@ -16,6 +16,12 @@ use super::routes::Call;
 use super::sessions::Visitor;
 use super::{Site, help, ignoring, lock_settings, storage, ui};
 
+const IGNORE_RULES: &str = "Ignore rules";
+const FOLDER: &str = "Folder";
+const SELECTION: &str = "Selective sync";
+const LOCKING: &str = "Locking";
+const VERSIONS: &str = "Space used by old versions";
+
 pub(super) async fn view(site: &Site, call: &Call) -> Markup {
     filled(site, call, &Query::default()).await
 }
@@ -41,22 +47,29 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         (ui::heading("Settings", "These apply to this folder.", &html! {
             a.button.quiet href=(DEVICE) { "Network, bandwidth and remote access" }
         }))
+        nav.contents aria-label="Sections" {
+            @for title in [IGNORE_RULES, FOLDER, SELECTION, LOCKING, VERSIONS] { a href={ "#" (anchor(title)) } { (title) } }
+        }
         div.columns.even {
             div {
                 @if let Some(form) = &call.settings {
                     (section("Options", "web-ui.md#folder-settings", Ok(form.clone())))
                 }
-                (section("Ignore rules", "ignoring.md", rules))
+                (section(IGNORE_RULES, "ignoring.md", rules))
             }
             div {
-                (section("Folder", "folders.md", Ok(folder(visitor, &status))))
-                (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
-                (section("Locking", "web-ui.md#locks", lock_settings::section(site, visitor).await))
-                (section("Space used by old versions", "versions.md#retention", versions))
+                (section(FOLDER, "folders.md", Ok(folder(visitor, &status))))
+                (section(SELECTION, "selective-sync.md", Ok(selection(visitor, &status))))
+                (section(LOCKING, "web-ui.md#locks", lock_settings::section(site, visitor).await))
+                (section(VERSIONS, "versions.md#retention", versions))
                 (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
     }
+}
+
+fn anchor(title: &str) -> String {
+    format!("section-{}", title.to_lowercase().replace(' ', "-"))
 }
 
 /// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
@@ -64,7 +77,7 @@ pub(super) fn section(title: &str, manual: &str, content: Result<Markup, Status>
     let content = content
         .unwrap_or_else(|status| html! { p.faint { (ui::message(&escape(status.message().as_bytes()))) } });
     html! {
-        section { div.heading { h2 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
+        section id=(anchor(title)) { div.heading { h2 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
     }
 }
 
