@@ -24,12 +24,12 @@ pub(crate) async fn list(session: &Session<'_>) -> Result<v1::ListRecordedFilesR
     session.call_on(TIMEOUT, call).await
 }
 
-pub(crate) fn describe(files: &v1::ListRecordedFilesResponse) -> String {
-    let mut names: Vec<_> = files.paths.iter().take(NAMED).map(|path| escape(path)).collect();
-    names.extend((files.paths.len() > NAMED).then(|| "...".to_owned()));
+pub(crate) fn describe(paths: &[Vec<u8>], total: u64) -> String {
+    let mut names: Vec<_> = paths.iter().take(NAMED).map(|path| escape(path)).collect();
+    names.extend((paths.len() > NAMED).then(|| "...".to_owned()));
     format!(
         "{} ({})",
-        counted(files.total, "ignored file", "ignored files"),
+        counted(total, "ignored file", "ignored files"),
         names.join(", ")
     )
 }
@@ -41,19 +41,24 @@ pub(crate) async fn warn(session: &mut Session<'_>) {
         && let Ok(files) = list(session).await
         && files.total > 0
     {
-        let folder = session
-            .global
-            .folder
-            .as_ref()
-            .map(|name| format!(" --folder {name}"))
-            .unwrap_or_default();
-        let remedy = files
-            .can_reset
-            .then(|| format!("; to prevent that: syncctl{folder} ignore forget"));
+        let remedy = files.can_reset.then(|| remedy(session, "forget"));
         session.warn(&format!(
             "a device that joins gets {}, because the rule came after the scan{}",
-            describe(&files),
+            describe(&files.paths, files.total),
             remedy.unwrap_or_default()
         ));
     }
+}
+
+/// Returns the end of a warning that an `ignore` subcommand resolves.
+pub(crate) fn remedy(session: &Session<'_>, command: &str) -> String {
+    let folder = session
+        .global
+        .folder
+        .as_ref()
+        .map(|name| format!(" --folder {name}"));
+    format!(
+        "; to prevent that: syncctl{} ignore {command}",
+        folder.unwrap_or_default()
+    )
 }

@@ -99,6 +99,7 @@ mod tests {
         "UndoMerge",
         "UseRecovery",
         "WatchReportRequests",
+        "WithdrawFiles",
     ];
 
     #[test]

@@ -14,6 +14,7 @@ mod rule_editor;
 mod selection;
 mod settings;
 mod tasks;
+mod withdrawal;
 mod wording;
 
 use std::fs;

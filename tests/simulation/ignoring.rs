@@ -3,6 +3,8 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod withdrawing;
+
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};

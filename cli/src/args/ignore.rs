@@ -51,6 +51,23 @@ Example:
         #[arg(long)]
         yes: bool,
     },
+    /// Delete ignored files on the other devices, and keep them here
+    #[command(
+        after_help = "Ignoring a file does not take back the version that was already scanned. After a
+withdrawal, devices that lack the file never get it, and the others move it to
+their old versions. Its name stays in the log.
+
+Examples:
+  syncctl ignore withdraw
+  syncctl ignore withdraw Private secrets.env"
+    )]
+    Withdraw {
+        /// Files or directories [default: new files that no member has confirmed]
+        paths: Vec<OsString>,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// List the entries that stay unpublished because a pattern applied earlier
     #[command(after_help = "Examples:
   syncctl ignore withheld")]

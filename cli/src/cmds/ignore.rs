@@ -1,6 +1,7 @@
 //! `syncctl ignore`.
 
 mod forget;
+mod withdraw;
 mod withheld;
 
 use std::path::Path;
@@ -85,6 +86,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
             })
         }
         IgnoreCommand::Forget { yes } => forget::run(session, yes).await,
+        IgnoreCommand::Withdraw { paths, yes } => withdraw::run(session, &paths, yes).await,
         IgnoreCommand::Withheld => withheld::list(session).await,
         IgnoreCommand::Release { paths, .. } => withheld::release(session, &paths).await,
         IgnoreCommand::Add(Patterns { patterns, group }) => {
@@ -170,6 +172,7 @@ async fn change(
     }
     if changed && !removes {
         recorded::warn(session).await;
+        withdraw::warn(session).await;
     }
     let schema = "p2psync.ignore_change/1";
     session.out.answer(&ChangeJson { schema, changed }, || {

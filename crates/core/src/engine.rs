@@ -44,6 +44,7 @@ pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
+pub use folder::publish::withdrawing::WithdrawalReport;
 pub use folder::selection::SelectionError;
 pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
 pub use folder::unpublished::gap::GAP;

@@ -4,7 +4,7 @@
 
 use super::frame::{self, Reply};
 use super::guard::Refusal;
-use super::ignoring::{recorded, withheld};
+use super::ignoring::{recorded, withdrawal, withheld};
 use super::query::Query;
 use super::routes::Call;
 use super::{
@@ -50,6 +50,11 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             withheld::confirmation(site, visitor, query).await?,
         ),
         recorded::FORGET => (recorded::TITLE, SETTINGS, recorded::preview(site, visitor).await?),
+        withdrawal::PATH => (
+            withdrawal::TITLE,
+            SETTINGS,
+            withdrawal::preview(site, visitor).await?,
+        ),
         HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
         SETTINGS => ("Settings", SETTINGS, settings::view(site, call).await),
         "/ignore/remove" => (
@@ -129,6 +134,10 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
 
         recorded::FORGET => (SETTINGS, recorded::forget(site).await),
+        withdrawal::PATH => {
+            let done = withdrawal::submit(site, form).await;
+            (if done.is_ok() { SETTINGS } else { withdrawal::PATH }, done)
+        }
         "/limits" => (SETTINGS, limits::save(site, form).await),
         "/prune" => (SETTINGS, storage::prune(site, query).await),
         "/recovery" => match recovery::show(site, visitor).await {

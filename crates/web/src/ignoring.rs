@@ -5,6 +5,7 @@ mod matches;
 mod preview;
 pub(super) mod recorded;
 mod walk;
+pub(super) mod withdrawal;
 pub(super) mod withheld;
 
 use std::ffi::OsStr;
@@ -29,7 +30,7 @@ use super::sessions::Visitor;
 use super::{Site, ui};
 
 pub(super) const PATH_RULE: &str = "/ignore/path";
-pub(super) const NOT_WITHDRAWN: &str = "Once the folder is shared, a new rule does not hide files that were already scanned, even from later members.";
+pub(super) const NOT_WITHDRAWN: &str = "Files that were already scanned stay shared until you withdraw them.";
 
 /// How long the folder is searched for the settings page, and for a form.
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
@@ -57,7 +58,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
         }
     };
     Ok(html! {
-        p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " strong { (NOT_WITHDRAWN) } }
+        p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " (NOT_WITHDRAWN) }
         (recorded::notice(site, visitor).await)
         @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
             p.notice.look { span { (ui::message(&escape_line(warning.message.as_bytes()))) } }
@@ -68,6 +69,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
                 tbody { @for (pattern, found) in own.iter().zip(counts) { (row(visitor, pattern, found, super::files::may_write(site))) } }
             }
         }
+        @if !own.is_empty() { (withdrawal::notice(site, visitor).await) }
         (visitor.form("/ignore", &fields))
         div.acts {
             a.button.quiet href=(visitor.at(editor::PATH)) { "Edit this device's rules as text" }
@@ -111,7 +113,7 @@ pub(super) fn initial_field(entered: &Query) -> Markup {
             (entered.text("ignore"))
         }
         p.hint id="ignore-hint" {
-            "One per line, such as /Private/ or *.iso. Matching files stay on this device. A later rule cannot take back what was shared."
+            "One per line, such as /Private/ or *.iso. Matching files stay on this device. "
         }
         @if !entered.text("ignore").is_empty() {
             label.check { input type="checkbox" name="unmatched" value="1"; "Allow rules that match nothing yet" }

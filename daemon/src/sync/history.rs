@@ -32,6 +32,7 @@ mod sizes;
 pub(crate) mod tree;
 mod unmerge;
 mod uploads;
+mod withdrawal;
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -117,7 +117,7 @@ fn a_late_rule_in_a_shared_folder_is_explained_on_both_devices() -> Result<()> {
     wait_for(&["run.log"], || group[0].ctl_ok(["log"]))?;
     let (annas, bens) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     let page = annas.answer("/ignore", "pattern=*.log")?;
-    ensure!(page.contains("already shared (run.log)"), "{page}");
+    ensure!(page.contains("One more step"), "{page}");
     group[0].write("run.log", "later")?;
     wait_for(&["Ignored, shared earlier", "Last shared"], || {
         annas.get("/file?path=run.log")

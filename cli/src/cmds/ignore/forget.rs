@@ -21,19 +21,22 @@ pub(super) async fn run(session: &mut Session<'_>, yes: bool) -> Result<(), Stop
     if !files.can_reset {
         let text = format!(
             "Cannot forget {}: the folder has been shared, or is joining",
-            describe(&files)
+            describe(&files.paths, files.total)
         );
-        let hint = "remove the pattern, move the files out of the folder, then: syncctl purge PATH";
+        let hint = "to delete them on the other devices: syncctl ignore withdraw PATH";
         return Err(Failure::new(Exit::No, "ALREADY_SHARED", text).hint(hint).into());
     }
     let question = format!(
         "Forget {}? This resets the folder's log, old versions, locks, invites and recovery phrase.",
-        describe(&files)
+        describe(&files.paths, files.total)
     );
     confirm(session, yes, &question)?;
     let call = async |channel: Channel| Client::new(channel).reset_ledger(v1::ResetLedgerRequest {}).await;
     session.call_on(TIMEOUT, call).await?;
     session.out.answer(&json, || {
-        format!("Forgot {}; earlier invites no longer work", describe(&files))
+        format!(
+            "Forgot {}; earlier invites no longer work",
+            describe(&files.paths, files.total)
+        )
     })
 }

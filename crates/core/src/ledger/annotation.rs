@@ -11,6 +11,7 @@ pub(crate) mod merge_note;
 pub(crate) mod purge;
 mod restore;
 mod saved_by;
+pub(crate) mod withdrawal;
 
 pub(crate) use self::capabilities::Capabilities;
 pub(crate) use self::circumstances::Circumstances;

@@ -68,7 +68,7 @@ async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
     } else if authors.any(|author| status.device.iter().any(|own| own.id == author.id)) {
         (
             "Ignored, shared earlier",
-            " Members can read the version from before that rule.",
+            " Members can read the version from before that rule until you withdraw it in Settings.",
         )
     } else {
         (IGNORED, " Other devices still share it.")

@@ -9,7 +9,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, number};
 use tonic::{Request, Status};
 
-use super::{FORM_SEARCH, PAGE_SEARCH};
+use super::{FORM_SEARCH, PAGE_SEARCH, withdrawal};
 use crate::admin::SETTINGS;
 use crate::dashboard::DASHBOARD;
 use crate::folders::{Folders, List};
@@ -49,15 +49,15 @@ pub(crate) async fn watch(
             .filter(|it| !before.paths.contains(it))
             .collect();
         let count = after.total.saturating_sub(before.total).max(new.len() as u64);
-        if count > 0 && after.can_reset {
-            *back = visitor.at(FORGET);
+        if count > 0 && (after.can_reset || withdrawal::list(site, true).await.is_ok_and(|it| it.total > 0)) {
+            *back = visitor.at(if after.can_reset { FORGET } else { withdrawal::PATH });
             *notice = ui::warning(&format!("{notice}\nOne more step keeps the files private."));
         } else if count > 0 {
             let example = new
                 .first()
                 .map(|path| format!(" ({}{})", escape(path), if count > 1 { ", \u{2026}" } else { "" }));
             *notice = ui::warning(&format!(
-                "{notice}\n{} already shared{}. Even members that are offline now get that version. To take it back, remove the rule and move the files out of the folder.",
+                "{notice}\n{} already shared{}. Other devices keep that version unless it is withdrawn.",
                 counted(count, "matching file was", "matching files were"),
                 example.unwrap_or_default()
             ));
@@ -97,7 +97,7 @@ fn explanation(files: &Recorded) -> Markup {
                 " Its log, locks and open invites are dropped too, and it gets a new recovery phrase."
             }
         } @else {
-            p { "This folder was shared before, so they stay in its history. To withdraw them, remove the rule and move them out of the folder." }
+            p { "This folder was shared before, so they stay in its history. Withdraw them, so that no new member gets their contents." }
         }
     }
 }
@@ -121,7 +121,10 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         @if files.is_some_and(|it| it.can_reset) {
             (ui::submit("Keep private", &back))
         } @else {
-            div.acts { a.button.quiet href=(back) { "Back to settings" } }
+            div.acts {
+                a.button href=(visitor.at(withdrawal::PATH)) { "Withdraw\u{2026}" }
+                a.button.quiet href=(back) { "Back to settings" }
+            }
         }
     };
     Ok(ui::dialog(TITLE, None, &visitor.form(FORGET, &fields)))
@@ -170,7 +173,13 @@ pub(crate) async fn before_sharing(
             }
             _ => {
                 if let Some(files) = site.run(async move { at_risk(&own).await }).await?? {
-                    return Ok(Some(question(call, &list.label(folder), &field, &files)));
+                    return Ok(Some(question(
+                        call,
+                        &list.base(folder),
+                        &list.label(folder),
+                        &field,
+                        &files,
+                    )));
                 }
             }
         }
@@ -179,7 +188,7 @@ pub(crate) async fn before_sharing(
 }
 
 /// Its buttons send the call again, with the answer in `field`.
-fn question(call: &Call, label: &str, field: &str, files: &Recorded) -> Reply {
+fn question(call: &Call, base: &str, label: &str, field: &str, files: &Recorded) -> Reply {
     let action = call.query.fields().fold(call.path.clone(), |url, (name, value)| {
         link(&url, &name, value.as_bytes())
     });
@@ -193,6 +202,7 @@ fn question(call: &Call, label: &str, field: &str, files: &Recorded) -> Reply {
         (explanation(files))
         div.acts {
             @if files.can_reset { button name=(field) value="forget" { "Keep private and continue" } }
+            @else { a.button href={ (base) (withdrawal::PATH) } { "Withdraw\u{2026}" } }
             button.quiet.danger name=(field) value="share" { "Share them too" }
             a.button.quiet href=(DASHBOARD) { "Cancel" }
         }

@@ -1,6 +1,8 @@
 //! Requests of the file browser: listings from the ledger, reading versions, and uploads.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -13,6 +15,7 @@ pub(crate) use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Listed, MAX_MATCHES, NameFilter, OpenVersion, RestorePreview, Upload,
     UploadRequest, Uploaded,
 };
+use p2p_sync_folder::ignore_rules::Rules;
 use tokio::sync::oneshot;
 
 use super::history::Pick;
@@ -47,6 +50,7 @@ pub(crate) enum FilesCommand {
         limit: usize,
         reply: ReplyTo<Vec<Deleted>>,
     },
+    Withdrawable(WithdrawalScope, ReplyTo<Withdrawable>),
     /// Count the changes that the members of a report have not confirmed.
     Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
     /// Count the synced files on this device, and their bytes.
@@ -80,4 +84,22 @@ pub(crate) enum UploadError {
     Exists(RelPath),
     #[error(transparent)]
     Disk(#[from] io::Error),
+}
+
+/// Selects the ignored entries to withdraw.
+#[derive(Debug)]
+pub(crate) struct WithdrawalScope {
+    pub(crate) rules: Arc<Rules>,
+    /// `None` is the whole folder.
+    pub(crate) paths: Option<Vec<RelPath>>,
+    /// Selects only entries of which these members have confirmed no version.
+    pub(crate) unconfirmed_by: Option<Arc<Report>>,
+}
+
+/// The entries of a [`WithdrawalScope`].
+#[derive(Debug, Default)]
+pub(crate) struct Withdrawable {
+    pub(crate) paths: BTreeSet<RelPath>,
+    /// The number of files, by topmost ignored entry.
+    pub(crate) files: BTreeMap<RelPath, u64>,
 }

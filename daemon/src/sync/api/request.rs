@@ -1,5 +1,6 @@
 //! Requests to the event loop that are not part of the public API.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -7,6 +8,7 @@ use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport};
 use p2p_sync_core::engine::scrub::{ScrubError, ScrubReport};
 use p2p_sync_core::engine::{
     FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining, RestoreReport,
+    WithdrawalReport,
 };
 use p2p_sync_core::ids::{DeviceId, EventId};
 use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
@@ -94,6 +96,7 @@ pub(crate) enum DeviceCommand {
     },
     RenewRecovery(ReplyTo<()>),
     ResetLedger(ReplyTo<()>),
+    Withdraw(BTreeSet<RelPath>, ReplyTo<WithdrawalReport>),
     AutomateVoters {
         is_forced: bool,
         reply: ReplyTo<LockReply>,

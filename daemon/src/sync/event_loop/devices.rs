@@ -42,6 +42,12 @@ impl EventLoop {
                 let id = self.await_reply(Waiting::Done(reply));
                 self.with_engine(|engine, now, view| engine.reset_ledger(id, now, view))
             }
+            DeviceCommand::Withdraw(paths, reply) => {
+                self.forget_omissions();
+                self.report_when_durable(reply, |engine, id, now, view| {
+                    engine.withdraw_ignored(id, &paths, now, view)
+                })
+            }
             DeviceCommand::LockStatus(reply) => {
                 let _ = reply.send(self.engine.lock_status(clock::now().wall_ms));
                 Ok(())

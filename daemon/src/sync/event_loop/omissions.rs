@@ -1,5 +1,7 @@
 //! Counts the shared files that this device ignores, excludes or withholds, for the members to display.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use p2p_sync_core::engine::{BatchNo, FolderState, Status};
@@ -10,15 +12,19 @@ use tokio::task::JoinSet;
 use super::EventLoop;
 use crate::network::Omitted;
 use crate::sync::api::Warning;
+use crate::sync::api::files::WithdrawalScope;
 
 /// The pause after a count, as a multiple of its duration. A count reads every path.
 const REST: u32 = 100;
 
 #[derive(Default)]
 pub(super) struct Omissions {
-    counted_after: Option<BatchNo>,
+    /// The batch of the last count, and whether that covered undelivered files.
+    counted_after: Option<(BatchNo, bool)>,
     /// At most one count, with its pause.
     counting: JoinSet<()>,
+    /// The number of ignored files that no other member has confirmed.
+    undelivered: Arc<AtomicU64>,
 }
 
 impl EventLoop {
@@ -31,6 +37,33 @@ impl EventLoop {
                 "A device that joins would get {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
                 counted(files, "ignored file", "ignored files")
             ),
+        })
+    }
+
+    /// Warns while a withdrawal can still keep the files from all members.
+    pub(super) fn undelivered_warning(&self) -> Option<Warning> {
+        let files = self
+            .services
+            .monitor
+            .omissions
+            .undelivered
+            .load(Ordering::Relaxed);
+        (files > 0).then(|| Warning {
+code: "IGNORED_BUT_QUEUED",
+message: format!("Other devices will still get {}, because the rule came after the scan. To prevent that: syncctl ignore withdraw", counted(files, "ignored file", "ignored files")),
+})
+    }
+
+    /// Returns `None` if nothing can be undelivered.
+    fn undelivered_scope(&self) -> Option<WithdrawalScope> {
+        let report = Arc::clone(&self.health().lock().report);
+        if report.devices.is_empty() || report.devices.values().any(|it| it.events_behind == Some(0)) {
+            return None;
+        }
+        Some(WithdrawalScope {
+            rules: self.rules.clone()?,
+            paths: None,
+            unconfirmed_by: Some(report),
         })
     }
 
@@ -49,7 +82,11 @@ impl EventLoop {
         let announce = move |omitted| {
             markers.send_if_modified(|it| std::mem::replace(&mut it.omitted, omitted) != omitted)
         };
+        let scope = self.undelivered_scope().filter(|_| may_omit);
         let own = &mut self.services.monitor.omissions;
+        if scope.is_none() {
+            own.undelivered.store(0, Ordering::Relaxed);
+        }
         own.counting.try_join_next();
         if !may_omit {
             own.counting.abort_all();
@@ -60,14 +97,20 @@ impl EventLoop {
         if own.counted_after.is_none() {
             announce(None);
         }
+        let due = (self.durable, scope.is_some());
         if status.state == FolderState::InSync
             && own.counting.is_empty()
-            && own.counted_after.replace(self.durable) != Some(self.durable)
+            && own.counted_after.replace(due) != Some(due)
         {
-            let history = self.services.history.clone();
+            let (history, undelivered) = (self.services.history.clone(), Arc::clone(&own.undelivered));
             own.counting.spawn(async move {
                 let start = Instant::now();
                 announce(history.count_omitted(|_| true).await.ok());
+                if let Some(scope) = scope
+                    && let Ok(found) = history.withdrawable(scope).await
+                {
+                    undelivered.store(found.files.values().sum(), Ordering::Relaxed);
+                }
                 tokio::time::sleep(start.elapsed() * REST).await;
             });
         }

@@ -109,6 +109,7 @@ impl EventLoop {
             .chain(self.deleted_rules_warning())
             .chain(self.withheld_warning())
             .chain(self.recorded_warning())
+            .chain(self.undelivered_warning())
             .chain(self.hidden_warnings())
             .chain(self.mode_warnings(&engine))
             .chain(self.local_only_warning())

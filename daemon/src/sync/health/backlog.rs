@@ -13,6 +13,11 @@ fn lacks((id, health): (&DeviceId, &DeviceHealth), version: &Version) -> bool {
 }
 
 impl Report {
+    /// Returns whether any other member wrote or confirmed a version.
+    pub(crate) fn is_delivered(&self, version: &Version) -> bool {
+        self.devices.iter().any(|member| !lacks(member, version))
+    }
+
     pub(crate) fn backlogs(&self, view: &StoreView, query: &BacklogQuery) -> Backlogs {
         let behind = self.devices.iter().filter(|(id, health)| {
             health.events_behind != Some(0) && query.member.as_ref().is_none_or(|it| *it == id.to_hex())
@@ -37,9 +42,7 @@ impl Report {
                     count(since_report, 0, &|it| !has_confirmed(id, Some(logs), it.dot));
                 }
             }
-            count(&mut all.unsent, 0, &|it| {
-                self.devices.iter().all(|member| lacks(member, it))
-            });
+            count(&mut all.unsent, 0, &|it| !self.is_delivered(it));
         });
         for ((id, health), mut backlog, since) in members {
             if let Some((lacks, _)) = &health.reported {

@@ -35,6 +35,7 @@ impl History {
                     answer(reply, this.query(list)).await;
                 }
                 FilesCommand::IgnoredButRecorded(reply) => answer(reply, this.ignored_but_recorded()).await,
+                FilesCommand::Withdrawable(scope, reply) => answer(reply, this.withdrawable(scope)).await,
                 FilesCommand::LocalSize(reply) => answer(reply, this.local_size()).await,
                 FilesCommand::Backlogs(report, query, reply) => {
                     answer(reply, this.query(move |view| report.backlogs(view, &query))).await;

@@ -67,7 +67,7 @@ impl History {
     }
 
     /// Visits every live path of the ledger.
-    async fn fold_live<T: Send + 'static>(
+    pub(super) async fn fold_live<T: Send + 'static>(
         self: &Arc<Self>,
         mut sum: T,
         add: impl Fn(&mut T, &StoreView, &RelPath) + Clone + Send + 'static,

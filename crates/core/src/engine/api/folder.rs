@@ -1,7 +1,10 @@
-//! The folder's mode, pause, download priorities, local-only files and override.
+//! The folder's mode, pause, download priorities, local-only files, override and withdrawal.
+
+use std::collections::BTreeSet;
 
 use crate::engine::SyncEngine;
 use crate::engine::folder::publish::overriding::OverrideReport;
+use crate::engine::folder::publish::withdrawing::{self, WithdrawalReport};
 use crate::engine::folder::run_state::pause::PauseEnd;
 use crate::engine::folder::work::fetching::FetchChanges;
 use crate::engine::folder::work::urgent::Remaining;
@@ -111,6 +114,30 @@ impl SyncEngine {
         let mut report = OverrideReport::new();
         self.with(now, view, |parts, cx| {
             report = parts.override_group(cx);
+            let reply = Ok(Reply::Done);
+            cx.emit(Output::Reply { id, reply });
+        });
+        Ok(report)
+    }
+
+    /// Deletes exactly these ignored entries from the group, and leaves them on this device. The engine does not track ignored
+    /// files, so the caller checks that they still exist. An [`Output::Reply`] with `id` follows when the deletions are durable.
+    ///
+    /// # Errors
+    /// [`CommandError`] if the folder cannot publish now; nothing has changed then, and no reply follows.
+    pub fn withdraw_ignored(
+        &mut self,
+        id: CommandId,
+        paths: &BTreeSet<RelPath>,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<WithdrawalReport, CommandError> {
+        withdrawing::check(&self.parts.folder.state, &self.parts.global)?;
+        let mut report = WithdrawalReport::default();
+        self.with(now, view, |parts, cx| {
+            let drafts;
+            (drafts, report) = withdrawing::draft(&mut parts.folder, paths, &parts.global, cx);
+            parts.publish_drafts(drafts, cx);
             let reply = Ok(Reply::Done);
             cx.emit(Output::Reply { id, reply });
         });

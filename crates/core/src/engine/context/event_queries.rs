@@ -4,8 +4,10 @@ use super::pending::Store;
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::MergeNote;
-use crate::ledger::{Item, Put, VerifiedEvent};
+use crate::ledger::annotation::withdrawal::Withdrawal;
+use crate::ledger::{Annotation as _, Item, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
+use crate::tree::Node;
 
 /// The number of events after a Put in which the old end of its move is looked for.
 const MAX_LATE_EVENTS: u64 = 16;
@@ -80,6 +82,24 @@ impl Store<'_> {
         self.event_of(dot)
             .and_then(|event| note_in(&event, dot))
             .is_some_and(|note| note.kind.is_merge())
+    }
+
+    /// Returns the deletion that withdrew the newest version of a path with this content.
+    pub(in crate::engine) fn withdrawal_of(self, path: &RelPath, node: &Node) -> Option<Dot> {
+        let versions = self.view.versions_of(path);
+        let newest = versions
+            .iter()
+            .filter(|it| it.node() == Some(node))
+            .max_by_key(|it| it.order())?;
+        let deletions = versions
+            .iter()
+            .filter(|it| it.entry.is_none() && it.base.contains(&newest.dot));
+        // Decoding the annotations for each file of a large event would take quadratic time.
+        let mark = Item::Unknown { tag: Withdrawal::TAG };
+        deletions.map(|it| it.dot).find(|dot| {
+            self.event_of(*dot)
+                .is_some_and(|event| event.body.items.contains(&mark))
+        })
     }
 
     /// Returns whether a version was written by the restore of a mass change.

@@ -67,7 +67,7 @@ impl Parts {
         }
     }
 
-    pub(super) fn publish_drafts(&mut self, drafts: Vec<Draft>, cx: &mut Context<'_>) {
+    pub(in crate::engine) fn publish_drafts(&mut self, drafts: Vec<Draft>, cx: &mut Context<'_>) {
         for draft in drafts {
             self.publish_draft(draft, cx);
         }

@@ -15,6 +15,7 @@ pub(in crate::engine) mod overriding;
 mod reject;
 mod release;
 mod reused;
+pub(in crate::engine) mod withdrawing;
 
 use std::collections::BTreeSet;
 

@@ -27,12 +27,13 @@ fn is_shared_dir(path: &RelPath, store: Store<'_>) -> bool {
     store.is_live(path) || store.has_live_below(path)
 }
 
-/// Returns whether publishing an entry reveals nothing: the group has had it at this path, or it is a synced file that was moved.
+/// Returns whether publishing an entry reveals nothing: the group has had it at this path and it was not withdrawn, or it
+/// is a synced file that was moved.
 fn is_public(path: &RelPath, after: &Observed, store: Store<'_>) -> bool {
     let node = &after.entry.node;
     let source = || synced_row(&store.recorded_elsewhere(path, after)?, store);
     store.installed(path).is_some_and(|row| row.entry.node == *node)
-        || !store.versions_with(path, node).is_empty()
+        || (!store.versions_with(path, node).is_empty() && store.withdrawal_of(path, node).is_none())
         || (node.is_dir() && store.has_live_below(path))
         || source().is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
 }

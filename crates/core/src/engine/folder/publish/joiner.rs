@@ -63,8 +63,14 @@ impl Folder {
     ) {
         let want = global.want(&path, cx.store());
         let same = want.as_ref().filter(|want| want.entry.node == after.entry.node);
+        let is_withdrawn = || {
+            cx.store()
+                .withdrawal_of(&path, &after.entry.node)
+                .is_some_and(|dot| global.replica.is_own(dot.device))
+        };
         let (dots, copy_of) = match same {
             Some(want) => (want.dots.clone(), want.copy_of.clone()),
+            None if is_withdrawn() => (Vec::new(), None),
             None => (cx.store().versions_with(&path, &after.entry.node), None),
         };
         // A conflict that was resolved or moved while this device was no member.

@@ -1,0 +1,114 @@
+//! Withdraws ignored entries: deletes them from the group, and leaves them on this device.
+//!
+//! **A withdrawal changes no local file, and deletes only a version that this device recorded before it ignored the path.**
+//! The installed row goes with the deletion, so the file is no longer served. The items are ordinary Dels, which every release applies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
+use crate::engine::io::CommandError;
+use crate::fold::Version;
+use crate::ledger::Item;
+use crate::ledger::annotation::withdrawal::Withdrawal;
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
+
+/// The result of a withdrawal. It leaves out directories.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct WithdrawalReport {
+    /// The number of files that were withdrawn.
+    pub files: u64,
+    /// The files that stay shared, and why.
+    pub skipped: BTreeMap<RelPath, &'static str>,
+}
+
+/// A paused folder may withdraw: resuming it first would serve the files.
+pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result<(), CommandError> {
+    state.check_may_answer(false, global)?;
+    global.replica.mode.check_sends()?;
+    let is_ready = state.phase == Phase::Running || (state.paused && !state.is_joining());
+    if !is_ready || state.halted || state.stopping {
+        return Err(CommandError::Invalid(
+            "Cannot withdraw files while the folder is starting or stopped; see syncctl status",
+        ));
+    }
+    Ok(())
+}
+
+fn obstacle(
+    folder: &Folder,
+    path: &RelPath,
+    row: &Installed,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Option<&'static str> {
+    let state = store.path_state(path).unwrap_or_default();
+    if !folder.ignoring.rules().is_ignored(path, row.entry.node.is_dir()) {
+        Some("it is not ignored")
+    } else if !global.replica.may_write(path) {
+        Some("this device has no write access to it")
+    } else if state
+        .standing()
+        .filter_map(Version::node)
+        .any(|node| *node != row.entry.node)
+    {
+        Some("another device has changed it")
+    } else if folder.work.is_busy(path) {
+        Some("it is being updated; try again")
+    } else if global.open_lock_of_other(path, store).is_some() {
+        Some("another device has locked it")
+    } else if global.lacks_lock(path, &state) {
+        Some("it requires a lock")
+    } else {
+        None
+    }
+}
+
+/// Removes the rows of the entries that can be withdrawn, and returns the events that delete them.
+pub(in crate::engine) fn draft(
+    folder: &mut Folder,
+    paths: &BTreeSet<RelPath>,
+    global: &GlobalState,
+    cx: &mut Context<'_>,
+) -> (Vec<Draft>, WithdrawalReport) {
+    let mut report = WithdrawalReport::default();
+    let (mut items, mut withdrawn) = (Vec::new(), BTreeSet::new());
+    // In reverse order, a directory follows its contents.
+    for path in paths.iter().rev() {
+        let store = cx.store();
+        let Some(row) = store.installed(path).filter(|_| store.is_live(path)) else {
+            continue;
+        };
+        let is_dir = row.entry.node.is_dir();
+        if let Some(reason) = obstacle(folder, path, &row, global, store) {
+            report.skipped.extend((!is_dir).then(|| (path.clone(), reason)));
+        } else if !is_dir || is_emptied(path, &withdrawn, store) {
+            let state = store.path_state(path).unwrap_or_default();
+            let base = global.base_of(path, Some(&row), Vec::new(), &state, store);
+            items.push(Item::Del {
+                path: path.clone(),
+                base,
+                moved_to: None,
+            });
+            folder.record_installed(path, None, cx);
+            withdrawn.insert(path);
+            report.files += u64::from(!is_dir);
+        }
+    }
+    let empty = || {
+        let mut draft = Draft::default();
+        draft.annotate(&Withdrawal);
+        draft
+    };
+    (Draft::split(items.into_iter(), empty), report)
+}
+
+fn is_emptied(dir: &RelPath, withdrawn: &BTreeSet<&RelPath>, store: Store<'_>) -> bool {
+    let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
+    std::iter::successors(next(None), |path| next(Some(path))).all(|path| withdrawn.contains(&path))
+}

@@ -1,0 +1,124 @@
+//! Takes ignored files back from the other devices.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{counted, escape};
+use tonic::{Request, Status};
+
+use super::PAGE_SEARCH;
+use crate::admin::SETTINGS;
+use crate::query::{Query, encoded};
+use crate::sessions::Visitor;
+use crate::{Site, help, ui};
+
+pub(crate) const PATH: &str = "/ignore/withdraw";
+pub(crate) const TITLE: &str = "Withdraw ignored files";
+
+type Files = v1::PreviewWithdrawalResponse;
+
+fn whole_folder(only_undelivered: bool) -> v1::WithdrawalScope {
+    v1::WithdrawalScope {
+        paths: vec![Vec::new()],
+        only_undelivered,
+    }
+}
+
+pub(super) async fn list(site: &Site, only_undelivered: bool) -> Result<Files, Status> {
+    let scope = Some(whole_folder(only_undelivered));
+    let listed = site
+        .rpcs
+        .preview_withdrawal(Request::new(v1::PreviewWithdrawalRequest { scope }));
+    Ok(listed.await?.into_inner())
+}
+
+/// Returns the line for the Settings view. A folder that is too large to search gets it without a count.
+pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
+    if !crate::files::may_write(site) || site.rpcs.last_status().peers.is_none_or(|peers| peers.total == 0) {
+        return Markup::default();
+    }
+    let subject = match tokio::time::timeout(PAGE_SEARCH, list(site, false)).await {
+        Ok(Ok(Files { total: 0, .. }) | Err(_)) => return Markup::default(),
+        Ok(Ok(files)) => counted(files.total, "ignored file is", "ignored files are"),
+        Err(_) => "Some ignored files may be".to_owned(),
+    };
+    html! { p { (subject) " still shared from before the rule. " a href=(visitor.at(PATH)) { "Withdraw\u{2026}" } } }
+}
+
+fn name(entry: &v1::WithdrawalEntry) -> Markup {
+    html! { (escape(&entry.path)) @if entry.files > 1 { " (" (counted(entry.files, "file", "files")) ")" } }
+}
+
+fn more(files: &Files) -> Markup {
+    let more = files
+        .total
+        .saturating_sub(files.entries.iter().map(|it| it.files).sum());
+    html! { @if more > 0 { p.faint { "and " (counted(more, "more file", "more files")) } } }
+}
+
+pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+    let (undelivered, all) = (list(site, true).await?, list(site, false).await?);
+    let back = visitor.at(SETTINGS);
+    let keep = html! {
+        h2 { "Waiting to be sent" }
+        p { "These files were scanned before you ignored them. No other device has confirmed receiving them." }
+        ul.effects { @for entry in &undelivered.entries { li { (name(entry)) } } }
+        (more(&undelivered))
+        input type="hidden" name="undelivered" value=(undelivered.total);
+        div.acts { button { "Keep private" } a.button.quiet href=(back) { "Send them anyway" } }
+    };
+    let delete = html! {
+        h2 { "Already on other devices" }
+        p { "The other devices move the selected files to their old versions, unless they ignore them too." }
+        @for entry in all.entries.iter().filter(|it| !undelivered.entries.contains(it)) {
+            label.check { input type="checkbox" name="entry" value=(encoded(&entry.path)); (name(entry)) }
+        }
+        (more(&all))
+        (ui::confirm("Delete on other devices", &back))
+    };
+    let content = html! {
+        @if all.total == 0 {
+            p { "This device has no ignored file that is still shared." }
+            div.acts { a.button.quiet href=(back) { "Back to settings" } }
+        } @else {
+            p {
+                strong { "Your files stay on this device." } " Members can still see their names in the log. "
+                a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
+            }
+        }
+        @if undelivered.total > 0 { (visitor.form(PATH, &keep)) }
+        @if all.total > undelivered.total { (visitor.form(PATH, &delete)) }
+    };
+    Ok(ui::dialog(TITLE, None, &content))
+}
+
+/// Fails unless all the files that the form showed were withdrawn.
+pub(crate) async fn submit(site: &Site, form: &Query) -> Result<String, Status> {
+    let undelivered = u64::from(form.number("undelivered"));
+    let mut scope = whole_folder(undelivered > 0);
+    if undelivered == 0 {
+        // The values are percent-encoded, because a name need not be UTF-8.
+        let decode = |value: &[u8]| Some(Query::parse(&[b"path=", value].concat()).get("path")?.to_vec());
+        scope.paths = form
+            .all("entry")
+            .filter_map(decode)
+            .filter(|path| !path.is_empty())
+            .collect();
+        if scope.paths.is_empty() {
+            return Err(Status::invalid_argument("Select the files to withdraw."));
+        }
+    }
+    let request = Request::new(v1::WithdrawFilesRequest { scope: Some(scope) });
+    let done = site.rpcs.withdraw_files(request).await?.into_inner();
+    let text = format!("Withdrew {}.", counted(done.withdrawn, "file", "files"));
+    if done.skipped > 0 {
+        return Err(Status::aborted(format!("{text} {}", done.reasons.join(" "))));
+    }
+    if done.withdrawn < undelivered {
+        return Err(Status::aborted(format!(
+            "{text} The list has changed meanwhile; check what is still shared."
+        )));
+    }
+    Ok(format!(
+        "{text} This device keeps its copies, and no longer sends them."
+    ))
+}

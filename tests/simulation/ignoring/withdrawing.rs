@@ -1,0 +1,108 @@
+//! A withdrawal changes no local file, deletes only what this device recorded, and lasts until its user shares the file again.
+
+use p2p_sync_core::engine::{CommandId, WithdrawalReport};
+use p2p_sync_sim::device;
+
+use super::{CHOOSY, PLAIN, Rig, both_ways, path};
+
+impl Rig {
+    fn withdraw(&mut self, names: &[&str]) -> WithdrawalReport {
+        let paths = names.iter().copied().map(path).collect();
+        let result = self.world.with_engine(CHOOSY, |engine, now, view| {
+            Ok(engine.withdraw_ignored(CommandId(1 << 41), &paths, now, view))
+        });
+        result.unwrap().unwrap()
+    }
+}
+
+#[test]
+fn a_device_that_was_away_gets_nothing_and_needs_nothing() {
+    both_ways(|rig| {
+        rig.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
+        rig.write(CHOOSY, "d/e/x", "one");
+        rig.write(CHOOSY, "d/y", "two");
+        rig.rest();
+        rig.ignore(&["d"]);
+        rig.write(CHOOSY, "d/y", "edited");
+        rig.rest();
+        assert_eq!(rig.withdraw(&["d", "d/e", "d/e/x", "d/y"]).files, 2);
+        rig.world.set_reachable(PLAIN, CHOOSY, true).unwrap();
+        rig.rest_in_sync();
+        let files = ["d/e/x=one", "d/y=edited"];
+        rig.expect(&[], &files);
+        assert!(rig.world.devices[PLAIN].disk.lstat(&path("d")).is_none());
+        rig.ignore(&[]);
+        rig.rest_in_sync();
+        rig.expect(&files, &files);
+    });
+}
+
+#[test]
+fn the_work_of_others_stays() {
+    both_ways(|rig| {
+        let names = ["d/concurrent", "d/edited", "d/locked", "d/same", "public"];
+        for name in names {
+            rig.write(CHOOSY, name, "one");
+        }
+        rig.rest_in_sync();
+        rig.ignore(&["d"]);
+        rig.write(PLAIN, "d/edited", "two");
+        rig.write(PLAIN, "d/new", "two");
+        rig.world.play("rest; 0 lock d/locked").unwrap();
+        rig.rest_in_sync();
+        let before = rig.files(CHOOSY);
+        rig.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
+        rig.write(PLAIN, "d/concurrent", "two");
+        let report = rig.withdraw(&[&names[..], &["d", "d/new"]].concat());
+        assert_eq!(
+            report.skipped.into_keys().collect::<Vec<_>>(),
+            ["d/edited", "d/locked", "public"].map(path)
+        );
+        rig.rest();
+        rig.world.set_reachable(PLAIN, CHOOSY, true).unwrap();
+        rig.rest_in_sync();
+        assert_eq!(
+            rig.files(PLAIN),
+            [
+                "d/concurrent=two",
+                "d/edited=two",
+                "d/locked=one",
+                "d/new=two",
+                "public=one"
+            ]
+        );
+        assert_eq!(rig.files(CHOOSY), before);
+    });
+}
+
+#[test]
+fn an_interrupted_withdrawal_can_be_repeated() {
+    for delay_ms in [0, 1, 5, 20, 100, 1_000] {
+        both_ways(|rig| {
+            rig.share_then_ignore();
+            rig.withdraw(&["x"]);
+            rig.world.pass(delay_ms).unwrap();
+            rig.world.restart_with(CHOOSY, device::rules(&["/x"])).unwrap();
+            rig.rest_in_sync();
+            let remaining = rig.files(PLAIN).len() as u64;
+            assert_eq!(rig.withdraw(&["x"]).files, remaining);
+            rig.rest_in_sync();
+            rig.expect(&[], &["x=one"]);
+        });
+    }
+}
+
+#[test]
+fn a_new_file_of_the_same_name_does_not_replace_the_withdrawn_one() {
+    both_ways(|rig| {
+        rig.share_then_ignore();
+        rig.withdraw(&["x"]);
+        rig.rest_in_sync();
+        rig.write(PLAIN, "x", "two");
+        rig.rest_in_sync();
+        rig.expect(&["x=two"], &["x=one"]);
+        rig.ignore(&[]);
+        rig.rest_in_sync();
+        rig.expect_copy("x=two", "one");
+    });
+}
