@@ -59,7 +59,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
     let (undelivered, all) = (list(site, true).await?, list(site, false).await?);
     let back = visitor.at(SETTINGS);
     let keep = html! {
-        h2 { "Waiting to be sent" }
+        h2.group { "Waiting to be sent" }
         p { "These files were scanned before you ignored them. No other device has confirmed receiving them." }
         ul.effects { @for entry in &undelivered.entries { li { (name(entry)) } } }
         (more(&undelivered))
@@ -67,7 +67,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         div.acts { button { "Keep private" } a.button.quiet href=(back) { "Send them anyway" } }
     };
     let delete = html! {
-        h2 { "Already on other devices" }
+        h2.group { "Already on other devices" }
         p { "The other devices move the selected files to their old versions, unless they ignore them too." }
         @for entry in all.entries.iter().filter(|it| !undelivered.entries.contains(it)) {
             label.check { input type="checkbox" name="entry" value=(encoded(&entry.path)); (name(entry)) }
