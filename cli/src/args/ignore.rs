@@ -54,7 +54,7 @@ Example:
     /// Delete ignored files on the other devices, and keep them here
     #[command(
         after_help = "Ignoring a file does not take back the version that was already scanned. After a
-withdrawal, devices that lack the file never get it, and the others move it to
+withdrawal, this device no longer sends the file, and the others move it to
 their old versions. Its name stays in the log.
 
 Examples:
@@ -62,8 +62,11 @@ Examples:
   syncctl ignore withdraw Private secrets.env"
     )]
     Withdraw {
-        /// Files or directories [default: new files that no member has confirmed]
+        /// Files or directories [default: those that are new to all other members]
         paths: Vec<OsString>,
+        /// Include files that you have deleted here, even if no other copy remains
+        #[arg(long, requires = "paths")]
+        missing: bool,
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,

@@ -86,7 +86,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
             })
         }
         IgnoreCommand::Forget { yes } => forget::run(session, yes).await,
-        IgnoreCommand::Withdraw { paths, yes } => withdraw::run(session, &paths, yes).await,
+        IgnoreCommand::Withdraw { paths, missing, yes } => withdraw::run(session, &paths, missing, yes).await,
         IgnoreCommand::Withheld => withheld::list(session).await,
         IgnoreCommand::Release { paths, .. } => withheld::release(session, &paths).await,
         IgnoreCommand::Add(Patterns { patterns, group }) => {

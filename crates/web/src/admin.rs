@@ -136,7 +136,9 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         recorded::FORGET => (SETTINGS, recorded::forget(site).await),
         withdrawal::PATH => {
             let done = withdrawal::submit(site, form).await;
-            (if done.is_ok() { SETTINGS } else { withdrawal::PATH }, done)
+            let is_finished =
+                done.is_ok() && withdrawal::list(site).await.is_ok_and(|it| it.undelivered == 0);
+            (if is_finished { SETTINGS } else { withdrawal::PATH }, done)
         }
         "/limits" => (SETTINGS, limits::save(site, form).await),
         "/prune" => (SETTINGS, storage::prune(site, query).await),

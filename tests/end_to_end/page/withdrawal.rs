@@ -63,7 +63,7 @@ fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses()
 }
 
 #[test]
-fn delivered_files_must_be_named_and_a_last_copy_is_never_deleted() -> Result<()> {
+fn delivered_files_must_be_named_and_a_last_copy_needs_a_flag() -> Result<()> {
     let group = Group::of(2)?;
     let (anna, ben) = (&group[0], &group[1]);
     for file in ["d/kept", "d/freed", "d/edited", "a&b%20.key"] {
@@ -83,9 +83,14 @@ fn delivered_files_must_be_named_and_a_last_copy_is_never_deleted() -> Result<()
             .stderr
             .contains("Confirmation required")
     );
+    ensure!(
+        withdraw(&["d", "typo"])?
+            .stderr
+            .contains("at typo; nothing was changed")
+    );
     let output = withdraw(&["d"])?;
     ensure!(
-        output.code == Some(1) && output.stderr.contains("1 file of 2. d/edited stays shared"),
+        output.code == Some(1) && output.stderr.contains("1 file of 3. d/edited stays shared"),
         "{output:?}"
     );
 
@@ -107,5 +112,55 @@ fn delivered_files_must_be_named_and_a_last_copy_is_never_deleted() -> Result<()
     catch_up(anna, ben, "marker")?;
     ensure!(ben.path("d/freed").exists() && ben.path("d/edited").exists());
     ensure!(fs::read(anna.path("d/kept"))? == b"d/kept" && anna.path("a&b%20.key").exists());
+    ensure!(ben.ctl_ok(["log", "--all"])?.contains("withdr"));
+    ensure!(withdraw(&["d/freed"])?.stderr.contains("--missing"));
+    ben.ctl_ok(["restore", "a&b%20.key"])?;
+    until("the restored file to be withdrawn", || {
+        Ok(withdraw(&["a&b%20.key"])?.code == Some(0))
+    })?;
+    ensure!(withdraw(&["d/freed", "--missing"])?.code == Some(0));
+    until("the deletions", || {
+        Ok(!ben.path("d/freed").exists() && !ben.path("a&b%20.key").exists())
+    })
+}
+
+#[test]
+fn the_default_leaves_edited_renamed_and_partly_delivered_entries_and_names_them() -> Result<()> {
+    let mut group = Group::of(2)?;
+    for file in ["edited", "old-name", "project/one"] {
+        group[0].write(file, file)?;
+    }
+    group.settle()?;
+    group[0].ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
+    group.devices[1].stop()?;
+    let anna = &group[0];
+    fs::rename(anna.path("old-name"), anna.path("renamed"))?;
+    anna.write("edited", "secret")?;
+    anna.write("project/two", "two")?;
+    let database = rusqlite::Connection::open(anna.path("open.db"))?;
+    database.execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
+    wait_for(&["renamed", "project/two", "open.db"], || {
+        anna.ctl_ok(["log", "--all"])
+    })?;
+    until("the edit", || {
+        Ok(anna.ctl_json(["history", "edited", "--json"])?["versions"]
+            .get(1)
+            .is_some())
+    })?;
+    anna.ctl_ok(["ignore", "add", "edited", "renamed", "project", "open.db*"])?;
+    let output = anna.ctl(["ignore", "withdraw", "--yes"])?;
+    ensure!(
+        output.code == Some(0)
+            && output
+                .stderr
+                .contains("changes to 3 ignored files (edited, project, renamed)"),
+        "{output:?}"
+    );
+    Browser::open(anna)?.wait_for(WITHDRAW, "project/two")?;
+    group.devices[1].start()?;
+    let (anna, ben) = (&group[0], &group[1]);
+    catch_up(anna, ben, "marker")?;
+    ensure!(ben.path("renamed").exists() && ben.path("project/two").exists());
+    ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
     Ok(())
 }

@@ -56,7 +56,7 @@ fn the_work_of_others_stays() {
         let report = rig.withdraw(&[&names[..], &["d", "d/new"]].concat());
         assert_eq!(
             report.skipped.into_keys().collect::<Vec<_>>(),
-            ["d/edited", "d/locked", "public"].map(path)
+            ["d/edited", "d/locked", "d/new", "public"].map(path)
         );
         rig.rest();
         rig.world.set_reachable(PLAIN, CHOOSY, true).unwrap();
@@ -104,5 +104,20 @@ fn a_new_file_of_the_same_name_does_not_replace_the_withdrawn_one() {
         rig.ignore(&[]);
         rig.rest_in_sync();
         rig.expect_copy("x=two", "one");
+    });
+}
+
+#[test]
+fn a_restored_file_can_be_withdrawn_again() {
+    both_ways(|rig| {
+        rig.share_then_ignore();
+        for restored in ["one", "two"] {
+            assert_eq!(rig.withdraw(&["x"]).files, 1);
+            rig.rest_in_sync();
+            rig.expect(&[], &["x=one"]);
+            rig.write(PLAIN, "x", restored);
+            rig.rest_in_sync();
+        }
+        assert_eq!(rig.withdraw(&["x"]).files, 0);
     });
 }

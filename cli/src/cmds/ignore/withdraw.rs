@@ -9,80 +9,136 @@ use p2p_sync_proto::words::counted;
 use crate::client::Channel;
 use crate::confirm::confirm;
 use crate::exit::{Exit, Failure};
-use crate::output::Stop;
+use crate::output::{Stop, escape};
 use crate::recorded::{TIMEOUT, describe, remedy};
 use crate::{Session, place, queries};
 
-fn undelivered() -> v1::WithdrawalScope {
+fn whole_folder(only_new: bool) -> v1::WithdrawalScope {
     v1::WithdrawalScope {
         paths: vec![Vec::new()],
-        only_undelivered: true,
+        only_new,
+        include_missing: false,
     }
 }
 
-/// Returns the number of files, and their description.
-async fn preview(session: &Session<'_>, scope: v1::WithdrawalScope) -> Result<(u64, String), Failure> {
+async fn preview(
+    session: &Session<'_>,
+    scope: v1::WithdrawalScope,
+) -> Result<v1::PreviewWithdrawalResponse, Failure> {
     let request = v1::PreviewWithdrawalRequest { scope: Some(scope) };
     let call = async |channel: Channel| Client::new(channel).preview_withdrawal(request).await;
-    let files = session.call_on(TIMEOUT, call).await?;
-    let paths: Vec<_> = files.entries.into_iter().map(|entry| entry.path).collect();
-    Ok((files.total, describe(&paths, files.total)))
+    session.call_on(TIMEOUT, call).await
+}
+
+fn names(
+    files: &v1::PreviewWithdrawalResponse,
+    filter: impl Fn(&&v1::WithdrawalEntry) -> bool,
+) -> Vec<Vec<u8>> {
+    files
+        .entries
+        .iter()
+        .filter(filter)
+        .map(|entry| entry.path.clone())
+        .collect()
 }
 
 /// Warns about ignored files that have yet to reach the other members. An older daemon cannot tell.
 pub(super) async fn warn(session: &mut Session<'_>) {
     let peers = queries::status(session).await.unwrap_or_default().peers;
-    if peers.is_some_and(|it| it.total > 0)
-        && let Ok((1.., files)) = preview(session, undelivered()).await
-    {
-        let remedy = remedy(session, "withdraw");
-        session.warn(&format!(
-            "other devices will still get {files}, because the rule came after the scan{remedy}"
-        ));
+    if peers.is_none_or(|it| it.total == 0) {
+        return;
+    }
+    let files = preview(session, whole_folder(false)).await.unwrap_or_default();
+    let changed = files.undelivered.saturating_sub(files.new_files);
+    for (is_new, count, what, command) in [
+        (true, files.new_files, "", "withdraw"),
+        (false, changed, "changes to ", "withdraw PATH"),
+    ] {
+        if count > 0 {
+            let files = describe(
+                &names(&files, |it| it.is_new == is_new && it.undelivered > 0),
+                count,
+            );
+            let remedy = remedy(session, command);
+            session.warn(&format!(
+                "other devices will still get {what}{files}, because the rule came after the scan{remedy}"
+            ));
+        }
     }
 }
 
-pub(super) async fn run(session: &mut Session<'_>, paths: &[OsString], yes: bool) -> Result<(), Stop> {
+fn failure(text: String) -> Failure {
+    Failure::new(Exit::No, "NOT_WITHDRAWN", text)
+}
+
+pub(super) async fn run(
+    session: &mut Session<'_>,
+    paths: &[OsString],
+    include_missing: bool,
+    yes: bool,
+) -> Result<(), Stop> {
     let mut scope = if paths.is_empty() {
-        undelivered()
+        whole_folder(true)
     } else {
-        v1::WithdrawalScope::default()
+        v1::WithdrawalScope {
+            include_missing,
+            ..Default::default()
+        }
     };
     for path in paths {
         scope.paths.push(place::of(session, path).await?);
     }
-    let (total, files) = preview(session, scope.clone()).await?;
-    if total == 0 {
+    let files = preview(session, scope.clone()).await?;
+    if files.total == 0 || !files.unmatched.is_empty() {
         let hint = if paths.is_empty() {
+            warn(session).await;
             "name the files that another device already has: syncctl ignore withdraw PATH"
+        } else if files.missing > 0 {
+            "to include files that you have deleted here, add --missing"
         } else {
-            "a file must be shared, ignored, and still on this device; see: syncctl ignore test PATH"
+            "a file must have been synced here and be ignored now; see: syncctl ignore test PATH"
         };
-        return Err(
-            Failure::new(Exit::No, "NOT_WITHDRAWN", "Nothing to withdraw".to_owned())
-                .hint(hint)
-                .into(),
-        );
+        let at = files
+            .unmatched
+            .first()
+            .map(|path| format!(" at {}; nothing was changed", escape(path)));
+        return Err(failure(format!("Nothing to withdraw{}", at.unwrap_or_default()))
+            .hint(hint)
+            .into());
     }
+    let effect = if include_missing {
+        "Those deleted here remain only as old versions."
+    } else {
+        "This device keeps its copies."
+    };
+    let listed = describe(&names(&files, |_| true), files.total);
     confirm(
         session,
         yes,
-        &format!("Delete {files} on all other devices? This device keeps its copies."),
+        &format!("Delete {listed} on all devices that sync them? {effect}"),
     )?;
     let request = v1::WithdrawFilesRequest { scope: Some(scope) };
     let call = async |channel: Channel| Client::new(channel).withdraw_files(request).await;
     let done = session.call_on(TIMEOUT, call).await?;
+    warn(session).await;
     let text = format!("Withdrew {}", counted(done.withdrawn, "file", "files"));
-    if done.withdrawn < total {
-        let why = if done.reasons.is_empty() {
-            "The others were delivered or removed meanwhile.".to_owned()
-        } else {
+    if done.skipped > 0 {
+        return Err(failure(format!(
+            "{text} of {}. {}",
+            done.withdrawn + done.skipped,
             done.reasons.join(" ")
-        };
-        return Err(Failure::new(Exit::No, "NOT_WITHDRAWN", format!("{text} of {total}. {why}")).into());
+        ))
+        .into());
+    }
+    if done.withdrawn < files.total {
+        return Err(failure(format!(
+            "{text} of {}. The others were delivered or removed meanwhile.",
+            files.total
+        ))
+        .into());
     }
     let json = serde_json::json!({ "schema": "p2psync.ignore_withdraw/1", "total": done.withdrawn });
     session.out.answer(&json, || {
-        format!("{text}; to erase old versions too: syncctl purge PATH")
+        format!("{text}; to erase a file's old versions too: syncctl purge FILE")
     })
 }

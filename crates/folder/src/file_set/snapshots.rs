@@ -45,6 +45,17 @@ pub fn find_snapshot(sibling: &Path, content: &ContentHash) -> Option<RelPath> {
     RelPath::parse(format!("{}/{DIR}/{name}", String::from_utf8_lossy(OWN_DIR))).ok()
 }
 
+/// Removes the snapshot with a content, if there is one. `sibling` is any directory in `.p2p-sync`.
+///
+/// # Errors
+/// If it cannot be removed.
+pub fn remove_snapshot(sibling: &Path, content: &ContentHash) -> io::Result<()> {
+    match std::fs::remove_file(sibling.with_file_name(DIR).join(content.to_hex())) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
+}
+
 /// Opens the snapshot with a content, if there is one.
 pub(crate) fn open_snapshot(root: &Root, content: &ContentHash) -> Option<Handle> {
     let path = format!("{}/{DIR}/{}", String::from_utf8_lossy(OWN_DIR), content.to_hex());

@@ -16,15 +16,16 @@ pub(crate) const TITLE: &str = "Withdraw ignored files";
 
 type Files = v1::PreviewWithdrawalResponse;
 
-fn whole_folder(only_undelivered: bool) -> v1::WithdrawalScope {
+fn whole_folder(only_new: bool) -> v1::WithdrawalScope {
     v1::WithdrawalScope {
         paths: vec![Vec::new()],
-        only_undelivered,
+        only_new,
+        include_missing: false,
     }
 }
 
-pub(super) async fn list(site: &Site, only_undelivered: bool) -> Result<Files, Status> {
-    let scope = Some(whole_folder(only_undelivered));
+pub(crate) async fn list(site: &Site) -> Result<Files, Status> {
+    let scope = Some(whole_folder(false));
     let listed = site
         .rpcs
         .preview_withdrawal(Request::new(v1::PreviewWithdrawalRequest { scope }));
@@ -36,7 +37,7 @@ pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
     if !crate::files::may_write(site) || site.rpcs.last_status().peers.is_none_or(|peers| peers.total == 0) {
         return Markup::default();
     }
-    let subject = match tokio::time::timeout(PAGE_SEARCH, list(site, false)).await {
+    let subject = match tokio::time::timeout(PAGE_SEARCH, list(site)).await {
         Ok(Ok(Files { total: 0, .. }) | Err(_)) => return Markup::default(),
         Ok(Ok(files)) => counted(files.total, "ignored file is", "ignored files are"),
         Err(_) => "Some ignored files may be".to_owned(),
@@ -48,31 +49,39 @@ fn name(entry: &v1::WithdrawalEntry) -> Markup {
     html! { (escape(&entry.path)) @if entry.files > 1 { " (" (counted(entry.files, "file", "files")) ")" } }
 }
 
-fn more(files: &Files) -> Markup {
-    let more = files
-        .total
-        .saturating_sub(files.entries.iter().map(|it| it.files).sum());
+fn more(total: u64, shown: &[&v1::WithdrawalEntry]) -> Markup {
+    let more = total.saturating_sub(shown.iter().map(|it| it.files).sum());
     html! { @if more > 0 { p.faint { "and " (counted(more, "more file", "more files")) } } }
 }
 
+fn checkbox(path: &[u8], name: &Markup, is_undelivered: bool) -> Markup {
+    html! {
+        label.check {
+            input type="checkbox" name="entry" value=(encoded(path));
+            span { (name) @if is_undelivered { span.hint { "Your latest changes will still be sent." } } }
+        }
+    }
+}
+
 pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let (undelivered, all) = (list(site, true).await?, list(site, false).await?);
-    let back = visitor.at(SETTINGS);
+    let (all, back) = (list(site).await?, visitor.at(SETTINGS));
+    let (new, known): (Vec<_>, Vec<_>) = all.entries.iter().partition(|it| it.is_new);
     let keep = html! {
         h2.group { "Waiting to be sent" }
         p { "These files were scanned before you ignored them. No other device has confirmed receiving them." }
-        ul.effects { @for entry in &undelivered.entries { li { (name(entry)) } } }
-        (more(&undelivered))
-        input type="hidden" name="undelivered" value=(undelivered.total);
+        ul.effects { @for entry in &new { li { (name(entry)) } } }
+        (more(all.new_files, &new))
+        input type="hidden" name="undelivered" value=(all.new_files);
         div.acts { button { "Keep private" } a.button.quiet href=(back) { "Send them anyway" } }
     };
     let delete = html! {
-        h2.group { "Already on other devices" }
+        h2.group { "Already shared" }
         p { "The other devices move the selected files to their old versions, unless they ignore them too." }
-        @for entry in all.entries.iter().filter(|it| !undelivered.entries.contains(it)) {
-            label.check { input type="checkbox" name="entry" value=(encoded(&entry.path)); (name(entry)) }
+        @for path in all.changed.iter().filter(|path| known.iter().all(|it| it.path != **path)) {
+            (checkbox(path, &html! { (escape(path)) }, true))
         }
-        (more(&all))
+        @for entry in &known { (checkbox(&entry.path, &name(entry), entry.undelivered > 0)) }
+        (more(all.total - all.new_files, &known))
         (ui::confirm("Delete on other devices", &back))
     };
     let content = html! {
@@ -85,8 +94,8 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
                 a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
             }
         }
-        @if undelivered.total > 0 { (visitor.form(PATH, &keep)) }
-        @if all.total > undelivered.total { (visitor.form(PATH, &delete)) }
+        @if all.new_files > 0 { (visitor.form(PATH, &keep)) }
+        @if all.total > all.new_files { (visitor.form(PATH, &delete)) }
     };
     Ok(ui::dialog(TITLE, None, &content))
 }

@@ -1,9 +1,12 @@
 //! RPCs for the files that were scanned before a rule ignored them.
 
+use std::collections::BTreeSet;
+
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
-use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::{counted, escape};
 use tonic::{Request, Response, Status};
 
 use crate::control::service::Rpcs;
@@ -12,22 +15,57 @@ use crate::sync::api::{DeviceCommand, LoopRequest};
 
 const MAX_ENTRIES: usize = 100;
 const MAX_REASONS: usize = 5;
+const MAX_CHANGED: usize = 20;
 
 impl Rpcs {
-    async fn withdrawable(&self, scope: Option<v1::WithdrawalScope>) -> Result<Withdrawable, Status> {
-        let v1::WithdrawalScope {
-            paths,
-            only_undelivered,
-        } = scope.unwrap_or_default();
+    async fn withdrawable(&self, wanted: &v1::WithdrawalScope) -> Result<Withdrawable, Status> {
         self.wait_for_status().await;
         let scope = WithdrawalScope {
             rules: self.rules().await?,
-            paths: super::rel_paths(paths)?.into_iter().collect(),
-            unconfirmed_by: only_undelivered.then(|| self.health_report()),
+            paths: super::rel_paths(wanted.paths.clone())?.into_iter().collect(),
+            members: self.health_report(),
+            include_missing: wanted.include_missing,
         };
-        self.read_files(|reply| FilesCommand::Withdrawable(scope, reply))
-            .await
+        let mut found = self
+            .read_files(|reply| FilesCommand::Withdrawable(scope, reply))
+            .await?;
+        found.retain(|_, entry| !wanted.only_new || (!entry.is_known && !entry.files.is_empty()));
+        Ok(found)
     }
+}
+
+fn preview(found: &Withdrawable) -> v1::PreviewWithdrawalResponse {
+    let mut all = v1::PreviewWithdrawalResponse::default();
+    for (path, entry) in found {
+        let (files, undelivered) = (entry.files.len() as u64, entry.undelivered.len() as u64);
+        all.total += files;
+        all.undelivered += undelivered;
+        all.missing += entry.missing;
+        if entry.is_known {
+            let changed = entry
+                .undelivered
+                .iter()
+                .filter(|it| it.components().all(|name| name != b".git"));
+            all.changed.extend(
+                changed
+                    .take(MAX_CHANGED - all.changed.len())
+                    .map(|it| it.as_bytes().to_vec()),
+            );
+        } else {
+            all.new_files += files;
+        }
+        if files > 0 {
+            all.entries.push(v1::WithdrawalEntry {
+                path: path.as_bytes().to_vec(),
+                files,
+                is_new: !entry.is_known,
+                undelivered,
+            });
+        }
+    }
+    all.entries.sort_by_key(|entry| entry.undelivered == 0);
+    all.entries.truncate(MAX_ENTRIES);
+    all
 }
 
 #[tonic::async_trait]
@@ -49,17 +87,21 @@ impl RecordedFileService for Rpcs {
         &self,
         request: Request<v1::PreviewWithdrawalRequest>,
     ) -> Result<Response<v1::PreviewWithdrawalResponse>, Status> {
-        let files = self.withdrawable(request.into_inner().scope).await?.files;
-        let entries = files
-            .iter()
-            .take(MAX_ENTRIES)
-            .map(|(path, files)| v1::WithdrawalEntry {
-                path: path.as_bytes().to_vec(),
-                files: *files,
-            });
+        let scope = request.into_inner().scope.unwrap_or_default();
+        let found = self.withdrawable(&scope).await?;
+        let is_matched = |path: &RelPath| {
+            found
+                .values()
+                .flat_map(|entry| &entry.files)
+                .any(|file| file == path || file.is_below(path))
+        };
+        let unmatched = super::rel_paths(scope.paths)?
+            .into_iter()
+            .flatten()
+            .filter(|path| !is_matched(path));
         Ok(Response::new(v1::PreviewWithdrawalResponse {
-            entries: entries.collect(),
-            total: files.values().sum(),
+            unmatched: unmatched.map(|path| path.as_bytes().to_vec()).collect(),
+            ..preview(&found)
         }))
     }
 
@@ -67,19 +109,35 @@ impl RecordedFileService for Rpcs {
         &self,
         request: Request<v1::WithdrawFilesRequest>,
     ) -> Result<Response<v1::WithdrawFilesResponse>, Status> {
-        let paths = self.withdrawable(request.into_inner().scope).await?.paths;
-        let report = self
-            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths, reply)))
+        let found = self
+            .withdrawable(&request.into_inner().scope.unwrap_or_default())
             .await?;
-        let reasons = report
+        let paths: BTreeSet<_> = found
+            .values()
+            .flat_map(|entry| entry.files.iter().chain(&entry.dirs))
+            .cloned()
+            .collect();
+        let report = self
+            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths.clone(), reply)))
+            .await?;
+        self.read_files(|reply| FilesCommand::RemoveSnapshots(paths, reply))
+            .await?;
+        let skipped = report
             .skipped
             .iter()
-            .take(MAX_REASONS)
             .map(|(path, reason)| format!("{} stays shared: {reason}.", escape(path.as_bytes())));
+        let missing: u64 = found.values().map(|entry| entry.missing).sum();
+        let mut reasons: Vec<_> = skipped.take(MAX_REASONS).collect();
+        reasons.extend((missing > 0).then(|| {
+            format!(
+                "{} shared because this device has no copy.",
+                counted(missing, "file stays", "files stay")
+            )
+        }));
         Ok(Response::new(v1::WithdrawFilesResponse {
             withdrawn: report.files,
-            skipped: report.skipped.len() as u64,
-            reasons: reasons.collect(),
+            skipped: report.skipped.len() as u64 + missing,
+            reasons,
         }))
     }
 

@@ -50,7 +50,10 @@ pub(crate) enum FilesCommand {
         limit: usize,
         reply: ReplyTo<Vec<Deleted>>,
     },
+    /// List the ignored entries that are still shared.
     Withdrawable(WithdrawalScope, ReplyTo<Withdrawable>),
+    /// Remove the database snapshots of those paths that are no longer shared.
+    RemoveSnapshots(BTreeSet<RelPath>, ReplyTo<()>),
     /// Count the changes that the members of a report have not confirmed.
     Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
     /// Count the synced files on this device, and their bytes.
@@ -92,14 +95,22 @@ pub(crate) struct WithdrawalScope {
     pub(crate) rules: Arc<Rules>,
     /// `None` is the whole folder.
     pub(crate) paths: Option<Vec<RelPath>>,
-    /// Selects only entries of which these members have confirmed no version.
-    pub(crate) unconfirmed_by: Option<Arc<Report>>,
+    pub(crate) members: Arc<Report>,
+    pub(crate) include_missing: bool,
 }
 
-/// The entries of a [`WithdrawalScope`].
+/// The paths of a [`WithdrawalScope`], by topmost ignored entry.
+pub(crate) type Withdrawable = BTreeMap<RelPath, IgnoredEntry>;
+
+/// What can be withdrawn at and below an ignored entry.
 #[derive(Debug, Default)]
-pub(crate) struct Withdrawable {
-    pub(crate) paths: BTreeSet<RelPath>,
-    /// The number of files, by topmost ignored entry.
-    pub(crate) files: BTreeMap<RelPath, u64>,
+pub(crate) struct IgnoredEntry {
+    pub(crate) files: Vec<RelPath>,
+    pub(crate) dirs: Vec<RelPath>,
+    /// The files whose current version no other member has confirmed.
+    pub(crate) undelivered: Vec<RelPath>,
+    /// The number of files that were left out because they are no longer here.
+    pub(crate) missing: u64,
+    /// Whether another member has had any of its files. Withdrawing only the others could break it, as with a git repository.
+    pub(crate) is_known: bool,
 }

@@ -63,7 +63,8 @@ message: format!("Other devices will still get {}, because the rule came after t
         Some(WithdrawalScope {
             rules: self.rules.clone()?,
             paths: None,
-            unconfirmed_by: Some(report),
+            members: report,
+            include_missing: false,
         })
     }
 
@@ -109,7 +110,10 @@ message: format!("Other devices will still get {}, because the rule came after t
                 if let Some(scope) = scope
                     && let Ok(found) = history.withdrawable(scope).await
                 {
-                    undelivered.store(found.files.values().sum(), Ordering::Relaxed);
+                    undelivered.store(
+                        found.values().map(|it| it.undelivered.len() as u64).sum(),
+                        Ordering::Relaxed,
+                    );
                 }
                 tokio::time::sleep(start.elapsed() * REST).await;
             });

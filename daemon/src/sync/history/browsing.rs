@@ -36,6 +36,9 @@ impl History {
                 }
                 FilesCommand::IgnoredButRecorded(reply) => answer(reply, this.ignored_but_recorded()).await,
                 FilesCommand::Withdrawable(scope, reply) => answer(reply, this.withdrawable(scope)).await,
+                FilesCommand::RemoveSnapshots(paths, reply) => {
+                    answer(reply, this.remove_snapshots(paths)).await;
+                }
                 FilesCommand::LocalSize(reply) => answer(reply, this.local_size()).await,
                 FilesCommand::Backlogs(report, query, reply) => {
                     answer(reply, this.query(move |view| report.backlogs(view, &query))).await;

@@ -7,6 +7,7 @@ use p2p_sync_core::engine::{StateView as _, version_of};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::ledger::{Item, VerifiedEvent};
+use p2p_sync_core::rel_path::RelPath;
 
 use crate::store::StoreView;
 
@@ -45,6 +46,15 @@ impl Events {
                 ..
             })
         )
+    }
+
+    /// Returns the path from which a version was moved.
+    pub(super) fn moved_from(&mut self, view: &StoreView, dot: Dot) -> Option<RelPath> {
+        let event = self.get(view, dot.device, dot.seq)?;
+        match event.body.items.get(usize::try_from(dot.item).ok()?)? {
+            Item::Put(put) => put.moved_from.clone(),
+            _ => None,
+        }
     }
 
     /// Returns the version that a mention would be if its author had had the right to it; `None` if it is none.

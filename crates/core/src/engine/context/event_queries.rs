@@ -91,15 +91,17 @@ impl Store<'_> {
             .iter()
             .filter(|it| it.node() == Some(node))
             .max_by_key(|it| it.order())?;
-        let deletions = versions
-            .iter()
-            .filter(|it| it.entry.is_none() && it.base.contains(&newest.dot));
+        let mut successors = versions.iter().filter(|it| it.base.contains(&newest.dot));
+        Some(successors.find(|it| self.is_withdrawal(it))?.dot)
+    }
+
+    pub(in crate::engine) fn is_withdrawal(self, version: &Version) -> bool {
         // Decoding the annotations for each file of a large event would take quadratic time.
         let mark = Item::Unknown { tag: Withdrawal::TAG };
-        deletions.map(|it| it.dot).find(|dot| {
-            self.event_of(*dot)
+        version.entry.is_none()
+            && self
+                .event_of(version.dot)
                 .is_some_and(|event| event.body.items.contains(&mark))
-        })
     }
 
     /// Returns whether a version was written by the restore of a mass change.

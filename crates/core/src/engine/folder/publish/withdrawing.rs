@@ -1,6 +1,6 @@
 //! Withdraws ignored entries: deletes them from the group, and leaves them on this device.
 //!
-//! **A withdrawal changes no local file, and deletes only a version that this device recorded before it ignored the path.**
+//! **A withdrawal changes no local file, and deletes only content that this device recorded before it ignored the path.**
 //! The installed row goes with the deletion, so the file is no longer served. The items are ordinary Dels, which every release applies.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,9 +15,9 @@ use crate::fold::Version;
 use crate::ledger::Item;
 use crate::ledger::annotation::withdrawal::Withdrawal;
 use crate::rel_path::RelPath;
-use crate::tree::Installed;
+use crate::tree::Node;
 
-/// The result of a withdrawal. It leaves out directories.
+/// The result of a withdrawal.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct WithdrawalReport {
@@ -43,19 +43,19 @@ pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result
 fn obstacle(
     folder: &Folder,
     path: &RelPath,
-    row: &Installed,
+    node: &Node,
     global: &GlobalState,
     store: Store<'_>,
 ) -> Option<&'static str> {
     let state = store.path_state(path).unwrap_or_default();
-    if !folder.ignoring.rules().is_ignored(path, row.entry.node.is_dir()) {
+    if !folder.ignoring.rules().is_ignored(path, node.is_dir()) {
         Some("it is not ignored")
     } else if !global.replica.may_write(path) {
         Some("this device has no write access to it")
     } else if state
         .standing()
         .filter_map(Version::node)
-        .any(|node| *node != row.entry.node)
+        .any(|other| other != node)
     {
         Some("another device has changed it")
     } else if folder.work.is_busy(path) {
@@ -81,15 +81,26 @@ pub(in crate::engine) fn draft(
     // In reverse order, a directory follows its contents.
     for path in paths.iter().rev() {
         let store = cx.store();
-        let Some(row) = store.installed(path).filter(|_| store.is_live(path)) else {
+        if !store.is_live(path) {
+            continue;
+        }
+        let row = store.installed(path);
+        let Some(node) = row
+            .as_ref()
+            .map(|row| row.entry.node.clone())
+            .or_else(|| last_withdrawn(path, global, store))
+        else {
+            report
+                .skipped
+                .insert(path.clone(), "this device has not synced it");
             continue;
         };
-        let is_dir = row.entry.node.is_dir();
-        if let Some(reason) = obstacle(folder, path, &row, global, store) {
+        let is_dir = node.is_dir();
+        if let Some(reason) = obstacle(folder, path, &node, global, store) {
             report.skipped.extend((!is_dir).then(|| (path.clone(), reason)));
         } else if !is_dir || is_emptied(path, &withdrawn, store) {
             let state = store.path_state(path).unwrap_or_default();
-            let base = global.base_of(path, Some(&row), Vec::new(), &state, store);
+            let base = global.base_of(path, row.as_ref(), state.heads_with(Some(&node)), &state, store);
             items.push(Item::Del {
                 path: path.clone(),
                 base,
@@ -106,6 +117,18 @@ pub(in crate::engine) fn draft(
         draft
     };
     (Draft::split(items.into_iter(), empty), report)
+}
+
+/// Returns what this device withdrew last at a path. Another member may have restored it since.
+fn last_withdrawn(path: &RelPath, global: &GlobalState, store: Store<'_>) -> Option<Node> {
+    let versions = store.view.versions_of(path);
+    let own = versions.iter().filter(|it| global.replica.is_own(it.dot.device));
+    let last = own
+        .max_by_key(|it| it.order())
+        .filter(|it| store.is_withdrawal(it))?;
+    last.base
+        .iter()
+        .find_map(|dot| store.version(path, *dot)?.node().cloned())
 }
 
 fn is_emptied(dir: &RelPath, withdrawn: &BTreeSet<&RelPath>, store: Store<'_>) -> bool {
