@@ -34,7 +34,7 @@ pub(crate) fn describe(paths: &[Vec<u8>], total: u64) -> String {
     )
 }
 
-/// Warns if the folder has no other member, and one would get ignored files. An older daemon cannot tell.
+/// Warns if the folder has no other member, and one would learn of ignored files. An older daemon cannot tell.
 pub(crate) async fn warn(session: &mut Session<'_>) {
     let peers = queries::status(session).await.unwrap_or_default().peers;
     if peers.is_some_and(|it| it.total == 0)
@@ -43,7 +43,7 @@ pub(crate) async fn warn(session: &mut Session<'_>) {
     {
         let remedy = files.can_reset.then(|| remedy(session, "forget"));
         session.warn(&format!(
-            "a device that joins gets {}, because the rule came after the scan{}",
+            "a device that joins sees the name of {} and waits for the contents, because the rule came after the scan{}",
             describe(&files.paths, files.total),
             remedy.unwrap_or_default()
         ));

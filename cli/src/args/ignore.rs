@@ -51,18 +51,18 @@ Example:
         #[arg(long)]
         yes: bool,
     },
-    /// Delete ignored files on the other devices, and keep them here
+    /// Take ignored files back from the other devices, and keep them here
     #[command(
-        after_help = "Ignoring a file does not take back the version that was already scanned. After a
-withdrawal, this device no longer sends the file, and the others move it to
-their old versions. Its name stays in the log.
+        after_help = "Without paths, cancels the changes that were scanned before their rule but not
+delivered, so that other devices stop waiting for them. With paths, the other
+devices move those files to their old versions. Names stay in the log.
 
 Examples:
   syncctl ignore withdraw
   syncctl ignore withdraw Private secrets.env"
     )]
     Withdraw {
-        /// Files or directories [default: those that are new to all other members]
+        /// Files or directories to delete on the other devices
         paths: Vec<OsString>,
         /// Include files that you have deleted here, even if no other copy remains
         #[arg(long, requires = "paths")]

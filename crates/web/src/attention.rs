@@ -43,7 +43,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
         "LOCKS_BLOCKED" | "VOTER_REMOVED" => (SETTINGS, "Lock settings"),
         "IGNORED_BUT_RECORDED" => (super::ignoring::recorded::FORGET, "Keep private\u{2026}"),
-        "IGNORED_BUT_QUEUED" => (super::ignoring::withdrawal::PATH, "Keep private\u{2026}"),
+        "IGNORED_BUT_QUEUED" => (super::ignoring::withdrawal::PATH, "Withdraw\u{2026}"),
         "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),
         _ => return None,
     })

@@ -30,7 +30,7 @@ use super::sessions::Visitor;
 use super::{Site, ui};
 
 pub(super) const PATH_RULE: &str = "/ignore/path";
-pub(super) const NOT_WITHDRAWN: &str = "Files that were already scanned stay shared until you withdraw them.";
+pub(super) const NOT_WITHDRAWN: &str = "Members still see the names of files that were already scanned, and keep any copies until you withdraw them.";
 
 /// How long the folder is searched for the settings page, and for a form.
 const PAGE_SEARCH: Duration = Duration::from_millis(300);

@@ -241,7 +241,7 @@ fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
                     @for stuck in shown {
                         li { a href=(super::query::link(&visitor.at("/file"), "path", &stuck.path)) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes())))
                         @if stuck.reason.starts_with("no connected device has") {
-                            p.hint { "It arrives when its author is online and not paused. If that device now ignores it, ignore it here too." }
+                            p.hint { "It arrives when its author is online and not paused. If that device now ignores it, withdraw it there or ignore it here." }
                             (visitor.form(&super::query::link(super::ignoring::PATH_RULE, "path", &stuck.path), &html! { button.quiet { "Ignore on this device" } }))
                         }
                     }

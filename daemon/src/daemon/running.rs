@@ -23,6 +23,7 @@ use super::{DaemonError, Options, Shared, TEXTS, network};
 use crate::network::{NetworkCommand, StreamOpener, peer_of};
 use crate::store::{Store, StoreWriter};
 use crate::support::worker::Worker;
+use crate::sync::adapters::serving::Served;
 use crate::sync::adapters::{SharedStore, StreamLimits, SwarmStreams};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::documents::Documents;
@@ -122,7 +123,13 @@ impl Running {
         let stats = Arc::new(TransferStats::default());
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
         let checksums = Checksums::default();
-        let provider = Provider::new(&options.folder, shared(&opened.store), on_stale, stats.clone())?
+        let rules = Arc::new(options.ignore.read()?);
+        let served_rules = watch::Sender::new(rules.clone());
+        let served = Served {
+            store: shared(&opened.store),
+            rules: served_rules.subscribe(),
+        };
+        let provider = Provider::new(&options.folder, Arc::new(served), on_stale, stats.clone())?
             .with_in_use(opened.in_use.clone())
             .with_checksums(checksums.clone());
         let lenders = device.map(|device| device.lenders.clone()).unwrap_or_default();
@@ -165,7 +172,6 @@ impl Running {
             copies: Arc::default(),
         };
         opened.installer.set_file_server(documents.samba.clone());
-        let rules = Arc::new(options.ignore.read()?);
         let scanner = Scanner::new(
             &options.folder,
             shared(&opened.store),
@@ -277,6 +283,7 @@ impl Running {
             },
             fetcher,
             lender,
+            served_rules,
             provider,
             chunk_reader,
             limits,

@@ -2,6 +2,7 @@
 //! and the watcher for the scanner.
 
 pub(crate) mod lending;
+pub(crate) mod serving;
 
 use std::collections::BTreeMap;
 use std::path::Path;

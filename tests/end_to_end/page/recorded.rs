@@ -73,10 +73,10 @@ fn every_form_that_shares_a_folder_asks_first() -> Result<()> {
     wait_for(&["secret"], || anna.ctl_ok(["--folder", "art", "log", "--all"]))?;
     let browser = Browser::open(anna)?;
     browser.send("/folder/art/ignore", "pattern=secret")?;
-    wait_for(&["One more step", "Ignored, not private yet"], || {
+    wait_for(&["One more step", "Ignored, name not hidden"], || {
         browser.get("/folder/art/files")
     })?;
-    browser.wait_for("/folder/art/settings", "would get 1 ignored file")?;
+    browser.wait_for("/folder/art/settings", "the name of 1 ignored file")?;
     let page = browser.wait_for("/folders", "/other-device?")?;
     let device = between(&page, "/other-device?", "\"")?;
     let mut question = String::new();

@@ -26,7 +26,7 @@ fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses()
     group.settle()?;
     group[0].ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
     group.devices[1].stop()?;
-    for file in ["shared.txt", "secret.txt", "Private/diary"] {
+    for file in ["secret.txt", "Private/diary"] {
         group[0].write(file, file)?;
     }
     wait_for(&["secret.txt", "diary"], || group[0].ctl_ok(["log", "--all"]))?;
@@ -35,7 +35,6 @@ fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses()
         output.stderr.contains("2 ignored files (Private, secret.txt)"),
         "{output:?}"
     );
-    wait_for(&["ignore withdraw"], || group[0].ctl_ok(["status"]))?;
     group[0].ctl_ok(["pause"])?;
     group.devices[0].restart()?;
     let browser = Browser::open(&group[0])?;
@@ -125,7 +124,7 @@ fn delivered_files_must_be_named_and_a_last_copy_needs_a_flag() -> Result<()> {
 }
 
 #[test]
-fn the_default_leaves_edited_renamed_and_partly_delivered_entries_and_names_them() -> Result<()> {
+fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> Result<()> {
     let mut group = Group::of(2)?;
     for file in ["edited", "old-name", "project/one"] {
         group[0].write(file, file)?;
@@ -134,33 +133,74 @@ fn the_default_leaves_edited_renamed_and_partly_delivered_entries_and_names_them
     group[0].ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
     group.devices[1].stop()?;
     let anna = &group[0];
+    let has_versions = |file, count| {
+        until("the version", || {
+            let history = anna.ctl_json(["history", file, "--json"]).unwrap_or_default();
+            Ok(history["versions"].as_array().is_some_and(|it| it.len() >= count))
+        })
+    };
     fs::rename(anna.path("old-name"), anna.path("renamed"))?;
     anna.write("edited", "secret")?;
     anna.write("project/two", "two")?;
     let database = rusqlite::Connection::open(anna.path("open.db"))?;
     database.execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
-    wait_for(&["renamed", "project/two", "open.db"], || {
-        anna.ctl_ok(["log", "--all"])
-    })?;
-    until("the edit", || {
-        Ok(anna.ctl_json(["history", "edited", "--json"])?["versions"]
-            .get(1)
-            .is_some())
-    })?;
+    for (file, count) in [("renamed", 1), ("project/two", 1), ("open.db", 1), ("edited", 2)] {
+        has_versions(file, count)?;
+    }
+    // More ignored copies of a shared file than one lookup returns.
+    for file in (0..9)
+        .map(|it| format!("project/copy{it}"))
+        .chain(["public".to_owned()])
+    {
+        anna.write(&file, "licence")?;
+    }
+    has_versions("public", 1)?;
     anna.ctl_ok(["ignore", "add", "edited", "renamed", "project", "open.db*"])?;
-    let output = anna.ctl(["ignore", "withdraw", "--yes"])?;
-    ensure!(
-        output.code == Some(0)
-            && output
-                .stderr
-                .contains("changes to 3 ignored files (edited, project, renamed)"),
-        "{output:?}"
-    );
-    Browser::open(anna)?.wait_for(WITHDRAW, "project/two")?;
+    wait_for(&["ignore withdraw"], || anna.ctl_ok(["status"]))?;
+
     group.devices[1].start()?;
     let (anna, ben) = (&group[0], &group[1]);
+    for file in ["edited", "project/two", "open.db"] {
+        wait_for(&["not available on any"], || Ok(ben.ctl(["why", file])?.stdout))?;
+    }
+    until("the shared file", || Ok(ben.path("public").exists()))?;
+    anna.ctl_ok(["ignore", "withdraw", "--yes"])?;
     catch_up(anna, ben, "marker")?;
-    ensure!(ben.path("renamed").exists() && ben.path("project/two").exists());
+    until("the warning to end", || {
+        Ok(!anna.ctl_ok(["status"])?.contains("ignore withdraw"))
+    })?;
+    ensure!(
+        ben.path("renamed").exists() && ben.path("project/one").exists() && !ben.path("project/two").exists()
+    );
+    ensure!(fs::read(ben.path("edited"))? == b"edited");
     ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
+    let deleted = |device| Browser::open(device)?.get("/deleted");
+    ensure!(deleted(ben)?.contains("open.db") && !deleted(anna)?.contains("open.db"));
+    anna.ctl_ok(["ignore", "remove", "edited"])?;
+    until("the edit", || Ok(fs::read(ben.path("edited"))? == b"secret"))
+}
+
+#[test]
+fn old_versions_of_an_ignored_file_are_sent_only_once_its_rule_is_removed() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].write("file", "first")?;
+    group.settle()?;
+    group[1].write("file", "second")?;
+    group.settle()?;
+    group[0].ctl_ok(["ignore", "add", "file"])?;
+    group.devices[1].stop()?;
+    let (anna, cara) = (&group[0], Device::started("cara")?);
+    cara.ctl_ok(["join", &anna.invite()?])?;
+    wait_for(&["not available on any"], || {
+        Ok(cara.ctl(["why", "file"])?.stdout)
+    })?;
+    let history = cara.ctl_json(["history", "file", "--json"])?;
+    let first = history["versions"][1]["id"].as_str().unwrap_or_default();
+    let restore = || cara.ctl(["restore", "file", "--version", first]);
+    ensure!(restore()?.code != Some(0));
+    anna.ctl_ok(["ignore", "remove", "file"])?;
+    until("the file", || Ok(cara.path("file").exists()))?;
+    until("the old version", || Ok(restore()?.code == Some(0)))?;
+    ensure!(fs::read(cara.path("file"))? == b"first");
     Ok(())
 }

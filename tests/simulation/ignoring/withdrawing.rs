@@ -1,13 +1,18 @@
 //! A withdrawal changes no local file, deletes only what this device recorded, and lasts until its user shares the file again.
 
-use p2p_sync_core::engine::{CommandId, WithdrawalReport};
+use p2p_sync_core::engine::{CommandId, StateView as _, WithdrawalReport};
+use p2p_sync_core::ids::Dot;
 use p2p_sync_sim::device;
 
 use super::{CHOOSY, PLAIN, Rig, both_ways, path};
 
 impl Rig {
     fn withdraw(&mut self, names: &[&str]) -> WithdrawalReport {
-        let paths = names.iter().copied().map(path).collect();
+        self.withdraw_to(names, None)
+    }
+
+    fn withdraw_to(&mut self, names: &[&str], earlier: Option<Dot>) -> WithdrawalReport {
+        let paths = names.iter().map(|name| (path(name), earlier)).collect();
         let result = self.world.with_engine(CHOOSY, |engine, now, view| {
             Ok(engine.withdraw_ignored(CommandId(1 << 41), &paths, now, view))
         });
@@ -120,4 +125,36 @@ fn a_restored_file_can_be_withdrawn_again() {
         }
         assert_eq!(rig.withdraw(&["x"]).files, 0);
     });
+}
+
+#[test]
+fn a_withdrawn_edit_stays_here_and_is_shared_when_the_rule_is_removed() {
+    for (is_edited_there, meets_first) in [(false, false), (true, false), (true, true)] {
+        both_ways(|rig| {
+            rig.write(PLAIN, "x", "one");
+            rig.rest_in_sync();
+            let earlier = rig.world.devices[CHOOSY].store.durable().versions_of(&path("x"))[0].dot;
+            rig.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
+            rig.write(CHOOSY, "x", "two");
+            rig.rest();
+            rig.ignore(&["x"]);
+            rig.rest();
+            if is_edited_there {
+                rig.write(PLAIN, "x", "theirs");
+                rig.rest();
+            }
+            rig.world.set_reachable(PLAIN, CHOOSY, meets_first).unwrap();
+            rig.rest();
+            assert_eq!(rig.withdraw_to(&["x"], Some(earlier)).files, 1);
+            rig.world.set_reachable(PLAIN, CHOOSY, true).unwrap();
+            rig.rest_in_sync();
+            let has = |rig: &Rig, text| rig.files(PLAIN).iter().any(|file| file.ends_with(text));
+            rig.expect(&[if is_edited_there { "x=theirs" } else { "x=one" }], &["x=two"]);
+            rig.ignore(&[]);
+            rig.rest_in_sync();
+            assert_eq!((has(rig, "=theirs"), has(rig, "=two")), (is_edited_there, true));
+            assert_eq!(rig.files(PLAIN), rig.files(CHOOSY));
+            assert_eq!(rig.files(PLAIN).len(), 1 + usize::from(is_edited_there));
+        });
+    }
 }

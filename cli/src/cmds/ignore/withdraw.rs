@@ -13,10 +13,10 @@ use crate::output::{Stop, escape};
 use crate::recorded::{TIMEOUT, describe, remedy};
 use crate::{Session, place, queries};
 
-fn whole_folder(only_new: bool) -> v1::WithdrawalScope {
+fn whole_folder(only_unsent: bool) -> v1::WithdrawalScope {
     v1::WithdrawalScope {
         paths: vec![Vec::new()],
-        only_new,
+        only_unsent,
         include_missing: false,
     }
 }
@@ -42,28 +42,26 @@ fn names(
         .collect()
 }
 
-/// Warns about ignored files that have yet to reach the other members. An older daemon cannot tell.
+/// Warns about ignored files that the other members would wait for. An older daemon cannot tell.
 pub(super) async fn warn(session: &mut Session<'_>) {
     let peers = queries::status(session).await.unwrap_or_default().peers;
     if peers.is_none_or(|it| it.total == 0) {
         return;
     }
     let files = preview(session, whole_folder(false)).await.unwrap_or_default();
-    let changed = files.undelivered.saturating_sub(files.new_files);
-    for (is_new, count, what, command) in [
-        (true, files.new_files, "", "withdraw"),
-        (false, changed, "changes to ", "withdraw PATH"),
-    ] {
-        if count > 0 {
-            let files = describe(
-                &names(&files, |it| it.is_new == is_new && it.undelivered > 0),
-                count,
-            );
-            let remedy = remedy(session, command);
-            session.warn(&format!(
-                "other devices will still get {what}{files}, because the rule came after the scan{remedy}"
-            ));
-        }
+    if files.undelivered > 0 {
+        let listed = describe(&names(&files, |it| it.undelivered > 0), files.undelivered);
+        let remedy = remedy(
+            session,
+            if files.unsent > 0 {
+                "withdraw"
+            } else {
+                "withdraw PATH"
+            },
+        );
+        session.warn(&format!(
+            "devices without this rule will wait for {listed}, which this device no longer sends{remedy}"
+        ));
     }
 }
 
@@ -112,11 +110,12 @@ pub(super) async fn run(
         "This device keeps its copies."
     };
     let listed = describe(&names(&files, |_| true), files.total);
-    confirm(
-        session,
-        yes,
-        &format!("Delete {listed} on all devices that sync them? {effect}"),
-    )?;
+    let question = if paths.is_empty() {
+        format!("Cancel the unsent changes to {listed}? {effect}")
+    } else {
+        format!("Delete {listed} on all devices that sync them? {effect}")
+    };
+    confirm(session, yes, &question)?;
     let request = v1::WithdrawFilesRequest { scope: Some(scope) };
     let call = async |channel: Channel| Client::new(channel).withdraw_files(request).await;
     let done = session.call_on(TIMEOUT, call).await?;

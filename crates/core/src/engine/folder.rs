@@ -79,6 +79,8 @@ pub(super) struct Folder {
     pub(super) scrub: Scrub,
     /// Paths whose conflict copy may be ready to get its name (`global::orphans`).
     orphans: BTreeSet<RelPath>,
+    /// Ignored paths at which another device's change has met a withdrawn edit.
+    overtaken: BTreeSet<RelPath>,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
@@ -115,6 +117,7 @@ impl Folder {
             auto_merge: AutoMerge::recover(settings),
             scrub: Scrub::recover(settings),
             orphans: BTreeSet::new(),
+            overtaken: BTreeSet::new(),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),

@@ -172,6 +172,17 @@ impl Kept {
     /// Returns the slots and [places](KeptFile::place) that should have this content. The caller must verify the bytes.
     #[must_use]
     pub fn with_content(&self, content: &ContentHash, limit: usize) -> Vec<RelPath> {
+        self.with_content_if(content, limit, |_| true)
+    }
+
+    /// Like [`Self::with_content`], without the versions of the paths that `filter` rejects.
+    #[must_use]
+    pub fn with_content_if(
+        &self,
+        content: &ContentHash,
+        limit: usize,
+        filter: impl Fn(&RelPath) -> bool,
+    ) -> Vec<RelPath> {
         let state = self.state();
         let slots = state.slots.range((*content, Tx(0))..=(*content, Tx(u64::MAX)));
         let mut places: Vec<RelPath> = slots.filter_map(|(_, tx)| slot_path(*tx)).take(limit).collect();
@@ -190,7 +201,10 @@ impl Kept {
             let Ok(Some(record)) = self.read_at(day, at) else {
                 continue;
             };
-            if record.content == Some(*content) && self.exists(day, &record.name) {
+            if record.content == Some(*content)
+                && record.path.as_ref().is_none_or(&filter)
+                && self.exists(day, &record.name)
+            {
                 places.extend(place(day, &record.name));
             }
         }

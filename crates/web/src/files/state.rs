@@ -62,13 +62,13 @@ async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
         (IGNORED, "")
     } else if status.peers.is_none_or(|peers| peers.total == 0) {
         (
-            "Ignored, not private yet",
-            " A device that joins would get it; see Settings.",
+            "Ignored, name not hidden",
+            " A device that joins would see its name; see Settings.",
         )
     } else if authors.any(|author| status.device.iter().any(|own| own.id == author.id)) {
         (
             "Ignored, shared earlier",
-            " Members can read the version from before that rule until you withdraw it in Settings.",
+            " It is no longer sent. Devices that have it keep it until you withdraw it in Settings.",
         )
     } else {
         (IGNORED, " Other devices still share it.")

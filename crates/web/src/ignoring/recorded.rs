@@ -1,6 +1,6 @@
 //! Keeps files private that were scanned before a rule ignored them.
 //!
-//! **No form gives such files to a folder's only other member without asking first.**
+//! **No form reveals such files to a folder's only other member without asking first.**
 
 use std::sync::Arc;
 
@@ -51,13 +51,18 @@ pub(crate) async fn watch(
         let count = after.total.saturating_sub(before.total).max(new.len() as u64);
         if count > 0 && (after.can_reset || withdrawal::list(site).await.is_ok_and(|it| it.undelivered > 0)) {
             *back = visitor.at(if after.can_reset { FORGET } else { withdrawal::PATH });
-            *notice = ui::warning(&format!("{notice}\nOne more step keeps the files private."));
+            let effect = if after.can_reset {
+                "hides their names from future members"
+            } else {
+                "tells the other devices not to wait for them"
+            };
+            *notice = format!("{notice}\nMatching files are not sent. One more step {effect}.");
         } else if count > 0 {
             let example = new
                 .first()
                 .map(|path| format!(" ({}{})", escape(path), if count > 1 { ", \u{2026}" } else { "" }));
             *notice = ui::warning(&format!(
-                "{notice}\n{} already shared{}. Other devices keep that version unless it is withdrawn.",
+                "{notice}\n{} already shared{}. Other devices keep their copies unless you withdraw them.",
                 counted(count, "matching file was", "matching files were"),
                 example.unwrap_or_default()
             ));
@@ -77,7 +82,7 @@ async fn at_risk(site: &Site) -> Result<Option<Recorded>, Status> {
 
 fn risk(files: &Recorded) -> String {
     format!(
-        "A device that joins would get {}, because the rule came after the scan.",
+        "A device that joins would see the name of {} and wait for the contents, because the rule came after the scan.",
         counted(files.total, "ignored file", "ignored files")
     )
 }
@@ -91,13 +96,13 @@ fn explanation(files: &Recorded) -> Markup {
             @if more > 0 { li { "and " (number(more)) " more" } }
         }
         @if files.can_reset {
-            p { strong { "Keep private" } " hides their contents and their names. Your files and settings stay as they are." }
+            p { strong { "Keep private" } " hides their names. Your files and settings stay as they are." }
             p {
                 "The folder's history starts again, so " strong { "restore any deleted files or old versions first." }
                 " Its log, locks and open invites are dropped too, and it gets a new recovery phrase."
             }
         } @else {
-            p { "This folder was shared before, so they stay in its history. Withdraw them, so that no new member gets their contents." }
+            p { "This folder was shared before, so they stay in its history. Withdraw them, so that no new member waits for them." }
         }
     }
 }
@@ -203,7 +208,7 @@ fn question(call: &Call, base: &str, label: &str, field: &str, files: &Recorded)
         div.acts {
             @if files.can_reset { button name=(field) value="forget" { "Keep private and continue" } }
             @else { a.button href={ (base) (withdrawal::PATH) } { "Withdraw\u{2026}" } }
-            button.quiet.danger name=(field) value="share" { "Share them too" }
+            button.quiet.danger name=(field) value="share" { "Continue anyway" }
             a.button.quiet href=(DASHBOARD) { "Cancel" }
         }
     };

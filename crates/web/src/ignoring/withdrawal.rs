@@ -16,10 +16,10 @@ pub(crate) const TITLE: &str = "Withdraw ignored files";
 
 type Files = v1::PreviewWithdrawalResponse;
 
-fn whole_folder(only_new: bool) -> v1::WithdrawalScope {
+fn whole_folder(only_unsent: bool) -> v1::WithdrawalScope {
     v1::WithdrawalScope {
         paths: vec![Vec::new()],
-        only_new,
+        only_unsent,
         include_missing: false,
     }
 }
@@ -45,43 +45,52 @@ pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
     html! { p { (subject) " still shared from before the rule. " a href=(visitor.at(PATH)) { "Withdraw\u{2026}" } } }
 }
 
-fn name(entry: &v1::WithdrawalEntry) -> Markup {
-    html! { (escape(&entry.path)) @if entry.files > 1 { " (" (counted(entry.files, "file", "files")) ")" } }
-}
-
-fn more(total: u64, shown: &[&v1::WithdrawalEntry]) -> Markup {
-    let more = total.saturating_sub(shown.iter().map(|it| it.files).sum());
-    html! { @if more > 0 { p.faint { "and " (counted(more, "more file", "more files")) } } }
-}
-
-fn checkbox(path: &[u8], name: &Markup, is_undelivered: bool) -> Markup {
-    html! {
-        label.check {
-            input type="checkbox" name="entry" value=(encoded(path));
-            span { (name) @if is_undelivered { span.hint { "Your latest changes will still be sent." } } }
+/// Lists the entries of which `count` counts any files.
+fn rows(
+    all: &Files,
+    total: u64,
+    count: fn(&v1::WithdrawalEntry) -> u64,
+    row: impl Fn(&[u8], Markup) -> Markup,
+) -> [Markup; 2] {
+    let more = total.saturating_sub(all.entries.iter().map(count).sum());
+    let rows = html! {
+        @for entry in all.entries.iter().filter(|it| count(it) > 0) {
+            (row(&entry.path, html! { (escape(&entry.path)) @if entry.files > 1 { " (" (counted(count(entry), "file", "files")) ")" } }))
         }
-    }
+    };
+    [
+        rows,
+        html! { @if more > 0 { p.faint { "and " (counted(more, "more file", "more files")) } } },
+    ]
 }
 
 pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let (all, back) = (list(site).await?, visitor.at(SETTINGS));
-    let (new, known): (Vec<_>, Vec<_>) = all.entries.iter().partition(|it| it.is_new);
+    let [unsent, more] = rows(
+        &all,
+        all.unsent,
+        |it| it.unsent,
+        |_, name| html! { li { (name) } },
+    );
     let keep = html! {
-        h2.group { "Waiting to be sent" }
-        p { "These files were scanned before you ignored them. No other device has confirmed receiving them." }
-        ul.effects { @for entry in &new { li { (name(entry)) } } }
-        (more(all.new_files, &new))
-        input type="hidden" name="undelivered" value=(all.new_files);
-        div.acts { button { "Keep private" } a.button.quiet href=(back) { "Send them anyway" } }
+        h2.group { "Unsent changes" }
+        p { "These were announced before you ignored them, so other devices may wait for them. No device has confirmed receiving them." }
+        ul.effects { (unsent) }
+        (more)
+        p.hint { "After withdrawing, the other devices have what they last confirmed. To send the changes instead, remove the rule." }
+        input type="hidden" name="undelivered" value=(all.unsent);
+        div.acts { button { "Withdraw unsent changes" } a.button.quiet href=(back) { "Later" } }
     };
+    let checkbox = |path: &[u8], name| html! { label.check { input type="checkbox" name="entry" value=(encoded(path)); (name) } };
+    let [shared, more] = rows(&all, all.total - all.unsent, |it| it.files - it.unsent, checkbox);
     let delete = html! {
         h2.group { "Already shared" }
-        p { "The other devices move the selected files to their old versions, unless they ignore them too." }
-        @for path in all.changed.iter().filter(|path| known.iter().all(|it| it.path != **path)) {
-            (checkbox(path, &html! { (escape(path)) }, true))
+        p { "The other devices move the selected files to their old versions, whoever wrote them, unless they ignore them too." }
+        (shared)
+        (more)
+        @if all.undelivered > all.unsent {
+            p.hint { "Some have unsent changes that cannot be withdrawn separately, as in a git repository. Other devices wait for them until you select these here, or they ignore them too." }
         }
-        @for entry in &known { (checkbox(&entry.path, &name(entry), entry.undelivered > 0)) }
-        (more(all.total - all.new_files, &known))
         (ui::confirm("Delete on other devices", &back))
     };
     let content = html! {
@@ -90,12 +99,12 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
             div.acts { a.button.quiet href=(back) { "Back to settings" } }
         } @else {
             p {
-                strong { "Your files stay on this device." } " Members can still see their names in the log. "
+                strong { "This device keeps its ignored files, and does not send them." } " Members can still see their names in the log. "
                 a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
             }
         }
-        @if all.new_files > 0 { (visitor.form(PATH, &keep)) }
-        @if all.total > all.new_files { (visitor.form(PATH, &delete)) }
+        @if all.unsent > 0 { (visitor.form(PATH, &keep)) }
+        @if all.total > all.unsent { (visitor.form(PATH, &delete)) }
     };
     Ok(ui::dialog(TITLE, None, &content))
 }
@@ -127,7 +136,5 @@ pub(crate) async fn submit(site: &Site, form: &Query) -> Result<String, Status> 
             "{text} The list has changed meanwhile; check what is still shared."
         )));
     }
-    Ok(format!(
-        "{text} This device keeps its copies, and no longer sends them."
-    ))
+    Ok(format!("{text} This device keeps its copies."))
 }

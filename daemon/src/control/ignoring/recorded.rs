@@ -1,6 +1,6 @@
 //! RPCs for the files that were scanned before a rule ignored them.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::folder::Queries as _;
@@ -15,7 +15,6 @@ use crate::sync::api::{DeviceCommand, LoopRequest};
 
 const MAX_ENTRIES: usize = 100;
 const MAX_REASONS: usize = 5;
-const MAX_CHANGED: usize = 20;
 
 impl Rpcs {
     async fn withdrawable(&self, wanted: &v1::WithdrawalScope) -> Result<Withdrawable, Status> {
@@ -29,7 +28,14 @@ impl Rpcs {
         let mut found = self
             .read_files(|reply| FilesCommand::Withdrawable(scope, reply))
             .await?;
-        found.retain(|_, entry| !wanted.only_new || (!entry.is_known && !entry.files.is_empty()));
+        if wanted.only_unsent {
+            found.retain(|_, entry| !entry.unsent.is_empty());
+            for entry in found.values_mut() {
+                entry.files = entry.unsent.keys().cloned().collect();
+                entry.dirs = std::mem::take(&mut entry.unsent_dirs);
+                entry.missing = 0;
+            }
+        }
         Ok(found)
     }
 }
@@ -37,28 +43,20 @@ impl Rpcs {
 fn preview(found: &Withdrawable) -> v1::PreviewWithdrawalResponse {
     let mut all = v1::PreviewWithdrawalResponse::default();
     for (path, entry) in found {
-        let (files, undelivered) = (entry.files.len() as u64, entry.undelivered.len() as u64);
+        let (files, unsent, undelivered) = (
+            entry.files.len() as u64,
+            entry.unsent.len() as u64,
+            entry.undelivered,
+        );
         all.total += files;
         all.undelivered += undelivered;
         all.missing += entry.missing;
-        if entry.is_known {
-            let changed = entry
-                .undelivered
-                .iter()
-                .filter(|it| it.components().all(|name| name != b".git"));
-            all.changed.extend(
-                changed
-                    .take(MAX_CHANGED - all.changed.len())
-                    .map(|it| it.as_bytes().to_vec()),
-            );
-        } else {
-            all.new_files += files;
-        }
+        all.unsent += unsent;
         if files > 0 {
             all.entries.push(v1::WithdrawalEntry {
                 path: path.as_bytes().to_vec(),
                 files,
-                is_new: !entry.is_known,
+                unsent,
                 undelivered,
             });
         }
@@ -109,18 +107,25 @@ impl RecordedFileService for Rpcs {
         &self,
         request: Request<v1::WithdrawFilesRequest>,
     ) -> Result<Response<v1::WithdrawFilesResponse>, Status> {
-        let found = self
-            .withdrawable(&request.into_inner().scope.unwrap_or_default())
-            .await?;
-        let paths: BTreeSet<_> = found
-            .values()
-            .flat_map(|entry| entry.files.iter().chain(&entry.dirs))
-            .cloned()
-            .collect();
+        let scope = request.into_inner().scope.unwrap_or_default();
+        let found = self.withdrawable(&scope).await?;
+        let mut paths = BTreeMap::new();
+        for entry in found.values() {
+            paths.extend(
+                entry
+                    .files
+                    .iter()
+                    .chain(&entry.dirs)
+                    .map(|path| (path.clone(), None)),
+            );
+            if scope.only_unsent {
+                paths.extend(entry.unsent.clone());
+            }
+        }
         let report = self
             .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths.clone(), reply)))
             .await?;
-        self.read_files(|reply| FilesCommand::RemoveSnapshots(paths, reply))
+        self.read_files(|reply| FilesCommand::RemoveSnapshots(paths.into_keys().collect(), reply))
             .await?;
         let skipped = report
             .skipped

@@ -1,6 +1,6 @@
 //! Requests of the file browser: listings from the ledger, reading versions, and uploads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use std::sync::Arc;
@@ -52,8 +52,8 @@ pub(crate) enum FilesCommand {
     },
     /// List the ignored entries that are still shared.
     Withdrawable(WithdrawalScope, ReplyTo<Withdrawable>),
-    /// Remove the database snapshots of those paths that are no longer shared.
-    RemoveSnapshots(BTreeSet<RelPath>, ReplyTo<()>),
+    /// Remove the database snapshots of these paths whose contents are no longer shared.
+    RemoveSnapshots(Vec<RelPath>, ReplyTo<()>),
     /// Count the changes that the members of a report have not confirmed.
     Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
     /// Count the synced files on this device, and their bytes.
@@ -107,10 +107,13 @@ pub(crate) type Withdrawable = BTreeMap<RelPath, IgnoredEntry>;
 pub(crate) struct IgnoredEntry {
     pub(crate) files: Vec<RelPath>,
     pub(crate) dirs: Vec<RelPath>,
-    /// The files whose current version no other member has confirmed.
-    pub(crate) undelivered: Vec<RelPath>,
+    /// The number of files whose current content no other member has confirmed.
+    pub(crate) undelivered: u64,
+    /// Those whose changes can be cancelled, each with the version to return to.
+    pub(crate) unsent: BTreeMap<RelPath, Option<Dot>>,
+    pub(crate) unsent_dirs: Vec<RelPath>,
     /// The number of files that were left out because they are no longer here.
     pub(crate) missing: u64,
-    /// Whether another member has had any of its files. Withdrawing only the others could break it, as with a git repository.
-    pub(crate) is_known: bool,
+    /// Whether it contains a git repository that another member has.
+    pub(crate) has_shared_repository: bool,
 }

@@ -1,6 +1,6 @@
 //! Requests to the event loop that are not part of the public API.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use p2p_sync_core::engine::{
     FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining, RestoreReport,
     WithdrawalReport,
 };
-use p2p_sync_core::ids::{DeviceId, EventId};
+use p2p_sync_core::ids::{DeviceId, Dot, EventId};
 use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
@@ -96,7 +96,7 @@ pub(crate) enum DeviceCommand {
     },
     RenewRecovery(ReplyTo<()>),
     ResetLedger(ReplyTo<()>),
-    Withdraw(BTreeSet<RelPath>, ReplyTo<WithdrawalReport>),
+    Withdraw(BTreeMap<RelPath, Option<Dot>>, ReplyTo<WithdrawalReport>),
     AutomateVoters {
         is_forced: bool,
         reply: ReplyTo<LockReply>,

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use p2p_sync_core::engine::{BatchNo, FolderState, Status};
+use p2p_sync_core::ignore::{IgnoreRules as _, OwnVerdict};
 use p2p_sync_folder::ignore_rules::Place;
 use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
@@ -34,13 +35,13 @@ impl EventLoop {
         (files > 0 && self.engine.can_reset_ledger()).then(|| Warning {
             code: "IGNORED_BUT_RECORDED",
             message: format!(
-                "A device that joins would get {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
+                "A device that joins would see the name of {} and wait for the contents, because the rule came after the scan. To prevent that: syncctl ignore forget",
                 counted(files, "ignored file", "ignored files")
             ),
         })
     }
 
-    /// Warns while a withdrawal can still keep the files from all members.
+    /// Warns about files that the other members wait for in vain.
     pub(super) fn undelivered_warning(&self) -> Option<Warning> {
         let files = self
             .services
@@ -50,7 +51,7 @@ impl EventLoop {
             .load(Ordering::Relaxed);
         (files > 0).then(|| Warning {
 code: "IGNORED_BUT_QUEUED",
-message: format!("Other devices will still get {}, because the rule came after the scan. To prevent that: syncctl ignore withdraw", counted(files, "ignored file", "ignored files")),
+message: format!("Other devices still expect {}, which this device does not send. To stop them waiting: syncctl ignore withdraw", counted(files, "ignored file", "ignored files")),
 })
     }
 
@@ -107,13 +108,12 @@ message: format!("Other devices will still get {}, because the rule came after t
             own.counting.spawn(async move {
                 let start = Instant::now();
                 announce(history.count_omitted(|_| true).await.ok());
-                if let Some(scope) = scope
-                    && let Ok(found) = history.withdrawable(scope).await
-                {
-                    undelivered.store(
-                        found.values().map(|it| it.undelivered.len() as u64).sum(),
-                        Ordering::Relaxed,
-                    );
+                if let Some(scope) = scope {
+                    let rules = Arc::clone(&scope.rules);
+                    let mut found = history.withdrawable(scope).await.unwrap_or_default();
+                    // Nobody waits for what a rule of the group ignores.
+                    found.retain(|path, _| rules.own_verdict(path, true) == OwnVerdict::Ignored);
+                    undelivered.store(found.values().map(|it| it.undelivered).sum(), Ordering::Relaxed);
                 }
                 tokio::time::sleep(start.elapsed() * REST).await;
             });

@@ -110,6 +110,7 @@ impl EventLoop {
         }
         self.rule_problems = rules.problems().to_vec();
         self.rules = Some(rules.clone());
+        self.services.served_rules.send_replace(rules.clone());
         self.input(Input::IgnoreRules(rules))
     }
 

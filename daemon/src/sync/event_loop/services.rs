@@ -69,6 +69,8 @@ pub(crate) struct Services {
     pub(crate) fetcher: FetchHandle,
     pub(crate) lender: Arc<crate::sync::adapters::lending::Lender>,
     pub(crate) provider: Provider,
+    /// The rules whose paths the provider does not send.
+    pub(crate) served_rules: watch::Sender<Arc<p2p_sync_folder::ignore_rules::Rules>>,
     pub(crate) chunk_reader: Arc<ChunkReader>,
     pub(crate) limits: StreamLimits,
     pub(crate) history: Arc<History>,

@@ -79,7 +79,12 @@ impl History {
                     limit,
                     reply,
                 } => {
-                    let list = move |view: &StoreView| deleted(view, dir.as_ref(), &filter, skip, limit);
+                    let installer = Arc::clone(&this.installer);
+                    let list = move |view: &StoreView| {
+                        deleted(view, dir.as_ref(), &filter, skip, limit, |path| {
+                            installer.is_taken(path)
+                        })
+                    };
                     answer(reply, this.query(list)).await;
                 }
                 FilesCommand::PreviewRestore(path, time, reply) => {
@@ -203,6 +208,7 @@ fn deleted(
     filter: &NameFilter,
     skip: usize,
     limit: usize,
+    exists: impl Fn(&RelPath) -> bool,
 ) -> Vec<Deleted> {
     let mut all: BTreeMap<RelPath, (Hlc, Dot)> = BTreeMap::new();
     view.for_each_deleted(dir, |path, deletion| {
@@ -223,7 +229,8 @@ fn deleted(
     };
     let (mut events, mut renamed) = (Events::default(), None);
     let rows = matching.into_iter().filter_map(|(path, (hlc, dot))| {
-        if events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
+        let is_kept = events.is_withdrawal(view, *dot) && exists(path);
+        if is_kept || events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
             return None;
         }
         let puts = view.versions_of(path).into_iter().filter(|it| it.entry.is_some());

@@ -17,7 +17,7 @@ use super::History;
 use super::events::Events;
 use crate::store::StoreView;
 use crate::sync::api::ControlError;
-use crate::sync::api::files::{Withdrawable, WithdrawalScope};
+use crate::sync::api::files::{IgnoredEntry, Withdrawable, WithdrawalScope};
 use crate::sync::health::Report;
 
 impl History {
@@ -31,7 +31,12 @@ impl History {
             if !covers(&scope, path, true) && !covers(&scope, path, false) {
                 return;
             }
-            let Some(current) = view.path_state(path).and_then(|state| state.winner().cloned()) else {
+            let state = view.path_state(path).unwrap_or_default();
+            // In a conflict, the version that the others lack need not be the winner.
+            let lacked = state
+                .standing()
+                .find(|it| it.entry.is_some() && !scope.members.is_delivered(it));
+            let Some(current) = lacked.or_else(|| state.winner()) else {
                 return;
             };
             let is_dir = current.node().is_some_and(Node::is_dir);
@@ -40,7 +45,12 @@ impl History {
             }
             let top = path.ancestors().filter(|dir| covers(&scope, dir, true)).min();
             let entry = found.entry(top.unwrap_or_else(|| path.clone())).or_default();
-            entry.is_known = entry.is_known || (!is_dir && is_known(path, &scope.members, events, view));
+            let is_known = || {
+                view.versions_of(path)
+                    .iter()
+                    .any(|it| scope.members.is_delivered(it))
+            };
+            entry.has_shared_repository |= path.file_name() == b"HEAD" && is_known();
 
             let exists = || {
                 root.join(OsStr::from_bytes(path.as_bytes()))
@@ -56,24 +66,34 @@ impl History {
                 entry.missing += u64::from(!is_dir);
             } else if is_dir {
                 entry.dirs.push(path.clone());
+                entry.unsent_dirs.extend((!is_known()).then(|| path.clone()));
             } else {
                 entry.files.push(path.clone());
-                entry
-                    .undelivered
-                    .extend((!scope.members.is_delivered(&current)).then(|| path.clone()));
+                if !scope.members.is_delivered(current) {
+                    let delivered = last_delivered(path, &scope.members, events, view);
+                    note_change(
+                        entry,
+                        path,
+                        current,
+                        delivered.as_ref().and_then(Version::node),
+                        view,
+                    );
+                }
             }
         });
-        Ok(found.await?.0)
+        let mut found = found.await?.0;
+        // Deletions are not cancelled, so a repository that was packed would be left without its objects.
+        for entry in found.values_mut().filter(|entry| entry.has_shared_repository) {
+            entry.unsent.clear();
+        }
+        Ok(found)
     }
 
     /// An open database is served from its snapshot, which needs no installed row.
-    pub(super) async fn remove_snapshots(
-        self: &Arc<Self>,
-        paths: BTreeSet<RelPath>,
-    ) -> Result<(), ControlError> {
+    pub(super) async fn remove_snapshots(self: &Arc<Self>, paths: Vec<RelPath>) -> Result<(), ControlError> {
         let sibling = self.old_versions.path().to_owned();
         self.query(move |view| {
-            for path in paths.iter().filter(|path| view.installed(path).is_none()) {
+            for path in &paths {
                 let versions = view.versions_of(path);
                 let databases = versions
                     .iter()
@@ -97,16 +117,50 @@ fn covers(scope: &WithdrawalScope, path: &RelPath, is_dir: bool) -> bool {
     scope.rules.is_ignored(path, is_dir) && scope.paths.as_ref().is_none_or(is_selected)
 }
 
-/// Returns whether another member has had a version of a file, under this name or an earlier one.
-fn is_known(path: &RelPath, members: &Report, events: &mut Events, view: &StoreView) -> bool {
+/// Counts a file if the other members lack its content. One that was edited and renamed at once has no version to return to.
+fn note_change(
+    entry: &mut IgnoredEntry,
+    path: &RelPath,
+    current: &Version,
+    delivered: Option<&Node>,
+    view: &StoreView,
+) {
+    if delivered == current.node() {
+        return;
+    }
+    entry.undelivered += 1;
+    let earlier = view
+        .versions_of(path)
+        .into_iter()
+        .filter(|it| delivered.is_some() && it.node() == delivered);
+    let earlier = earlier.max_by_key(Version::order).map(|it| it.dot);
+    if earlier.is_some() || delivered.is_none() {
+        entry.unsent.insert(path.clone(), earlier);
+    }
+}
+
+/// Returns the newest version of a file that another member has, under this name or an earlier one.
+fn last_delivered(
+    path: &RelPath,
+    members: &Report,
+    events: &mut Events,
+    view: &StoreView,
+) -> Option<Version> {
     let (mut names, mut seen) = (vec![path.clone()], BTreeSet::new());
     while let Some(name) = names.pop() {
-        let versions = view.versions_of(&name);
-        if versions.iter().any(|it| members.is_delivered(it)) {
-            return true;
+        let (delivered, later): (Vec<_>, Vec<_>) = view
+            .versions_of(&name)
+            .into_iter()
+            .partition(|it| members.is_delivered(it));
+        let last = delivered
+            .into_iter()
+            .max_by_key(Version::order)
+            .filter(|it| it.entry.is_some());
+        if last.is_some() {
+            return last;
         }
-        let former = versions.iter().filter_map(|it| events.moved_from(view, it.dot));
+        let former = later.iter().filter_map(|it| events.moved_from(view, it.dot));
         names.extend(former.filter(|name| seen.insert(name.clone())));
     }
-    false
+    None
 }

@@ -1,6 +1,6 @@
 //! The folder's mode, pause, download priorities, local-only files, override and withdrawal.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::engine::SyncEngine;
 use crate::engine::folder::publish::overriding::OverrideReport;
@@ -9,6 +9,7 @@ use crate::engine::folder::run_state::pause::PauseEnd;
 use crate::engine::folder::work::fetching::FetchChanges;
 use crate::engine::folder::work::urgent::Remaining;
 use crate::engine::io::{CommandError, CommandId, FolderMode, InstallContext, Output, Reply, StateView};
+use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::time::Now;
 use crate::tree::Fingerprint;
@@ -120,15 +121,16 @@ impl SyncEngine {
         Ok(report)
     }
 
-    /// Deletes exactly these ignored entries from the group, and leaves them on this device. The engine does not track ignored
-    /// files, so the caller checks that they still exist. An [`Output::Reply`] with `id` follows when the deletions are durable.
+    /// Deletes exactly these ignored entries from the group, or returns them to the given version. They stay as they are on this
+    /// device. The engine does not track ignored
+    /// files, so the caller checks that they still exist. An [`Output::Reply`] with `id` follows when that is durable.
     ///
     /// # Errors
     /// [`CommandError`] if the folder cannot publish now; nothing has changed then, and no reply follows.
     pub fn withdraw_ignored(
         &mut self,
         id: CommandId,
-        paths: &BTreeSet<RelPath>,
+        paths: &BTreeMap<RelPath, Option<Dot>>,
         now: Now,
         view: &dyn StateView,
     ) -> Result<WithdrawalReport, CommandError> {

@@ -4,8 +4,7 @@ use super::pending::Store;
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::annotation::merge_note::MergeNote;
-use crate::ledger::annotation::withdrawal::Withdrawal;
-use crate::ledger::{Annotation as _, Item, Put, VerifiedEvent};
+use crate::ledger::{Item, Put, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::tree::Node;
 
@@ -84,7 +83,7 @@ impl Store<'_> {
             .is_some_and(|note| note.kind.is_merge())
     }
 
-    /// Returns the deletion that withdrew the newest version of a path with this content.
+    /// Returns the item that withdrew the newest version of a path with this content.
     pub(in crate::engine) fn withdrawal_of(self, path: &RelPath, node: &Node) -> Option<Dot> {
         let versions = self.view.versions_of(path);
         let newest = versions
@@ -96,12 +95,8 @@ impl Store<'_> {
     }
 
     pub(in crate::engine) fn is_withdrawal(self, version: &Version) -> bool {
-        // Decoding the annotations for each file of a large event would take quadratic time.
-        let mark = Item::Unknown { tag: Withdrawal::TAG };
-        version.entry.is_none()
-            && self
-                .event_of(version.dot)
-                .is_some_and(|event| event.body.items.contains(&mark))
+        self.event_of(version.dot)
+            .is_some_and(|event| event.is_withdrawal())
     }
 
     /// Returns whether a version was written by the restore of a mass change.

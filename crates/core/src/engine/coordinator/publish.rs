@@ -4,6 +4,7 @@ use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::drafts::MAX_OVERRIDE_PASSES;
 use crate::engine::folder::publish::overriding::OverrideReport;
+use crate::engine::folder::publish::withdrawing;
 use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::JoinChoice;
 use crate::ledger::{EventKind, MAX_ITEMS};
@@ -55,8 +56,10 @@ impl Parts {
         }
     }
 
-    /// Publishes the deletions and versions that follow a move; must run before installs are scheduled.
+    /// Publishes the deletions and versions that follow a move or a withdrawal; must run before installs are scheduled.
     pub(super) fn publish_followers(&mut self, cx: &mut Context<'_>) {
+        let discards = withdrawing::draft_overtaken(&mut self.folder, &self.global, cx.store());
+        self.publish_drafts(discards, cx);
         let (followers, deps) = self.folder.split_followers();
         let deletions = followers.repeated_deletions(deps, &self.global, cx.store());
         self.publish_drafts(deletions, cx);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Folder;
+use super::publish::withdrawing;
 use super::work::Need;
 use crate::engine::context::Context;
 use crate::engine::global::{Bylines, GlobalState};
@@ -109,6 +110,8 @@ impl Folder {
         let receives = global.replica.mode.receives();
         match (want, have) {
             (_, have) if ignored => {
+                self.overtaken
+                    .extend(withdrawing::overtaken(path, global, cx.store()).map(|_| path.clone()));
                 if let Some(have) = have.filter(|have| !have.is_set_aside()) {
                     self.record_installed(path, Some(have.set_aside()), cx);
                 }

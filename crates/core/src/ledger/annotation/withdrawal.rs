@@ -1,9 +1,10 @@
-//! The annotation that marks an event's deletions as a withdrawal: `[35]`.
+//! The annotation that marks an event as a withdrawal: `[35]`.
 
 use super::Annotation;
 use crate::encoding::{Decoder, Encoder, ShapeError};
+use crate::ledger::{Item, VerifiedEvent};
 
-/// The author ignores the deleted entries, and keeps them in its folder.
+/// The author ignores the event's paths, and keeps the replaced entries in its folder.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Withdrawal;
 
@@ -15,5 +16,13 @@ impl Annotation for Withdrawal {
 
     fn read(_: &mut Decoder<'_>) -> Result<Self, ShapeError> {
         Ok(Self)
+    }
+}
+
+impl VerifiedEvent {
+    /// Returns whether the event takes back versions of paths that its author ignores.
+    #[must_use]
+    pub fn is_withdrawal(&self) -> bool {
+        self.body.items.contains(&Item::Unknown { tag: Withdrawal::TAG })
     }
 }

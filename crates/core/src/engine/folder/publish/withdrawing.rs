@@ -1,7 +1,7 @@
-//! Withdraws ignored entries: deletes them from the group, and leaves them on this device.
+//! Withdraws ignored entries: deletes them from the group or returns them to an earlier version, and leaves them on this device.
 //!
-//! **A withdrawal changes no local file, and deletes only content that this device recorded before it ignored the path.**
-//! The installed row goes with the deletion, so the file is no longer served. The items are ordinary Dels, which every release applies.
+//! **A withdrawal changes no local file, and replaces only content that this device recorded before it ignored the path.**
+//! The items are ordinary Dels and Puts, which every release applies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,12 @@ use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
-use crate::fold::Version;
-use crate::ledger::Item;
+use crate::fold::{PathState, Version};
+use crate::ids::Dot;
 use crate::ledger::annotation::withdrawal::Withdrawal;
+use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
-use crate::tree::Node;
+use crate::tree::{Fingerprint, Installed, Node};
 
 /// The result of a withdrawal.
 #[derive(Debug, Clone, Default)]
@@ -27,7 +28,7 @@ pub struct WithdrawalReport {
     pub skipped: BTreeMap<RelPath, &'static str>,
 }
 
-/// A paused folder may withdraw: resuming it first would serve the files.
+/// A paused folder may withdraw, because no local file changes.
 pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result<(), CommandError> {
     state.check_may_answer(false, global)?;
     global.replica.mode.check_sends()?;
@@ -38,6 +39,13 @@ pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result
         ));
     }
     Ok(())
+}
+
+fn has_other_content(state: &PathState, node: &Node) -> bool {
+    state
+        .standing()
+        .filter_map(Version::node)
+        .any(|other| other != node)
 }
 
 fn obstacle(
@@ -52,10 +60,11 @@ fn obstacle(
         Some("it is not ignored")
     } else if !global.replica.may_write(path) {
         Some("this device has no write access to it")
-    } else if state
-        .standing()
-        .filter_map(Version::node)
-        .any(|other| other != node)
+    } else if has_other_content(&state, node)
+        && !state
+            .heads_with(Some(node))
+            .iter()
+            .any(|dot| global.replica.is_own(dot.device))
     {
         Some("another device has changed it")
     } else if folder.work.is_busy(path) {
@@ -69,17 +78,17 @@ fn obstacle(
     }
 }
 
-/// Removes the rows of the entries that can be withdrawn, and returns the events that delete them.
+/// Updates the rows of the entries that can be withdrawn, and returns the events.
 pub(in crate::engine) fn draft(
     folder: &mut Folder,
-    paths: &BTreeSet<RelPath>,
+    paths: &BTreeMap<RelPath, Option<Dot>>,
     global: &GlobalState,
     cx: &mut Context<'_>,
 ) -> (Vec<Draft>, WithdrawalReport) {
     let mut report = WithdrawalReport::default();
     let (mut items, mut withdrawn) = (Vec::new(), BTreeSet::new());
     // In reverse order, a directory follows its contents.
-    for path in paths.iter().rev() {
+    for (path, earlier) in paths.iter().rev() {
         let store = cx.store();
         if !store.is_live(path) {
             continue;
@@ -100,14 +109,41 @@ pub(in crate::engine) fn draft(
             report.skipped.extend((!is_dir).then(|| (path.clone(), reason)));
         } else if !is_dir || is_emptied(path, &withdrawn, store) {
             let state = store.path_state(path).unwrap_or_default();
-            let base = global.base_of(path, row.as_ref(), state.heads_with(Some(&node)), &state, store);
-            items.push(Item::Del {
-                path: path.clone(),
-                base,
-                moved_to: None,
-            });
-            folder.record_installed(path, None, cx);
-            withdrawn.insert(path);
+            // A deletion that lost earlier must not count as concurrent; see `overtaken`.
+            let known = [state.heads_with(Some(&node)), state.heads_with(None)].concat();
+            let base = global.base_of(path, row.as_ref(), known, &state, store);
+            let is_conflict = has_other_content(&state, &node);
+            if let Some(dot) = earlier.filter(|_| !is_conflict) {
+                let Some(entry) = store.version(path, dot).and_then(|version| version.entry) else {
+                    report
+                        .skipped
+                        .insert(path.clone(), "its earlier version is unknown");
+                    continue;
+                };
+                // An empty fingerprint sets the row aside. With the file's own size and time, its newer content would pass for damage.
+                let row = Installed {
+                    entry: entry.clone(),
+                    fingerprint: Fingerprint::default(),
+                    dots: vec![dot],
+                    copy_of: None,
+                };
+                folder.record_installed(path, Some(row), cx);
+                items.push(Item::Put(Put {
+                    path: path.clone(),
+                    entry,
+                    base,
+                    flags: PutFlags::default(),
+                    moved_from: None,
+                }));
+            } else {
+                items.push(Item::Del {
+                    path: path.clone(),
+                    base,
+                    moved_to: None,
+                });
+                folder.record_installed(path, None, cx);
+                withdrawn.extend((!is_conflict).then_some(path));
+            }
             report.files += u64::from(!is_dir);
         }
     }
@@ -134,4 +170,45 @@ fn last_withdrawn(path: &RelPath, global: &GlobalState, store: Store<'_>) -> Opt
 fn is_emptied(dir: &RelPath, withdrawn: &BTreeSet<&RelPath>, store: Store<'_>) -> bool {
     let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
     std::iter::successors(next(None), |path| next(Some(path))).all(|path| withdrawn.contains(&path))
+}
+
+/// Returns this device's return to an earlier version if another device has changed the file concurrently. That change must win:
+/// it may have overwritten the last copy of the earlier version.
+pub(in crate::engine::folder) fn overtaken(
+    path: &RelPath,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Option<Dot> {
+    let state = store
+        .path_state(path)
+        .filter(|state| state.standing().count() > 1)?;
+    let own = state
+        .standing()
+        .find(|it| it.entry.is_some() && global.replica.is_own(it.dot.device) && store.is_withdrawal(it))?;
+    let is_overtaken = state
+        .heads
+        .iter()
+        .any(|it| it.node() != own.node() && !store.is_withdrawal(it));
+    is_overtaken.then_some(own.dot)
+}
+
+/// Returns the events that discard the [`overtaken`] versions.
+pub(in crate::engine) fn draft_overtaken(
+    folder: &mut Folder,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Vec<Draft> {
+    if folder.overtaken.is_empty() || check(&folder.state, global).is_err() {
+        return Vec::new();
+    }
+    let paths = std::mem::take(&mut folder.overtaken)
+        .into_iter()
+        .filter(|path| global.replica.may_write(path));
+    let items = paths.filter_map(|path| {
+        Some(Item::Discard {
+            drop: vec![overtaken(&path, global, store)?],
+            path,
+        })
+    });
+    Draft::split(items, Draft::default)
 }
