@@ -222,7 +222,7 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
         v1::PathCause::Fetching => (format!("downloading ({bytes})"), look),
         v1::PathCause::NoSource => (
             format!("not available on any connected device ({bytes})"),
-            "bring the author's device online; see: syncctl peers",
+            "its author may be offline or ignore it; see: syncctl peers",
         ),
         v1::PathCause::Queued => ("downloaded, waiting to be written".to_owned(), look),
         v1::PathCause::Installing => ("being written".to_owned(), look),
@@ -384,7 +384,7 @@ a b: not available on any connected device (1.5 KiB)
   policy    lock it before editing: syncctl lock 'a b'
   copy      a b (conflict 1)
   behind    0f0f0f0f
-  hint      bring the author's device online; see: syncctl peers
+  hint      its author may be offline or ignore it; see: syncctl peers
 "
         );
     }

@@ -126,6 +126,7 @@ impl Running {
         let rules = Arc::new(options.ignore.read()?);
         let served_rules = watch::Sender::new(rules.clone());
         let served = Served {
+            device: engine.device().short(),
             store: shared(&opened.store),
             rules: served_rules.subscribe(),
         };

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group};
 
 use super::Browser;
@@ -187,20 +187,58 @@ fn old_versions_of_an_ignored_file_are_sent_only_once_its_rule_is_removed() -> R
     group.settle()?;
     group[1].write("file", "second")?;
     group.settle()?;
-    group[0].ctl_ok(["ignore", "add", "file"])?;
+    group[0].write("file", "third")?;
+    group[1].write("received", "by ben")?;
+    group.settle()?;
+    group[0].ctl_ok(["ignore", "add", "file", "received"])?;
     group.devices[1].stop()?;
     let (anna, cara) = (&group[0], Device::started("cara")?);
     cara.ctl_ok(["join", &anna.invite()?])?;
     wait_for(&["not available on any"], || {
         Ok(cara.ctl(["why", "file"])?.stdout)
     })?;
+    until("the file that anna did not write", || {
+        Ok(cara.path("received").exists())
+    })?;
     let history = cara.ctl_json(["history", "file", "--json"])?;
-    let first = history["versions"][1]["id"].as_str().unwrap_or_default();
+    let first = history["versions"]
+        .as_array()
+        .and_then(|all| {
+            all.iter()
+                .find(|it| it["content"] == blake3::hash(b"first").to_hex().as_str())
+        })
+        .context("No first version")?["id"]
+        .as_str()
+        .unwrap_or_default();
     let restore = || cara.ctl(["restore", "file", "--version", first]);
     ensure!(restore()?.code != Some(0));
     anna.ctl_ok(["ignore", "remove", "file"])?;
     until("the file", || Ok(cara.path("file").exists()))?;
     until("the old version", || Ok(restore()?.code == Some(0)))?;
     ensure!(fs::read(cara.path("file"))? == b"first");
+    Ok(())
+}
+
+#[test]
+fn a_shared_repository_is_never_withdrawn_in_part() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.write("repo/.git/HEAD", "ref: refs/heads/main\n")?;
+    group.settle()?;
+    anna.ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
+    ben.ctl_ok(["pause"])?;
+    anna.write("repo/.git/annas", "one")?;
+    wait_for(&["annas"], || anna.ctl_ok(["log", "--all"]))?;
+    anna.ctl_ok(["ignore", "add", "/repo/"])?;
+    let output = anna.ctl(["ignore", "withdraw", "--yes"])?;
+    ensure!(output.stderr.contains("Nothing to withdraw"), "{output:?}");
+    ben.ctl_ok(["resume"])?;
+    ben.write("repo/.git/bens", "two")?;
+    wait_for(&["bens"], || anna.ctl_ok(["log", "--all"]))?;
+    let output = anna.ctl(["ignore", "withdraw", "repo", "--yes"])?;
+    ensure!(
+        output.stderr.contains("would break a git repository"),
+        "{output:?}"
+    );
     Ok(())
 }

@@ -111,7 +111,9 @@ pub(super) async fn run(
     };
     let listed = describe(&names(&files, |_| true), files.total);
     let question = if paths.is_empty() {
-        format!("Cancel the unsent changes to {listed}? {effect}")
+        format!(
+            "Cancel the unconfirmed changes to {listed}, also on devices that have received them? {effect}"
+        )
     } else {
         format!("Delete {listed} on all devices that sync them? {effect}")
     };

@@ -74,10 +74,10 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
     );
     let keep = html! {
         h2.group { "Unsent changes" }
-        p { "These were announced before you ignored them, so other devices may wait for them. No device has confirmed receiving them." }
+        p { "These were announced before you ignored them, so other devices may wait for them. No device has confirmed receiving them. Until you withdraw them, a rename or rule change on another device can still publish them." }
         ul.effects { (unsent) }
         (more)
-        p.hint { "After withdrawing, the other devices have what they last confirmed. To send the changes instead, remove the rule." }
+        p.hint { "A device that did receive one keeps it only as an old version. To send the changes instead, remove the rule." }
         input type="hidden" name="undelivered" value=(all.unsent);
         div.acts { button { "Withdraw unsent changes" } a.button.quiet href=(back) { "Later" } }
     };
@@ -99,7 +99,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
             div.acts { a.button.quiet href=(back) { "Back to settings" } }
         } @else {
             p {
-                strong { "This device keeps its ignored files, and does not send them." } " Members can still see their names in the log. "
+                strong { "This device keeps its ignored files, and does not send your changes to them." } " Members can still see their names in the log. "
                 a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
             }
         }

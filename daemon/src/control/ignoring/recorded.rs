@@ -110,7 +110,13 @@ impl RecordedFileService for Rpcs {
         let scope = request.into_inner().scope.unwrap_or_default();
         let found = self.withdrawable(&scope).await?;
         let mut paths = BTreeMap::new();
-        for entry in found.values() {
+        for (path, entry) in &found {
+            if entry.lacks_commits && !entry.files.is_empty() {
+                return Err(Status::failed_precondition(format!(
+                    "Withdrawing {} would break a git repository that another device has changed; ignore it there too",
+                    escape(path.as_bytes())
+                )));
+            }
             paths.extend(
                 entry
                     .files

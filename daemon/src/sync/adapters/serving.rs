@@ -1,11 +1,12 @@
 //! The contents that a folder sends to other members.
 //!
-//! **No file, snapshot or old version of an ignored path is sent**, even if the ledger recorded it before the rule.
+//! **At an ignored path, nothing that this device wrote and no old version is sent**, even if the ledger recorded it before the
+//! rule. A file that came from another member is no secret, and this may be its last copy.
 
 use std::sync::Arc;
 
 use p2p_sync_core::content::Manifest;
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
@@ -20,6 +21,7 @@ use crate::transfer::ContentIndex;
 /// The provider's view of the store.
 #[derive(Debug)]
 pub(crate) struct Served {
+    pub(crate) device: ShortId,
     pub(crate) store: Arc<SharedStore>,
     pub(crate) rules: watch::Receiver<Arc<Rules>>,
 }
@@ -30,7 +32,8 @@ impl Served {
     }
 
     fn allows_row(&self, (path, row): &(RelPath, Installed)) -> bool {
-        self.allows(row.copy_of.as_ref().filter(|_| path.is_own()).unwrap_or(path))
+        row.dots.iter().any(|dot| dot.device != self.device)
+            || self.allows(row.copy_of.as_ref().filter(|_| path.is_own()).unwrap_or(path))
     }
 
     fn filter(

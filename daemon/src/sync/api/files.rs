@@ -116,4 +116,6 @@ pub(crate) struct IgnoredEntry {
     pub(crate) missing: u64,
     /// Whether it contains a git repository that another member has.
     pub(crate) has_shared_repository: bool,
+    /// Whether the group has files in a `.git` directory there that this device never synced.
+    pub(crate) lacks_commits: bool,
 }

@@ -60,6 +60,7 @@ impl History {
             // A withdrawn file has no row when another member restores it.
             let was_deleted = || view.versions_of(path).iter().any(|it| it.entry.is_none());
             if view.installed(path).is_none() && !(was_deleted() && exists()) {
+                entry.lacks_commits |= path.components().any(|name| name == b".git");
                 return;
             }
             if !scope.include_missing && !exists() {
