@@ -136,8 +136,10 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         recorded::FORGET => (SETTINGS, recorded::forget(site).await),
         withdrawal::PATH => {
             let done = withdrawal::submit(site, form).await;
-            let is_finished =
-                done.is_ok() && withdrawal::list(site).await.is_ok_and(|it| it.undelivered == 0);
+            let is_finished = done.is_ok()
+                && withdrawal::list(site, false)
+                    .await
+                    .is_ok_and(|it| it.undelivered == 0);
             (if is_finished { SETTINGS } else { withdrawal::PATH }, done)
         }
         "/limits" => (SETTINGS, limits::save(site, form).await),

@@ -38,9 +38,9 @@ fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses()
     group[0].ctl_ok(["pause"])?;
     group.devices[0].restart()?;
     let browser = Browser::open(&group[0])?;
-    browser.wait_for(WITHDRAW, "<li>secret.txt</li>")?;
-    let page = browser.answer(WITHDRAW, "undelivered=2")?;
-    ensure!(page.contains("Withdrew 2 files. This device"), "{page}");
+    browser.wait_for(WITHDRAW, r#"value="secret.txt" checked"#)?;
+    let page = browser.answer(WITHDRAW, "unsent=1&entry=secret.txt&entry=Private")?;
+    ensure!(page.contains("Withdrew 2 files. No file"), "{page}");
     group[0].ctl_ok(["resume"])?;
     group[0].write(".p2psyncignore", "")?;
     wait_for(&["Private", "secret.txt"], || {
@@ -98,7 +98,7 @@ fn delivered_files_must_be_named_and_a_last_copy_needs_a_flag() -> Result<()> {
     browser.wait_for(WITHDRAW, "a%26b%2520.key")?;
     for (fields, answer) in [
         ("entry=", "Select the files"),
-        ("undelivered=1", "has changed"),
+        ("unsent=1&entry=a%2526b%252520.key", "has changed"),
         ("entry=a%2526b%252520.key", "Withdrew 1 file"),
     ] {
         let page = browser.answer(WITHDRAW, fields)?;
@@ -240,5 +240,30 @@ fn a_shared_repository_is_never_withdrawn_in_part() -> Result<()> {
         output.stderr.contains("would break a git repository"),
         "{output:?}"
     );
+    Ok(())
+}
+
+#[test]
+fn the_form_preselects_nothing_that_may_have_arrived_and_lists_deleted_files() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group.devices[1].stop()?;
+    group[0].write("gone", "one")?;
+    wait_for(&["gone"], || group[0].ctl_ok(["log", "--all"]))?;
+    group[0].ctl_ok(["ignore", "add", "gone"])?;
+    fs::remove_file(group[0].path("gone"))?;
+    group.devices[1].start()?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.write("report", "two")?;
+    until("the report", || Ok(ben.path("report").exists()))?;
+    anna.ctl_ok(["ignore", "add", "report"])?;
+    let browser = Browser::open(anna)?;
+    let page = browser.wait_for(WITHDRAW, "may already have")?;
+    ensure!(
+        page.contains("no longer on this device") && !page.contains(" checked"),
+        "{page}"
+    );
+    browser.send(WITHDRAW, "unsent=1&entry=gone")?;
+    catch_up(anna, ben, "marker")?;
+    ensure!(ben.path("report").exists());
     Ok(())
 }

@@ -90,7 +90,7 @@ pub(super) async fn run(
     if files.total == 0 || !files.unmatched.is_empty() {
         let hint = if paths.is_empty() {
             warn(session).await;
-            "name the files that another device already has: syncctl ignore withdraw PATH"
+            "name the files that another device has, or that are gone here: syncctl ignore withdraw [--missing] PATH"
         } else if files.missing > 0 {
             "to include files that you have deleted here, add --missing"
         } else {

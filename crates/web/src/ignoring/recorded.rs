@@ -49,7 +49,12 @@ pub(crate) async fn watch(
             .filter(|it| !before.paths.contains(it))
             .collect();
         let count = after.total.saturating_sub(before.total).max(new.len() as u64);
-        if count > 0 && (after.can_reset || withdrawal::list(site).await.is_ok_and(|it| it.undelivered > 0)) {
+        if count > 0
+            && (after.can_reset
+                || withdrawal::list(site, false)
+                    .await
+                    .is_ok_and(|it| it.undelivered > 0))
+        {
             *back = visitor.at(if after.can_reset { FORGET } else { withdrawal::PATH });
             let effect = if after.can_reset {
                 "hides their names from future members"

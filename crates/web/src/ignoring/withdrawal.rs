@@ -20,12 +20,12 @@ fn whole_folder(only_unsent: bool) -> v1::WithdrawalScope {
     v1::WithdrawalScope {
         paths: vec![Vec::new()],
         only_unsent,
-        include_missing: false,
+        include_missing: only_unsent,
     }
 }
 
-pub(crate) async fn list(site: &Site) -> Result<Files, Status> {
-    let scope = Some(whole_folder(false));
+pub(crate) async fn list(site: &Site, only_unsent: bool) -> Result<Files, Status> {
+    let scope = Some(whole_folder(only_unsent));
     let listed = site
         .rpcs
         .preview_withdrawal(Request::new(v1::PreviewWithdrawalRequest { scope }));
@@ -37,7 +37,7 @@ pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
     if !crate::files::may_write(site) || site.rpcs.last_status().peers.is_none_or(|peers| peers.total == 0) {
         return Markup::default();
     }
-    let subject = match tokio::time::timeout(PAGE_SEARCH, list(site)).await {
+    let subject = match tokio::time::timeout(PAGE_SEARCH, list(site, false)).await {
         Ok(Ok(Files { total: 0, .. }) | Err(_)) => return Markup::default(),
         Ok(Ok(files)) => counted(files.total, "ignored file is", "ignored files are"),
         Err(_) => "Some ignored files may be".to_owned(),
@@ -45,85 +45,84 @@ pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
     html! { p { (subject) " still shared from before the rule. " a href=(visitor.at(PATH)) { "Withdraw\u{2026}" } } }
 }
 
-/// Lists the entries of which `count` counts any files.
-fn rows(
-    all: &Files,
+/// Lists the entries of which `count` counts any files. `total` includes those that `files` does not name.
+fn checkboxes(
+    files: &Files,
     total: u64,
     count: fn(&v1::WithdrawalEntry) -> u64,
-    row: impl Fn(&[u8], Markup) -> Markup,
-) -> [Markup; 2] {
-    let more = total.saturating_sub(all.entries.iter().map(count).sum());
-    let rows = html! {
-        @for entry in all.entries.iter().filter(|it| count(it) > 0) {
-            (row(&entry.path, html! { (escape(&entry.path)) @if entry.files > 1 { " (" (counted(count(entry), "file", "files")) ")" } }))
+    are_checked: bool,
+) -> Markup {
+    let more = total.saturating_sub(files.entries.iter().map(count).sum());
+    html! {
+        @for entry in files.entries.iter().filter(|it| count(it) > 0) {
+            label.check {
+                input type="checkbox" name="entry" value=(encoded(&entry.path)) checked[are_checked && entry.missing == 0];
+                span {
+                    (escape(&entry.path)) @if entry.files > 1 { " (" (counted(entry.files, "file", "files")) ")" }
+                    @if entry.missing > 0 { span.hint { (counted(entry.missing, "file is", "files are")) " no longer on this device." } }
+                }
+            }
         }
-    };
-    [
-        rows,
-        html! { @if more > 0 { p.faint { "and " (counted(more, "more file", "more files")) } } },
-    ]
+        @if more > 0 { p.faint { "and " (counted(more, "more file", "more files")) ", listed once these are withdrawn" } }
+    }
 }
 
 pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let (all, back) = (list(site).await?, visitor.at(SETTINGS));
-    let [unsent, more] = rows(
-        &all,
-        all.unsent,
-        |it| it.unsent,
-        |_, name| html! { li { (name) } },
-    );
+    let (unsent, all) = (list(site, true).await?, list(site, false).await?);
+    let back = visitor.at(SETTINGS);
     let keep = html! {
-        h2.group { "Unsent changes" }
-        p { "These were announced before you ignored them, so other devices may wait for them. No device has confirmed receiving them. Until you withdraw them, a rename or rule change on another device can still publish them." }
-        ul.effects { (unsent) }
-        (more)
-        p.hint { "A device that did receive one keeps it only as an old version. To send the changes instead, remove the rule." }
-        input type="hidden" name="undelivered" value=(all.unsent);
-        div.acts { button { "Withdraw unsent changes" } a.button.quiet href=(back) { "Later" } }
+        h2.group { "Unconfirmed changes" }
+        p {
+            "These were announced before you ignored them, so other devices may wait for them. "
+            "Until you withdraw them, a rename or rule change on another device can still publish them."
+        }
+        @if unsent.may_have_arrived {
+            p { strong { "Another device may already have some of these." } " Withdrawing moves them to its old versions, where it can still read them." }
+        }
+        (checkboxes(&unsent, unsent.total, |it| it.files, !unsent.may_have_arrived))
+        p.hint { "The other devices return to what they last confirmed. To send the changes instead, remove the rule." }
+        input type="hidden" name="unsent" value="1";
+        div.acts { button { "Withdraw changes" } a.button.quiet href=(back) { "Later" } }
     };
-    let checkbox = |path: &[u8], name| html! { label.check { input type="checkbox" name="entry" value=(encoded(path)); (name) } };
-    let [shared, more] = rows(&all, all.total - all.unsent, |it| it.files - it.unsent, checkbox);
+    let shared = checkboxes(&all, all.total - all.unsent, |it| it.files - it.unsent, false);
     let delete = html! {
         h2.group { "Already shared" }
         p { "The other devices move the selected files to their old versions, whoever wrote them, unless they ignore them too." }
         (shared)
-        (more)
         @if all.undelivered > all.unsent {
             p.hint { "Some have unsent changes that cannot be withdrawn separately, as in a git repository. Other devices wait for them until you select these here, or they ignore them too." }
         }
         (ui::confirm("Delete on other devices", &back))
     };
     let content = html! {
-        @if all.total == 0 {
+        @if all.total + unsent.total == 0 {
             p { "This device has no ignored file that is still shared." }
             div.acts { a.button.quiet href=(back) { "Back to settings" } }
         } @else {
             p {
-                strong { "This device keeps its ignored files, and does not send your changes to them." } " Members can still see their names in the log. "
+                strong { "This device keeps its ignored files, and does not send your changes to them." } " Members can still see their names in Log and Deleted. "
                 a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
             }
         }
-        @if all.unsent > 0 { (visitor.form(PATH, &keep)) }
+        @if unsent.total > 0 { (visitor.form(PATH, &keep)) }
         @if all.total > all.unsent { (visitor.form(PATH, &delete)) }
     };
     Ok(ui::dialog(TITLE, None, &content))
 }
 
-/// Fails unless all the files that the form showed were withdrawn.
+/// Fails if a selected file stays shared.
 pub(crate) async fn submit(site: &Site, form: &Query) -> Result<String, Status> {
-    let undelivered = u64::from(form.number("undelivered"));
-    let mut scope = whole_folder(undelivered > 0);
-    if undelivered == 0 {
-        // The values are percent-encoded, because a name need not be UTF-8.
-        let decode = |value: &[u8]| Some(Query::parse(&[b"path=", value].concat()).get("path")?.to_vec());
-        scope.paths = form
-            .all("entry")
-            .filter_map(decode)
-            .filter(|path| !path.is_empty())
-            .collect();
-        if scope.paths.is_empty() {
-            return Err(Status::invalid_argument("Select the files to withdraw."));
-        }
+    let mut scope = whole_folder(form.number("unsent") == 1);
+    // The values are percent-encoded, because a name need not be UTF-8.
+    let decode = |value: &[u8]| Some(Query::parse(&[b"path=", value].concat()).get("path")?.to_vec());
+    scope.paths = form
+        .all("entry")
+        .filter_map(decode)
+        .filter(|path| !path.is_empty())
+        .collect();
+    let selected = scope.paths.len() as u64;
+    if selected == 0 {
+        return Err(Status::invalid_argument("Select the files to withdraw."));
     }
     let request = Request::new(v1::WithdrawFilesRequest { scope: Some(scope) });
     let done = site.rpcs.withdraw_files(request).await?.into_inner();
@@ -131,10 +130,10 @@ pub(crate) async fn submit(site: &Site, form: &Query) -> Result<String, Status> 
     if done.skipped > 0 {
         return Err(Status::aborted(format!("{text} {}", done.reasons.join(" "))));
     }
-    if done.withdrawn < undelivered {
+    if done.withdrawn < selected {
         return Err(Status::aborted(format!(
             "{text} The list has changed meanwhile; check what is still shared."
         )));
     }
-    Ok(format!("{text} This device keeps its copies."))
+    Ok(format!("{text} No file on this device has changed."))
 }

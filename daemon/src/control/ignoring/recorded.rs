@@ -33,7 +33,6 @@ impl Rpcs {
             for entry in found.values_mut() {
                 entry.files = entry.unsent.keys().cloned().collect();
                 entry.dirs = std::mem::take(&mut entry.unsent_dirs);
-                entry.missing = 0;
             }
         }
         Ok(found)
@@ -58,6 +57,7 @@ fn preview(found: &Withdrawable) -> v1::PreviewWithdrawalResponse {
                 files,
                 unsent,
                 undelivered,
+                missing: entry.missing,
             });
         }
     }
@@ -99,6 +99,11 @@ impl RecordedFileService for Rpcs {
             .filter(|path| !is_matched(path));
         Ok(Response::new(v1::PreviewWithdrawalResponse {
             unmatched: unmatched.map(|path| path.as_bytes().to_vec()).collect(),
+            may_have_arrived: self
+                .health_report()
+                .devices
+                .values()
+                .any(|it| it.reported.is_some()),
             ..preview(&found)
         }))
     }
@@ -137,7 +142,11 @@ impl RecordedFileService for Rpcs {
             .skipped
             .iter()
             .map(|(path, reason)| format!("{} stays shared: {reason}.", escape(path.as_bytes())));
-        let missing: u64 = found.values().map(|entry| entry.missing).sum();
+        let missing = if scope.include_missing || scope.only_unsent {
+            0
+        } else {
+            found.values().map(|entry| entry.missing).sum()
+        };
         let mut reasons: Vec<_> = skipped.take(MAX_REASONS).collect();
         reasons.extend((missing > 0).then(|| {
             format!(

@@ -112,7 +112,7 @@ pub(crate) struct IgnoredEntry {
     /// Those whose changes can be cancelled, each with the version to return to.
     pub(crate) unsent: BTreeMap<RelPath, Option<Dot>>,
     pub(crate) unsent_dirs: Vec<RelPath>,
-    /// The number of files that were left out because they are no longer here.
+    /// The number of files that are no longer here.
     pub(crate) missing: u64,
     /// Whether it contains a git repository that another member has.
     pub(crate) has_shared_repository: bool,

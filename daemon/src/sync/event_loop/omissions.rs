@@ -51,7 +51,7 @@ impl EventLoop {
             .load(Ordering::Relaxed);
         (files > 0).then(|| Warning {
 code: "IGNORED_BUT_QUEUED",
-message: format!("Other devices still expect {}, which this device does not send. To stop them waiting: syncctl ignore withdraw", counted(files, "ignored file", "ignored files")),
+message: format!("Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw", counted(files, "ignored file", "ignored files")),
 })
     }
 
@@ -65,7 +65,7 @@ message: format!("Other devices still expect {}, which this device does not send
             rules: self.rules.clone()?,
             paths: None,
             members: report,
-            include_missing: false,
+            include_missing: true,
         })
     }
 

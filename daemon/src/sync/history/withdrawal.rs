@@ -63,9 +63,13 @@ impl History {
                 entry.lacks_commits |= path.components().any(|name| name == b".git");
                 return;
             }
-            if !scope.include_missing && !exists() {
+            if !exists() {
                 entry.missing += u64::from(!is_dir);
-            } else if is_dir {
+                if !scope.include_missing {
+                    return;
+                }
+            }
+            if is_dir {
                 entry.dirs.push(path.clone());
                 entry.unsent_dirs.extend((!is_known()).then(|| path.clone()));
             } else {
