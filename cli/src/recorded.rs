@@ -43,7 +43,7 @@ pub(crate) async fn warn(session: &mut Session<'_>) {
     {
         let remedy = files.can_reset.then(|| remedy(session, "forget"));
         session.warn(&format!(
-            "a device that joins sees the name of {} and waits for the contents, because the rule came after the scan{}",
+            "a device that joins sees the name of {}, because the rule came after the scan{}",
             describe(&files.paths, files.total),
             remedy.unwrap_or_default()
         ));

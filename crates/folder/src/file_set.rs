@@ -19,7 +19,7 @@ use p2p_sync_platform::fs::FileType;
 
 use self::database::{SHARED_BYTES, unfinished_write};
 use self::locks::Lock;
-pub use self::snapshots::{find_snapshot, remove_snapshot};
+pub use self::snapshots::{find_snapshot, list_snapshots};
 use crate::vfs::{Handle, Root};
 
 pub(crate) const IN_TRANSACTION: &str =

@@ -129,6 +129,7 @@ impl Running {
             device: engine.device().short(),
             store: shared(&opened.store),
             rules: served_rules.subscribe(),
+            older: std::sync::Mutex::default(),
         };
         let provider = Provider::new(&options.folder, Arc::new(served), on_stale, stats.clone())?
             .with_in_use(opened.in_use.clone())

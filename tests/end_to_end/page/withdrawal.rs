@@ -25,11 +25,12 @@ fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses()
     group[0].write("shared.txt", "one")?;
     group.settle()?;
     group[0].ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
-    group.devices[1].stop()?;
+    group[1].ctl_ok(["pause"])?;
     for file in ["secret.txt", "Private/diary"] {
         group[0].write(file, file)?;
     }
     wait_for(&["secret.txt", "diary"], || group[0].ctl_ok(["log", "--all"]))?;
+    group.devices[1].stop()?;
     let output = group[0].ctl(["ignore", "add", "--group", "*.txt", "/Private/"])?;
     ensure!(
         output.stderr.contains("2 ignored files (Private, secret.txt)"),
@@ -49,6 +50,7 @@ fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses()
 
     group.devices[1].start()?;
     let (anna, ben) = (&group[0], &group[1]);
+    ben.ctl_ok(["resume"])?;
     catch_up(anna, ben, "marker")?;
     let output = ben.ctl(["restore", "secret.txt"])?;
     ensure!(output.code != Some(0), "{output:?}");
@@ -125,14 +127,14 @@ fn delivered_files_must_be_named_and_a_last_copy_needs_a_flag() -> Result<()> {
 
 #[test]
 fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> Result<()> {
-    let mut group = Group::of(2)?;
+    let group = Group::of(2)?;
     for file in ["edited", "old-name", "project/one"] {
         group[0].write(file, file)?;
     }
     group.settle()?;
     group[0].ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
-    group.devices[1].stop()?;
-    let anna = &group[0];
+    let (anna, ben) = (&group[0], &group[1]);
+    ben.ctl_ok(["pause"])?;
     let has_versions = |file, count| {
         until("the version", || {
             let history = anna.ctl_json(["history", file, "--json"]).unwrap_or_default();
@@ -158,8 +160,7 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
     anna.ctl_ok(["ignore", "add", "edited", "renamed", "project", "open.db*"])?;
     wait_for(&["ignore withdraw"], || anna.ctl_ok(["status"]))?;
 
-    group.devices[1].start()?;
-    let (anna, ben) = (&group[0], &group[1]);
+    ben.ctl_ok(["resume"])?;
     for file in ["edited", "project/two", "open.db"] {
         wait_for(&["not available on any"], || Ok(ben.ctl(["why", file])?.stdout))?;
     }
@@ -245,13 +246,13 @@ fn a_shared_repository_is_never_withdrawn_in_part() -> Result<()> {
 
 #[test]
 fn the_form_preselects_nothing_that_may_have_arrived_and_lists_deleted_files() -> Result<()> {
-    let mut group = Group::of(2)?;
-    group.devices[1].stop()?;
+    let group = Group::of(2)?;
+    group[1].ctl_ok(["pause"])?;
     group[0].write("gone", "one")?;
     wait_for(&["gone"], || group[0].ctl_ok(["log", "--all"]))?;
     group[0].ctl_ok(["ignore", "add", "gone"])?;
     fs::remove_file(group[0].path("gone"))?;
-    group.devices[1].start()?;
+    group[1].ctl_ok(["resume"])?;
     let (anna, ben) = (&group[0], &group[1]);
     anna.write("report", "two")?;
     until("the report", || Ok(ben.path("report").exists()))?;
@@ -265,5 +266,51 @@ fn the_form_preselects_nothing_that_may_have_arrived_and_lists_deleted_files() -
     browser.send(WITHDRAW, "unsent=1&entry=gone")?;
     catch_up(anna, ben, "marker")?;
     ensure!(ben.path("report").exists());
+    Ok(())
+}
+
+#[test]
+fn a_file_that_is_ignored_while_the_others_are_off_needs_no_further_step() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group.settle()?;
+    group.devices[1].stop()?;
+    group.devices[0].restart()?;
+    let anna = &group[0];
+    anna.write("Private/diary", "secret")?;
+    anna.write("public", "public")?;
+    let database = rusqlite::Connection::open(anna.path("open.db"))?;
+    database.execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
+    wait_for(&["diary", "open.db", "public"], || anna.ctl_ok(["log", "--all"]))?;
+    let output = anna.ctl(["ignore", "add", "/Private/", "open.db*"])?;
+    ensure!(
+        output.code == Some(0) && !output.stderr.contains("withdraw"),
+        "{output:?}"
+    );
+    let page = Browser::open(anna)?.wait_for("/devices", "public")?;
+    ensure!(!page.contains("diary"), "{page}");
+
+    group.devices[1].start()?;
+    let (anna, ben) = (&group[0], &group[1]);
+    catch_up(anna, ben, "marker")?;
+    ensure!(!ben.path("Private").exists() && !Browser::open(ben)?.get("/deleted")?.contains("diary"));
+    ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
+    anna.ctl_ok(["ignore", "remove", "/Private/"])?;
+    until("the file", || Ok(ben.path("Private/diary").exists()))
+}
+
+#[test]
+fn the_first_member_waits_for_no_ignored_file_and_keeps_its_own_copies() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    for file in ["d/only", "d/other", "d/same"] {
+        anna.write(file, file)?;
+    }
+    ben.write("d/other", "by ben")?;
+    ben.write("d/same", "d/same")?;
+    wait_for(&["d/only", "d/other", "d/same"], || anna.ctl_ok(["log", "--all"]))?;
+    anna.ctl_ok(["ignore", "add", "/d/"])?;
+    ben.ctl_ok(["join", &anna.invite()?])?;
+    catch_up(&anna, &ben, "marker")?;
+    ensure!(!ben.path("d/only").exists() && ben.path("d/same").exists());
+    ensure!(fs::read(ben.path("d/other"))? == b"by ben");
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! A withdrawal changes no local file, deletes only what this device recorded, and lasts until its user shares the file again.
 
-use p2p_sync_core::engine::{CommandId, StateView as _, WithdrawalReport};
+use p2p_sync_core::engine::{Command, CommandId, Input, StateView as _, WithdrawalReport};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_sim::device;
 
@@ -9,6 +9,22 @@ use super::{CHOOSY, PLAIN, Rig, both_ways, path};
 impl Rig {
     fn withdraw(&mut self, names: &[&str]) -> WithdrawalReport {
         self.withdraw_to(names, None)
+    }
+
+    /// Writes files whose events reach the other device, but whose contents do not.
+    fn announce_and_part(&mut self, files: &[(&str, &str)]) {
+        let pause = |paused| Input::Command {
+            id: CommandId(1 << 42),
+            command: Command::SetPaused { paused },
+        };
+        self.world.tell(PLAIN, pause(true)).unwrap();
+        for (name, text) in files {
+            self.write(CHOOSY, name, text);
+        }
+        self.rest();
+        self.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
+        self.rest();
+        self.world.tell(PLAIN, pause(false)).unwrap();
     }
 
     fn withdraw_to(&mut self, names: &[&str], earlier: Option<Dot>) -> WithdrawalReport {
@@ -23,9 +39,7 @@ impl Rig {
 #[test]
 fn a_device_that_was_away_gets_nothing_and_needs_nothing() {
     both_ways(|rig| {
-        rig.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
-        rig.write(CHOOSY, "d/e/x", "one");
-        rig.write(CHOOSY, "d/y", "two");
+        rig.announce_and_part(&[("d/e/x", "one"), ("d/y", "two")]);
         rig.rest();
         rig.ignore(&["d"]);
         rig.write(CHOOSY, "d/y", "edited");
@@ -134,8 +148,7 @@ fn a_withdrawn_edit_stays_here_and_is_shared_when_the_rule_is_removed() {
             rig.write(PLAIN, "x", "one");
             rig.rest_in_sync();
             let earlier = rig.world.devices[CHOOSY].store.durable().versions_of(&path("x"))[0].dot;
-            rig.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
-            rig.write(CHOOSY, "x", "two");
+            rig.announce_and_part(&[("x", "two")]);
             rig.rest();
             rig.ignore(&["x"]);
             rig.rest();

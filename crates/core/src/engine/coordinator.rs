@@ -247,6 +247,7 @@ impl Parts {
 
     /// Publishes and schedules everything that the last input made possible.
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
+        self.settle_unsent(cx);
         if self.folder.end_timed_pause(cx) {
             self.peers.announce_again();
         }

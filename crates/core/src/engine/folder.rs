@@ -34,6 +34,7 @@ mod scans;
 pub(super) mod scrub;
 pub(super) mod selection;
 pub(super) mod unpublished;
+mod unsent;
 mod vanished;
 pub(super) mod work;
 
@@ -52,6 +53,7 @@ use self::run_state::RunState;
 use self::scrub::Scrub;
 use self::selection::Selection;
 use self::unpublished::Unpublished;
+use self::unsent::Unsent;
 use self::vanished::Vanished;
 use self::work::Work;
 use crate::engine::io::{EngineConfig, Recovered, ScanNo};
@@ -63,6 +65,7 @@ use crate::rel_path::RelPath;
 pub(super) struct Folder {
     pub(super) state: RunState,
     pub(super) unpublished: Unpublished,
+    pub(super) unsent: Unsent,
     pub(super) pace: Pace,
     pub(super) renames: Renames,
     pub(super) followers: Followers,
@@ -102,6 +105,7 @@ impl Folder {
         Self {
             state: RunState::recover(settings),
             unpublished: Unpublished::recover(config.delete_guard, settings),
+            unsent: Unsent::recover(settings),
             pace: Pace::default(),
             renames: Renames::recover(settings),
             followers: Followers::default(),

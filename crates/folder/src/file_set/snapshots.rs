@@ -45,15 +45,17 @@ pub fn find_snapshot(sibling: &Path, content: &ContentHash) -> Option<RelPath> {
     RelPath::parse(format!("{}/{DIR}/{name}", String::from_utf8_lossy(OWN_DIR))).ok()
 }
 
-/// Removes the snapshot with a content, if there is one. `sibling` is any directory in `.p2p-sync`.
-///
-/// # Errors
-/// If it cannot be removed.
-pub fn remove_snapshot(sibling: &Path, content: &ContentHash) -> io::Result<()> {
-    match std::fs::remove_file(sibling.with_file_name(DIR).join(content.to_hex())) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
+/// Returns the contents of all snapshots. `sibling` is any directory in `.p2p-sync`.
+#[must_use]
+#[doc(hidden)] // Internal.
+pub fn list_snapshots(sibling: &Path) -> BTreeSet<ContentHash> {
+    let entries = std::fs::read_dir(sibling.with_file_name(DIR))
+        .into_iter()
+        .flatten()
+        .flatten();
+    entries
+        .filter_map(|entry| ContentHash::from_hex(entry.file_name().to_str()?).ok())
+        .collect()
 }
 
 /// Opens the snapshot with a content, if there is one.

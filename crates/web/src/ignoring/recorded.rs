@@ -87,7 +87,7 @@ async fn at_risk(site: &Site) -> Result<Option<Recorded>, Status> {
 
 fn risk(files: &Recorded) -> String {
     format!(
-        "A device that joins would see the name of {} and wait for the contents, because the rule came after the scan.",
+        "A device that joins would see the name of {}, because the rule came after the scan.",
         counted(files.total, "ignored file", "ignored files")
     )
 }

@@ -134,9 +134,7 @@ impl RecordedFileService for Rpcs {
             }
         }
         let report = self
-            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths.clone(), reply)))
-            .await?;
-        self.read_files(|reply| FilesCommand::RemoveSnapshots(paths.into_keys().collect(), reply))
+            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths, reply)))
             .await?;
         let skipped = report
             .skipped

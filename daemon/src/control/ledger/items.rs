@@ -47,6 +47,7 @@ const TAG_PURGE: u64 = 29;
 const TAG_PURGE_DONE: u64 = 30;
 const TAG_CIRCUMSTANCES: u64 = 33;
 const TAG_WITHDRAWAL: u64 = 35;
+const TAG_CANCELLATION: u64 = 36;
 
 /// Returns the items to show, and how many there would be without a limit.
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
@@ -123,6 +124,7 @@ fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
             .purged_path()
             .map(|path| format!("ordered a purge of {path}")),
         TAG_WITHDRAWAL => Some("withdrew ignored files".to_owned()),
+        TAG_CANCELLATION => Some("ignored files before they were sent".to_owned()),
         TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
         TAG_RESTORE => event.restore().map(|restore| {
             let device = history::author(restore.device.short(), names)

@@ -3,14 +3,15 @@
 //! **At an ignored path, nothing that this device wrote and no old version is sent**, even if the ledger recorded it before the
 //! rule. A file that came from another member is no secret, and this may be its last copy.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
-use p2p_sync_folder::file_set::find_snapshot;
+use p2p_sync_folder::file_set::{find_snapshot, list_snapshots};
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
@@ -24,6 +25,14 @@ pub(crate) struct Served {
     pub(crate) device: ShortId,
     pub(crate) store: Arc<SharedStore>,
     pub(crate) rules: watch::Receiver<Arc<Rules>>,
+    pub(crate) older: Mutex<OlderSnapshots>,
+}
+
+/// The snapshots that may have been taken before the rules changed, and so may be of a database that is ignored now.
+#[derive(Debug, Default)]
+pub(crate) struct OlderSnapshots {
+    rules: Option<Arc<Rules>>,
+    contents: BTreeSet<ContentHash>,
 }
 
 impl Served {
@@ -34,6 +43,20 @@ impl Served {
     fn allows_row(&self, (path, row): &(RelPath, Installed)) -> bool {
         row.dots.iter().any(|dot| dot.device != self.device)
             || self.allows(row.copy_of.as_ref().filter(|_| path.is_own()).unwrap_or(path))
+    }
+
+    fn allows_snapshot(&self, content: &ContentHash) -> bool {
+        if !self.store.files(content).is_empty() {
+            return !self.files(content).is_empty();
+        }
+        // The previous snapshot of a busy database has no row, and neither has that of a withdrawn one.
+        let rules = Arc::clone(&self.rules.borrow());
+        let mut older = self.older.lock().unwrap_or_else(PoisonError::into_inner);
+        if !older.rules.as_ref().is_some_and(|it| Arc::ptr_eq(it, &rules)) {
+            older.contents = list_snapshots(self.store.old_versions.path());
+            older.rules = Some(rules);
+        }
+        !older.contents.contains(content)
     }
 
     fn filter(
@@ -70,9 +93,7 @@ impl ContentIndex for Served {
     fn kept(&self, content: &ContentHash) -> Vec<RelPath> {
         let versions = &self.store.old_versions;
         let mut places = versions.with_content_if(content, MAX_PLACES, |path| self.allows(path));
-        // The previous snapshot of a busy database has no row.
-        let is_shared = || self.store.files(content).is_empty() || !self.files(content).is_empty();
-        places.extend(find_snapshot(versions.path(), content).filter(|_| is_shared()));
+        places.extend(find_snapshot(versions.path(), content).filter(|_| self.allows_snapshot(content)));
         places
     }
 

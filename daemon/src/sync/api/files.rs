@@ -52,8 +52,7 @@ pub(crate) enum FilesCommand {
     },
     /// List the ignored entries that are still shared.
     Withdrawable(WithdrawalScope, ReplyTo<Withdrawable>),
-    /// Remove the database snapshots of these paths whose contents are no longer shared.
-    RemoveSnapshots(Vec<RelPath>, ReplyTo<()>),
+
     /// Count the changes that the members of a report have not confirmed.
     Backlogs(Arc<Report>, BacklogQuery, ReplyTo<Backlogs>),
     /// Count the synced files on this device, and their bytes.

@@ -35,7 +35,7 @@ impl EventLoop {
         (files > 0 && self.engine.can_reset_ledger()).then(|| Warning {
             code: "IGNORED_BUT_RECORDED",
             message: format!(
-                "A device that joins would see the name of {} and wait for the contents, because the rule came after the scan. To prevent that: syncctl ignore forget",
+                "A device that joins would see the name of {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
                 counted(files, "ignored file", "ignored files")
             ),
         })
@@ -50,9 +50,12 @@ impl EventLoop {
             .undelivered
             .load(Ordering::Relaxed);
         (files > 0).then(|| Warning {
-code: "IGNORED_BUT_QUEUED",
-message: format!("Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw", counted(files, "ignored file", "ignored files")),
-})
+            code: "IGNORED_BUT_QUEUED",
+            message: format!(
+                "Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw",
+                counted(files, "ignored file", "ignored files")
+            ),
+        })
     }
 
     /// Returns `None` if nothing can be undelivered.

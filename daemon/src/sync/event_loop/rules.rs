@@ -79,7 +79,11 @@ impl EventLoop {
                 }
                 // The caller reads the problems of its patterns from the status.
                 self.publish_status();
-                let _ = reply.send(Ok(()));
+                // It also reads from the store which files are still shared.
+                self.report_when_durable(reply, |engine, id, now, view| {
+                    engine.reply_when_durable(id, now, view);
+                    Ok(())
+                })?;
             }
             RulesCommand::CheckWritable(path, reply) => {
                 let is_barred = self.engine.status().role.is_some() && !self.engine.may_write(&path);

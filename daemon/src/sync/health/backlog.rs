@@ -1,7 +1,11 @@
 //! Compares the current version of each path with the events that members have confirmed.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::fold::Version;
-use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::ids::{DeviceId, Dot};
 use p2p_sync_daemon_api::backlog::{Backlog, BacklogQuery, Backlogs};
 
 use super::presence::has_confirmed;
@@ -29,9 +33,21 @@ impl Report {
         if members.is_empty() {
             return all;
         }
+        let cancellations = RefCell::new(BTreeMap::new());
+        // A cancellation leaves the members' files as they are.
+        let is_change = |it: &&Version| {
+            let Dot { device, seq, .. } = it.dot;
+            let event = || view.event(device, seq)?.event.read_stored().ok();
+            let read = || event().is_some_and(|event| event.is_cancellation());
+            it.base.is_empty()
+                || !*cancellations
+                    .borrow_mut()
+                    .entry((device, seq))
+                    .or_insert_with(read)
+        };
         view.for_each_state(|path, state| {
             let count = |backlog: &mut Backlog, named, is_lacking: &dyn Fn(&Version) -> bool| {
-                let lacking = state.standing().filter(|it| is_lacking(it));
+                let lacking = state.standing().filter(|it| is_lacking(it)).filter(is_change);
                 if let Some(version) = lacking.max_by_key(|it| it.order()) {
                     backlog.add(path, version, named);
                 }

@@ -36,9 +36,6 @@ impl History {
                 }
                 FilesCommand::IgnoredButRecorded(reply) => answer(reply, this.ignored_but_recorded()).await,
                 FilesCommand::Withdrawable(scope, reply) => answer(reply, this.withdrawable(scope)).await,
-                FilesCommand::RemoveSnapshots(paths, reply) => {
-                    answer(reply, this.remove_snapshots(paths)).await;
-                }
                 FilesCommand::LocalSize(reply) => answer(reply, this.local_size()).await,
                 FilesCommand::Backlogs(report, query, reply) => {
                     answer(reply, this.query(move |view| report.backlogs(view, &query))).await;
@@ -229,7 +226,9 @@ fn deleted(
     };
     let (mut events, mut renamed) = (Events::default(), None);
     let rows = matching.into_iter().filter_map(|(path, (hlc, dot))| {
-        let is_kept = events.is_withdrawal(view, *dot) && exists(path);
+        // A cancelled file never existed on the other devices.
+        let is_kept =
+            events.is_withdrawal(view, *dot) && (events.is_cancellation(view, *dot) || exists(path));
         if is_kept || events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
             return None;
         }

@@ -1,16 +1,14 @@
-//! Finds the ignored entries that a withdrawal covers, and removes their snapshots afterwards.
+//! Finds the ignored entries that a withdrawal covers.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::StateView as _;
-use p2p_sync_core::file_set::sqlite::is_database_size;
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_folder::file_set::remove_snapshot;
 use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::History;
@@ -92,28 +90,6 @@ impl History {
             entry.unsent.clear();
         }
         Ok(found)
-    }
-
-    /// An open database is served from its snapshot, which needs no installed row.
-    pub(super) async fn remove_snapshots(self: &Arc<Self>, paths: Vec<RelPath>) -> Result<(), ControlError> {
-        let sibling = self.old_versions.path().to_owned();
-        self.query(move |view| {
-            for path in &paths {
-                let versions = view.versions_of(path);
-                let databases = versions
-                    .iter()
-                    .filter_map(Version::node)
-                    .filter(|node| is_database_size(node.size()));
-                for content in databases.filter_map(Node::content) {
-                    if view.path_with_content(&content).is_none()
-                        && let Err(error) = remove_snapshot(&sibling, &content)
-                    {
-                        tracing::warn!(%error, "Cannot remove the snapshot of a withdrawn database");
-                    }
-                }
-            }
-        })
-        .await
     }
 }
 

@@ -138,12 +138,18 @@ impl SyncEngine {
         let mut report = WithdrawalReport::default();
         self.with(now, view, |parts, cx| {
             let drafts;
-            (drafts, report) = withdrawing::draft(&mut parts.folder, paths, &parts.global, cx);
+            (drafts, report) = withdrawing::draft_chosen(&mut parts.folder, paths, &parts.global, cx);
             parts.publish_drafts(drafts, cx);
             let reply = Ok(Reply::Done);
             cx.emit(Output::Reply { id, reply });
         });
         Ok(report)
+    }
+
+    /// Requests an [`Output::Reply`] with `id` for when the effects of all earlier inputs are durable.
+    #[doc(hidden)] // Internal.
+    pub fn reply_when_durable(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
+        self.with(now, view, |_, cx| cx.reply(id, Ok(Reply::Done)));
     }
 
     /// Returns the expected result of [`Self::override_group`].

@@ -99,6 +99,14 @@ impl Store<'_> {
             .is_some_and(|event| event.is_withdrawal())
     }
 
+    /// Returns whether all that ever happened to a path is that a device created it and cancelled that before sending it.
+    pub(in crate::engine) fn was_never_sent(self, path: &RelPath) -> bool {
+        let is_cancelled = |it: &Version| self.event_of(it.dot).is_some_and(|event| event.is_cancellation());
+        let versions = self.versions_of(path);
+        let mut deletions = versions.values().filter(|it| it.entry.is_none()).peekable();
+        deletions.peek().is_some() && !self.is_live(path) && deletions.all(is_cancelled)
+    }
+
     /// Returns whether a version was written by the restore of a mass change.
     pub(in crate::engine) fn is_restored(self, dot: Dot) -> bool {
         self.event_of(dot).is_some_and(|event| event.restore().is_some())

@@ -24,6 +24,7 @@ impl Parts {
                 self.peers.answer_heads(from, id, digest, &self.global, cx);
             }
             Request::Pull { have, max_bytes } => {
+                self.folder.unsent.clear(cx);
                 let events = self.global.replica.page_beyond(&have, max_bytes, cx);
                 cx.respond(id, events);
             }

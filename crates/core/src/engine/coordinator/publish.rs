@@ -31,10 +31,32 @@ impl Parts {
     }
 
     pub(super) fn publish_draft(&mut self, mut draft: Draft, cx: &mut Context<'_>) {
+        if !self.has_connected_member() {
+            let (seq, rules) = (self.global.replica.own_seq(), self.folder.ignoring.rules().id());
+            self.folder.unsent.add(seq, rules, cx);
+        }
         draft.sign(&self.joining.name, self.folder.utc_offset);
         draft.notify_paths(cx);
         self.publish_annotated(EventKind::Work, draft.items, draft.annotations, cx);
         self.folder.pace.published(cx);
+    }
+
+    fn has_connected_member(&self) -> bool {
+        self.peers
+            .connected()
+            .any(|(device, _)| self.global.replica.is_member(device))
+    }
+
+    /// Cancels the unsent changes to ignored paths, at the latest in the step in which a member connects.
+    pub(super) fn settle_unsent(&mut self, cx: &mut Context<'_>) {
+        if self.folder.unsent.is_empty() {
+            return;
+        }
+        let drafts = withdrawing::draft_unsent(&mut self.folder, &self.global, cx);
+        self.publish_drafts(drafts, cx);
+        if self.has_connected_member() {
+            self.folder.unsent.clear(cx);
+        }
     }
 
     /// Handles the end of a full scan.

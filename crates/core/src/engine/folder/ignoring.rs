@@ -189,7 +189,7 @@ impl Ignoring {
         self.unscanned.contains(path)
     }
 
-    pub(super) fn rules(&self) -> Arc<dyn IgnoreRules> {
+    pub(in crate::engine) fn rules(&self) -> Arc<dyn IgnoreRules> {
         Arc::clone(&self.rules)
     }
 

@@ -80,6 +80,7 @@ impl Folder {
     pub(in crate::engine) fn forget_folder(&mut self, cx: &mut Context<'_>) {
         self.work.forget();
         self.unpublished.clear();
+        self.unsent.clear(cx);
         self.pace = Pace::default();
         self.renames = Renames::default();
         self.followers = Followers::default();

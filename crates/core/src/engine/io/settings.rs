@@ -38,6 +38,7 @@ const NAMES: &[&str] = &[
     "removed",
     "scrub",
     "selection",
+    "unsent",
     "upgrades",
     "voter",
     "votes",

@@ -1,4 +1,4 @@
-//! The annotation that marks an event as a withdrawal: `[35]`.
+//! The annotations that mark an event as a withdrawal: `[35]` and `[36]`.
 
 use super::Annotation;
 use crate::encoding::{Decoder, Encoder, ShapeError};
@@ -19,10 +19,33 @@ impl Annotation for Withdrawal {
     }
 }
 
+/// A withdrawal of versions whose contents never left the author's device.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Cancellation;
+
+impl Annotation for Cancellation {
+    const TAG: u64 = 36;
+    const FIELDS: u64 = 0;
+
+    fn write(&self, _: &mut Encoder<'_>) {}
+
+    fn read(_: &mut Decoder<'_>) -> Result<Self, ShapeError> {
+        Ok(Self)
+    }
+}
+
 impl VerifiedEvent {
+    /// Returns whether the event withdraws versions that no other member has had.
+    #[must_use]
+    pub fn is_cancellation(&self) -> bool {
+        self.body.items.contains(&Item::Unknown {
+            tag: Cancellation::TAG,
+        })
+    }
+
     /// Returns whether the event takes back versions of paths that its author ignores.
     #[must_use]
     pub fn is_withdrawal(&self) -> bool {
-        self.body.items.contains(&Item::Unknown { tag: Withdrawal::TAG })
+        self.body.items.contains(&Item::Unknown { tag: Withdrawal::TAG }) || self.is_cancellation()
     }
 }

@@ -68,9 +68,10 @@ impl Folder {
                 .withdrawal_of(&path, &after.entry.node)
                 .is_some_and(|dot| global.replica.is_own(dot.device))
         };
+        let is_new = want.is_none() && (!cx.store().has_history(&path) || cx.store().was_never_sent(&path));
         let (dots, copy_of) = match same {
             Some(want) => (want.dots.clone(), want.copy_of.clone()),
-            None if is_withdrawn() => (Vec::new(), None),
+            None if is_new || is_withdrawn() => (Vec::new(), None),
             None => (cx.store().versions_with(&path, &after.entry.node), None),
         };
         // A conflict that was resolved or moved while this device was no member.
@@ -99,7 +100,7 @@ impl Folder {
             };
             self.record_installed(&path, Some(installed), cx);
             draft.adopted.push(path);
-        } else if want.is_none() && !cx.store().has_history(&path) {
+        } else if is_new {
             self.join.counts.new += u64::from(!after.entry.node.is_dir());
             self.changed(path, None, (after, false), draft, global, cx);
         } else if after.entry.node.is_dir() {

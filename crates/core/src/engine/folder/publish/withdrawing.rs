@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::folder::run_state::RunState;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
 use crate::fold::{PathState, Version};
 use crate::ids::Dot;
-use crate::ledger::annotation::withdrawal::Withdrawal;
+use crate::ledger::annotation::Annotation;
+use crate::ledger::annotation::withdrawal::{Cancellation, Withdrawal};
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed, Node};
@@ -32,8 +33,7 @@ pub struct WithdrawalReport {
 pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result<(), CommandError> {
     state.check_may_answer(false, global)?;
     global.replica.mode.check_sends()?;
-    let is_ready = state.phase == Phase::Running || (state.paused && !state.is_joining());
-    if !is_ready || state.halted || state.stopping {
+    if !state.takes_changes() || state.is_joining() || state.halted || state.stopping {
         return Err(CommandError::Invalid(
             "Cannot withdraw files while the folder is starting or stopped; see syncctl status",
         ));
@@ -78,10 +78,57 @@ fn obstacle(
     }
 }
 
-/// Updates the rows of the entries that can be withdrawn, and returns the events.
-pub(in crate::engine) fn draft(
+/// Withdraws the entries that a user has chosen.
+pub(in crate::engine) fn draft_chosen(
     folder: &mut Folder,
     paths: &BTreeMap<RelPath, Option<Dot>>,
+    global: &GlobalState,
+    cx: &mut Context<'_>,
+) -> (Vec<Draft>, WithdrawalReport) {
+    let (mut known, mut unknown) = (BTreeMap::new(), Vec::new());
+    for (path, dot) in paths {
+        let earlier = dot
+            .and_then(|dot| cx.store().version(path, dot))
+            .filter(|it| it.entry.is_some());
+        if dot.is_some() && earlier.is_none() {
+            unknown.push((path.clone(), "its earlier version is unknown"));
+        } else {
+            known.insert(path.clone(), earlier);
+        }
+    }
+    let (drafts, mut report) = draft(folder, &known, &Withdrawal, global, cx);
+    report.skipped.extend(unknown);
+    (drafts, report)
+}
+
+/// Withdraws the changes that were ignored before any member could get them.
+pub(in crate::engine) fn draft_unsent(
+    folder: &mut Folder,
+    global: &GlobalState,
+    cx: &mut Context<'_>,
+) -> Vec<Draft> {
+    let (replica, log) = (&global.replica, global.replica.me.short());
+    // These are signs of a restored or cloned state.
+    if folder.unsent.is_doubtful || replica.own_events_missing() > 0 || replica.forks.forked(log) {
+        folder.unsent.clear(cx);
+    }
+    // Until the first member joins, the user can still hide the names too, by resetting the ledger.
+    let is_private = replica.group.as_ref().is_none_or(|it| it.was_never_shared());
+    if is_private || check(&folder.state, global).is_err() {
+        return Vec::new();
+    }
+    let paths = folder.unsent.take_ignored(log, &*folder.ignoring.rules(), cx);
+    if paths.is_empty() {
+        return Vec::new();
+    }
+    draft(folder, &paths, &Cancellation, global, cx).0
+}
+
+/// Updates the rows of the entries that can be withdrawn, and returns the events. An earlier version may be one of a former name.
+fn draft(
+    folder: &mut Folder,
+    paths: &BTreeMap<RelPath, Option<Version>>,
+    annotation: &impl Annotation,
     global: &GlobalState,
     cx: &mut Context<'_>,
 ) -> (Vec<Draft>, WithdrawalReport) {
@@ -113,18 +160,17 @@ pub(in crate::engine) fn draft(
             let known = [state.heads_with(Some(&node)), state.heads_with(None)].concat();
             let base = global.base_of(path, row.as_ref(), known, &state, store);
             let is_conflict = has_other_content(&state, &node);
-            if let Some(dot) = earlier.filter(|_| !is_conflict) {
-                let Some(entry) = store.version(path, dot).and_then(|version| version.entry) else {
-                    report
-                        .skipped
-                        .insert(path.clone(), "its earlier version is unknown");
-                    continue;
-                };
+            if let Some(Version {
+                dot,
+                entry: Some(entry),
+                ..
+            }) = earlier.clone().filter(|_| !is_conflict)
+            {
                 // An empty fingerprint sets the row aside. With the file's own size and time, its newer content would pass for damage.
                 let row = Installed {
                     entry: entry.clone(),
                     fingerprint: Fingerprint::default(),
-                    dots: vec![dot],
+                    dots: Vec::from_iter(store.version(path, dot).map(|_| dot)),
                     copy_of: None,
                 };
                 folder.record_installed(path, Some(row), cx);
@@ -149,7 +195,7 @@ pub(in crate::engine) fn draft(
     }
     let empty = || {
         let mut draft = Draft::default();
-        draft.annotate(&Withdrawal);
+        draft.annotate(annotation);
         draft
     };
     (Draft::split(items.into_iter(), empty), report)
@@ -168,8 +214,10 @@ fn last_withdrawn(path: &RelPath, global: &GlobalState, store: Store<'_>) -> Opt
 }
 
 fn is_emptied(dir: &RelPath, withdrawn: &BTreeSet<&RelPath>, store: Store<'_>) -> bool {
-    let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
-    std::iter::successors(next(None), |path| next(Some(path))).all(|path| withdrawn.contains(&path))
+    store
+        .live_within(dir)
+        .iter()
+        .all(|path| path == dir || withdrawn.contains(&path))
 }
 
 /// Returns this device's return to an earlier version if another device has changed the file concurrently. That change must win:
