@@ -127,3 +127,32 @@ fn an_answer_of_an_older_daemon_does_no_harm() {
     let misbehaved = told.iter().any(|it| format!("{it:?}").contains("Misbehaved"));
     assert!(!misbehaved, "{told:?}");
 }
+
+#[test]
+fn a_receipt_names_all_lacking_paths_and_counts_only_for_its_own_heads() {
+    let (mut peers, _) = pair();
+    let named = |peers: &TestGroup| {
+        let paths = peers.devices[0].engine.paths_lacked_by(&peers.devices[1].id())?;
+        Some(
+            paths
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join(" "),
+        )
+    };
+    peers.report(0, &files(0..1));
+    peers.pass(2_000);
+    assert_eq!(named(&peers).as_deref(), Some("f0"));
+    peers.report(0, &files(1..2));
+    assert_eq!(named(&peers), None);
+    peers.pass(2_000);
+    assert_eq!(named(&peers).as_deref(), Some("f0 f1"));
+    // Its own change moves the heads, and leaves the amount that it lacks.
+    peers.report(1, &files(2..3));
+    peers.pass(2_000);
+    assert_eq!(named(&peers).as_deref(), Some("f0 f1"));
+    peers.report(0, &files(3..258));
+    peers.pass(10_000);
+    assert_eq!(named(&peers), None);
+}

@@ -5,6 +5,7 @@
 mod backlog;
 mod disks;
 mod presence;
+mod receipt;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -22,6 +23,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{Contact, LogSizes, Presence, Reported, Sighting};
+pub(crate) use self::receipt::Receipt;
 use crate::config::DEFAULT_ABSENT_AFTER;
 use crate::network::{DialFailure, Identity, RelayHealth};
 
@@ -73,8 +75,7 @@ pub(crate) struct DeviceHealth {
     pub(crate) last_error: Option<DialFailure>,
     /// Other devices' events since it last confirmed being up to date; `None` if it never did.
     pub(crate) events_behind: Option<u64>,
-    /// The events that it had then.
-    pub(crate) confirmed: Option<Arc<LogSizes>>,
+    pub(crate) receipt: Arc<Receipt>,
     pub(crate) reported: Option<Reported>,
     /// Whether it has been offline for longer than `notify.absent_after`.
     pub(crate) is_absent: bool,

@@ -248,10 +248,13 @@ fn a_shared_repository_is_never_withdrawn_in_part() -> Result<()> {
 fn the_form_preselects_nothing_that_may_have_arrived_and_lists_deleted_files() -> Result<()> {
     let group = Group::of(2)?;
     group[1].ctl_ok(["pause"])?;
-    group[0].write("gone", "one")?;
-    wait_for(&["gone"], || group[0].ctl_ok(["log", "--all"]))?;
+    // Too many for a receipt.
+    for number in 0..300 {
+        group[0].write(&format!("gone/{number}"), "one")?;
+    }
+    group[0].ctl_ok(["wait", "--for", "in-sync", "--timeout", "60s"])?;
     group[0].ctl_ok(["ignore", "add", "gone"])?;
-    fs::remove_file(group[0].path("gone"))?;
+    fs::remove_dir_all(group[0].path("gone"))?;
     group[1].ctl_ok(["resume"])?;
     let (anna, ben) = (&group[0], &group[1]);
     anna.write("report", "two")?;
@@ -286,7 +289,7 @@ fn a_file_that_is_ignored_while_the_others_are_off_needs_no_further_step() -> Re
         output.code == Some(0) && !output.stderr.contains("withdraw"),
         "{output:?}"
     );
-    let page = Browser::open(anna)?.wait_for("/devices", "public")?;
+    let page = Browser::open(anna)?.wait_for("/folders", "public")?;
     ensure!(!page.contains("diary"), "{page}");
 
     group.devices[1].start()?;
@@ -312,5 +315,31 @@ fn the_first_member_waits_for_no_ignored_file_and_keeps_its_own_copies() -> Resu
     catch_up(&anna, &ben, "marker")?;
     ensure!(!ben.path("d/only").exists() && ben.path("d/same").exists());
     ensure!(fs::read(ben.path("d/other"))? == b"by ben");
+    Ok(())
+}
+
+#[test]
+fn a_device_that_waits_for_one_file_still_confirms_the_others() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    ben.ctl_ok(["pause"])?;
+    anna.write("secret.txt", "one")?;
+    anna.write("report.txt", "two")?;
+    wait_for(&["secret.txt", "report.txt"], || ben.ctl_ok(["log", "--all"]))?;
+    anna.ctl_ok(["ignore", "add", "secret.txt"])?;
+    ben.ctl_ok(["resume"])?;
+    let browser = Browser::open(anna)?;
+    until("the receipt", || {
+        let page = browser.get("/folders")?;
+        Ok(page.contains("secret.txt") && !page.contains("report.txt"))
+    })?;
+    anna.ctl_ok(["ignore", "add", "report.txt"])?;
+    browser.wait_for(WITHDRAW, r#"value="secret.txt" checked"#)?;
+    ensure!(
+        anna.ctl_ok(["ignore", "withdraw", "--yes"])?
+            .contains("Withdrew 1 file;")
+    );
+    catch_up(anna, ben, "marker")?;
+    ensure!(ben.path("report.txt").exists() && !ben.path("secret.txt").exists());
     Ok(())
 }

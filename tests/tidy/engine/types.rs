@@ -10,7 +10,7 @@ use crate::source::{self, none};
 const MAX_METHODS: usize = 100;
 /// The types with more methods. Their numbers may only fall, except that `SyncEngine` grows with the public API.
 const LARGE: [(&str, usize); 5] = [
-    ("SyncEngine", 156),
+    ("SyncEngine", 157),
     ("Replica", 143),
     ("Folder", 122),
     ("Peers", 114),

@@ -287,7 +287,7 @@ impl Parts {
         let (scrub, deps) = self.folder.split_scrub();
         scrub.settle(deps, cx);
         self.peers.announce_in_sync(&self.global, &self.folder, cx);
-        self.peers.note_lacking(cx.now, &self.folder);
+        self.peers.note_lacking(cx.now, &self.global, &self.folder);
         self.settle_leaving(cx);
         if self.folder.work.is_empty() && self.folder.is_all_published() {
             cx.pending.forget_recent();

@@ -15,6 +15,7 @@ mod limits;
 pub(super) mod members;
 pub(super) mod pace;
 pub(super) mod publishing;
+pub(super) mod receipts;
 mod state;
 mod summaries;
 mod waiting;
@@ -26,6 +27,7 @@ use self::lacking::LackReports;
 use self::limits::Limits;
 use self::members::ChoiceNo;
 use self::pace::PageSize;
+use self::receipts::Receipt;
 use self::summaries::{Confirmations, Summaries};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -63,6 +65,7 @@ pub(super) struct Peer {
     pub(super) leaves_out: bool,
     /// How much it last reported to lack.
     pub(super) lacks: Option<Lacks>,
+    pub(super) receipt: Option<Receipt>,
     pub(super) ask_at: Option<BootInstant>,
     /// No request for heads is sent to it before this time.
     pub(super) not_before: Option<BootInstant>,
@@ -108,7 +111,7 @@ pub(super) struct Peers {
     pub(super) map: BTreeMap<DeviceId, Peer>,
     pub(super) requests: BTreeMap<RequestId, (DeviceId, Asked)>,
     next_request: u64,
-    digest: Option<[u8; 32]>,
+    pub(super) digest: Option<[u8; 32]>,
     pub(super) round: Option<BootInstant>,
     pub(super) quiet: Option<BootInstant>,
     /// Whether any event received since heads were last compared was pulled.
@@ -185,6 +188,7 @@ impl Peers {
             peer.confirmations = Confirmations::default();
             peer.in_sync = false;
             peer.lacks = None;
+            peer.receipt = None;
             peer.ask_at = None;
             peer.not_before = None;
             peer.caught_up = false;

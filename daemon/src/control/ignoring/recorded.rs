@@ -99,11 +99,11 @@ impl RecordedFileService for Rpcs {
             .filter(|path| !is_matched(path));
         Ok(Response::new(v1::PreviewWithdrawalResponse {
             unmatched: unmatched.map(|path| path.as_bytes().to_vec()).collect(),
-            may_have_arrived: self
-                .health_report()
-                .devices
-                .values()
-                .any(|it| it.reported.is_some()),
+            may_have_arrived: self.health_report().devices.values().any(|it| {
+                it.reported
+                    .as_ref()
+                    .is_some_and(|(_, logs)| !it.receipt.covers(logs))
+            }),
             ..preview(&found)
         }))
     }

@@ -132,6 +132,9 @@ impl Monitor {
         let devices = members.into_iter().map(|member| {
             self.presence.observe(member, &self.logs, wall, now);
             let device = &member.device;
+            if let Some(lacking) = engine.paths_lacked_by(device).filter(|_| !member.is_in_sync) {
+                self.presence.note_receipt(device, &self.logs, lacking);
+            }
             let peer = unchecked_peer_of(device);
             let identity = peer
                 .filter(|_| member.is_connected)
@@ -143,7 +146,7 @@ impl Monitor {
                 last_seen: self.presence.last_seen(device),
                 last_error: peer.and_then(|peer| self.dials.failure(peer, member.is_connected)),
                 events_behind: self.presence.events_behind(device, &self.logs),
-                confirmed: self.presence.confirmed(device),
+                receipt: self.presence.receipt(device),
                 reported: self.presence.reported(device),
                 is_absent: self.presence.is_absent(device, limit, wall, now),
                 identity: identity.unwrap_or_default(),
@@ -343,7 +346,9 @@ impl EventLoop {
             if heads.is_empty() {
                 presence.events_behind(device, logs) == Some(0)
             } else {
-                heads.iter().all(|head| presence.has_confirmed(device, head.dot))
+                heads
+                    .iter()
+                    .all(|head| presence.has_confirmed(device, path, head.dot))
             }
         };
         let status = self.engine.status();

@@ -14,14 +14,15 @@ use super::EventLoop;
 use crate::network::Omitted;
 use crate::sync::api::Warning;
 use crate::sync::api::files::WithdrawalScope;
+use crate::sync::health::Receipt;
 
 /// The pause after a count, as a multiple of its duration. A count reads every path.
 const REST: u32 = 100;
 
 #[derive(Default)]
 pub(super) struct Omissions {
-    /// The batch of the last count, and whether that covered undelivered files.
-    counted_after: Option<(BatchNo, bool)>,
+    /// The batch of the last count, and the receipts by which it covered undelivered files.
+    counted_after: Option<(BatchNo, Vec<Arc<Receipt>>)>,
     /// At most one count, with its pause.
     counting: JoinSet<()>,
     /// The number of ignored files that no other member has confirmed.
@@ -102,10 +103,14 @@ impl EventLoop {
         if own.counted_after.is_none() {
             announce(None);
         }
-        let due = (self.durable, scope.is_some());
+        let members = scope.iter().flat_map(|scope| scope.members.devices.values());
+        let due = (
+            self.durable,
+            members.map(|it| Arc::clone(&it.receipt)).collect::<Vec<_>>(),
+        );
         if status.state == FolderState::InSync
             && own.counting.is_empty()
-            && own.counted_after.replace(due) != Some(due)
+            && own.counted_after.replace(due.clone()) != Some(due)
         {
             let (history, undelivered) = (self.services.history.clone(), Arc::clone(&own.undelivered));
             own.counting.spawn(async move {

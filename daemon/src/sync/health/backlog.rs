@@ -6,20 +6,21 @@ use std::collections::BTreeMap;
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{DeviceId, Dot};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::backlog::{Backlog, BacklogQuery, Backlogs};
 
 use super::presence::has_confirmed;
 use super::{DeviceHealth, Report};
 use crate::store::StoreView;
 
-fn lacks((id, health): (&DeviceId, &DeviceHealth), version: &Version) -> bool {
-    !has_confirmed(id, health.confirmed.as_deref(), version.dot)
+fn lacks((id, health): (&DeviceId, &DeviceHealth), path: &RelPath, version: &Version) -> bool {
+    !has_confirmed(id, health.receipt.at(path), version.dot)
 }
 
 impl Report {
     /// Returns whether any other member wrote or confirmed a version.
-    pub(crate) fn is_delivered(&self, version: &Version) -> bool {
-        self.devices.iter().any(|member| !lacks(member, version))
+    pub(crate) fn is_delivered(&self, path: &RelPath, version: &Version) -> bool {
+        self.devices.iter().any(|member| !lacks(member, path, version))
     }
 
     pub(crate) fn backlogs(&self, view: &StoreView, query: &BacklogQuery) -> Backlogs {
@@ -53,12 +54,12 @@ impl Report {
                 }
             };
             for ((id, health), backlog, since_report) in &mut members {
-                count(backlog, query.named, &|it| lacks((id, health), it));
+                count(backlog, query.named, &|it| lacks((id, health), path, it));
                 if let Some((_, logs)) = &health.reported {
-                    count(since_report, 0, &|it| !has_confirmed(id, Some(logs), it.dot));
+                    count(since_report, 0, &|it| !has_confirmed(id, logs, it.dot));
                 }
             }
-            count(&mut all.unsent, 0, &|it| !self.is_delivered(it));
+            count(&mut all.unsent, 0, &|it| !self.is_delivered(path, it));
         });
         for ((id, health), mut backlog, since) in members {
             if let Some((lacks, _)) = &health.reported {

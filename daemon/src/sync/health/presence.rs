@@ -3,22 +3,25 @@
 //! The file `last-seen` in the state directory is JSON: `version`, `group`, and `devices` by id, each with `known_since`
 //! and `last_seen` (seconds since 1970) and `confirmed` (the size of each log, by its id). After an unfinished sync, version 2 adds
 //! `reported`: the paths and bytes that the member lacked, and the log sizes at that time. Version 3 adds `contact`: its last
-//! `version`, `address` and `omitted` files and bytes. The file is replaced atomically.
+//! `version`, `address` and `omitted` files and bytes. Version 4 adds `receipt`: the `logs` that it has confirmed since, `except` for
+//! pairs of a path's bytes and the log sizes confirmed there. The file is replaced atomically.
 //!
 //! An idle disk is written at most every [`IDLE_SAVE`], so a crash can make `last_seen` that much too old. A missing or damaged
 //! file only loses this history: no device then counts as having confirmed anything.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::engine::Lacks;
 use p2p_sync_core::ids::{DeviceId, Dot, GroupId, ShortId};
+use p2p_sync_core::rel_path::RelPath;
 use serde::{Deserialize, Serialize};
 
+use super::receipt::{Receipt, StoredReceipt, decode_sizes, encode_sizes};
 use crate::network::Identity;
 
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 /// The shortest time between two writes while no files are synced.
 const IDLE_SAVE: Duration = Duration::from_secs(6 * 3600);
 /// The shortest time between two writes while files are synced, which keeps the disk awake anyway.
@@ -67,6 +70,7 @@ struct Member {
     known_since: u64,
     last_seen: Option<u64>,
     confirmed: Option<Arc<LogSizes>>,
+    receipt: Arc<Receipt>,
     /// When it was last connected or added in this run, by a clock that cannot be set.
     present_at: Option<Instant>,
     /// `None` once it is up to date.
@@ -88,6 +92,8 @@ struct StoredMember {
     last_seen: Option<u64>,
     confirmed: Option<BTreeMap<String, u64>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    receipt: Option<StoredReceipt>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     reported: Option<(u64, u64, BTreeMap<String, u64>)>,
 }
 
@@ -108,25 +114,26 @@ impl Presence {
         let mut presence = (1..=VERSION).contains(&file.version).then(|| Self::new(now))?;
         presence.group = file.group.and_then(|group| GroupId::from_hex(&group).ok());
         for (id, stored) in file.devices {
-            let size = |(log, size): (String, u64)| Some((ShortId::from_hex(&log).ok()?, size));
+            let confirmed = stored.confirmed.and_then(decode_sizes);
+            let receipt = stored
+                .receipt
+                .and_then(Receipt::decode)
+                .or_else(|| confirmed.clone().map(Receipt::complete));
             let member = Member {
                 known_since: stored.known_since,
                 last_seen: stored.last_seen,
-                confirmed: stored
-                    .confirmed
-                    .and_then(|logs| logs.into_iter().map(size).collect())
-                    .map(Arc::new),
+                confirmed,
+                receipt: Arc::new(receipt.unwrap_or_default()),
                 present_at: None,
                 contact: stored.contact,
                 reported: stored.reported.and_then(|(paths, bytes, logs)| {
-                    let logs = logs.into_iter().map(size).collect::<Option<_>>()?;
                     Some((
                         Lacks {
                             paths,
                             bytes,
                             here: 0,
                         },
-                        Arc::new(logs),
+                        decode_sizes(logs)?,
                     ))
                 }),
             };
@@ -140,17 +147,17 @@ impl Presence {
         let elapsed = now.duration_since(self.saved);
         self.save_after.take_if(|wait| is_stopping || elapsed >= *wait)?;
         self.saved = now;
-        let hex = |logs: &LogSizes| logs.iter().map(|(log, size)| (log.to_hex(), *size)).collect();
         let devices = self.members.iter().map(|(device, member)| {
             let stored = StoredMember {
                 known_since: member.known_since,
                 last_seen: member.last_seen,
                 contact: member.contact.clone(),
-                confirmed: member.confirmed.as_deref().map(hex),
+                confirmed: member.confirmed.as_deref().map(encode_sizes),
+                receipt: member.receipt.encode(),
                 reported: member
                     .reported
                     .as_ref()
-                    .map(|(lacks, logs)| (lacks.paths, lacks.bytes, hex(logs))),
+                    .map(|(lacks, logs)| (lacks.paths, lacks.bytes, encode_sizes(logs))),
             };
             (device.to_hex(), stored)
         });
@@ -202,8 +209,20 @@ impl Presence {
         let is_first = member.last_seen.replace(seconds).is_none();
         save_after(if is_first { Duration::ZERO } else { IDLE_SAVE });
         if sighting.is_in_sync && member.confirmed.as_deref() != Some(logs) {
-            member.confirmed = Some(Arc::new(logs.clone()));
+            let logs = Arc::new(logs.clone());
+            member.receipt = Arc::new(Receipt::complete(Arc::clone(&logs)));
+            member.confirmed = Some(logs);
             save_after(BUSY_SAVE);
+        }
+    }
+
+    /// Records that a member has everything in `logs` but these paths.
+    pub(crate) fn note_receipt(&mut self, device: &DeviceId, logs: &LogSizes, lacking: &BTreeSet<RelPath>) {
+        if let Some(member) = self.members.get_mut(device)
+            && let Some(receipt) = member.receipt.extended(logs, lacking)
+        {
+            member.receipt = Arc::new(receipt);
+            self.save_after = Some(self.save_after.map_or(BUSY_SAVE, |wait| wait.min(BUSY_SAVE)));
         }
     }
 
@@ -268,21 +287,21 @@ impl Presence {
         self.members.get(device)?.reported.clone()
     }
 
-    pub(crate) fn confirmed(&self, device: &DeviceId) -> Option<Arc<LogSizes>> {
-        self.members.get(device)?.confirmed.clone()
+    pub(crate) fn receipt(&self, device: &DeviceId) -> Arc<Receipt> {
+        self.members
+            .get(device)
+            .map(|member| Arc::clone(&member.receipt))
+            .unwrap_or_default()
     }
 
-    pub(crate) fn has_confirmed(&self, device: &DeviceId, dot: Dot) -> bool {
-        has_confirmed(device, self.confirmed(device).as_deref(), dot)
+    pub(crate) fn has_confirmed(&self, device: &DeviceId, path: &RelPath, dot: Dot) -> bool {
+        has_confirmed(device, self.receipt(device).at(path), dot)
     }
 }
 
-/// Returns whether a member wrote a version, or was up to date after this device had it.
-pub(super) fn has_confirmed(device: &DeviceId, confirmed: Option<&LogSizes>, dot: Dot) -> bool {
-    dot.device == device.short()
-        || confirmed
-            .and_then(|logs| logs.get(&dot.device))
-            .is_some_and(|size| dot.seq < *size)
+/// Returns whether a member wrote a version, or confirmed its event.
+pub(super) fn has_confirmed(device: &DeviceId, confirmed: &LogSizes, dot: Dot) -> bool {
+    dot.device == device.short() || confirmed.get(&dot.device).is_some_and(|size| dot.seq < *size)
 }
 
 #[cfg(test)]
@@ -301,6 +320,10 @@ mod tests {
             is_in_sync: is_connected,
             lacks: None,
         }
+    }
+
+    fn path(name: &str) -> RelPath {
+        RelPath::parse(name).unwrap()
     }
 
     fn logs(annas: u64, bens: u64) -> LogSizes {
@@ -344,10 +367,30 @@ mod tests {
         };
         assert_eq!(presence.last_seen(&BEN), Some(UNIX_EPOCH + 100 * DAY));
         assert_eq!(presence.events_behind(&BEN, &logs(8, 7)), Some(3));
-        assert!(presence.has_confirmed(&BEN, dot(ANNA, 4)) && presence.has_confirmed(&BEN, dot(BEN, 6)));
-        assert!(!presence.has_confirmed(&BEN, dot(ANNA, 5)));
+        assert!(
+            presence.has_confirmed(&BEN, &path("a"), dot(ANNA, 4))
+                && presence.has_confirmed(&BEN, &path("a"), dot(BEN, 6))
+        );
+        assert!(!presence.has_confirmed(&BEN, &path("a"), dot(ANNA, 5)));
         presence.retain(GroupId::new([4; 32]), &[ben(false)]);
-        assert!(!presence.has_confirmed(&BEN, dot(ANNA, 4)));
+        assert!(!presence.has_confirmed(&BEN, &path("a"), dot(ANNA, 4)));
+    }
+
+    #[test]
+    fn a_lacking_path_keeps_its_last_confirmation_across_a_restart() {
+        let now = Instant::now();
+        let mut presence = restarted(now);
+        presence.note_receipt(&BEN, &logs(7, 1), &[path("a")].into());
+        presence.note_receipt(&BEN, &logs(9, 1), &[path("a"), path("b")].into());
+        let text = presence.take_unsaved(now, true).unwrap();
+        assert!(text.contains(r#""except":[[[97],{"#), "{text}");
+        let mut presence = Presence::decode(&text, now).unwrap();
+        let sizes = |presence: &Presence| {
+            ["a", "b", "c"].map(|name| presence.receipt(&BEN).at(&path(name))[&ANNA.short()])
+        };
+        assert_eq!(sizes(&presence), [5, 7, 9]);
+        presence.observe(ben(true), &logs(9, 1), UNIX_EPOCH, now);
+        assert_eq!(sizes(&presence), [9; 3]);
     }
 
     #[test]
@@ -375,7 +418,7 @@ mod tests {
                 .events_behind(&BEN, &logs(4, 0)),
             Some(1)
         );
-        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":4"#)] {
+        for bad in ["", &text[..40], &text.replace(r#""version":1"#, r#""version":5"#)] {
             assert!(Presence::decode(bad, now).is_none(), "{bad}");
         }
     }

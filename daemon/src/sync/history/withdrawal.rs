@@ -33,7 +33,7 @@ impl History {
             // In a conflict, the version that the others lack need not be the winner.
             let lacked = state
                 .standing()
-                .find(|it| it.entry.is_some() && !scope.members.is_delivered(it));
+                .find(|it| it.entry.is_some() && !scope.members.is_delivered(path, it));
             let Some(current) = lacked.or_else(|| state.winner()) else {
                 return;
             };
@@ -46,7 +46,7 @@ impl History {
             let is_known = || {
                 view.versions_of(path)
                     .iter()
-                    .any(|it| scope.members.is_delivered(it))
+                    .any(|it| scope.members.is_delivered(path, it))
             };
             entry.has_shared_repository |= path.file_name() == b"HEAD" && is_known();
 
@@ -72,7 +72,7 @@ impl History {
                 entry.unsent_dirs.extend((!is_known()).then(|| path.clone()));
             } else {
                 entry.files.push(path.clone());
-                if !scope.members.is_delivered(current) {
+                if !scope.members.is_delivered(path, current) {
                     let delivered = last_delivered(path, &scope.members, events, view);
                     note_change(
                         entry,
@@ -132,7 +132,7 @@ fn last_delivered(
         let (delivered, later): (Vec<_>, Vec<_>) = view
             .versions_of(&name)
             .into_iter()
-            .partition(|it| members.is_delivered(it));
+            .partition(|it| members.is_delivered(&name, it));
         let last = delivered
             .into_iter()
             .max_by_key(Version::order)

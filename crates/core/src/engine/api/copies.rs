@@ -1,8 +1,11 @@
 //! Checks whether other devices have this device's files, and whether they have news for it.
 
+use std::collections::BTreeSet;
+
 use crate::engine::SyncEngine;
 use crate::engine::io::{CommandId, CopyDepth, CopyReport, FolderState, StateView};
 use crate::engine::peers::holders::Scope;
+use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
@@ -34,6 +37,14 @@ impl SyncEngine {
     /// Returns the result of a check that has ended, once.
     pub fn take_copy_report(&mut self, id: CommandId) -> Option<CopyReport> {
         self.parts.peers.take_check(id).map(|(_, report)| report)
+    }
+
+    /// Returns the paths that a connected member lacks, if it has reported to have everything else that is known here.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn paths_lacked_by(&self, device: &DeviceId) -> Option<&BTreeSet<RelPath>> {
+        let peers = &self.parts.peers;
+        peers.get(device)?.receipt.as_ref()?.paths_at(peers.digest?)
     }
 
     /// Abandons a check.

@@ -8,6 +8,7 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{InboundId, Notification, RefuseReason, Request, RequestFailed, RequestId, Response};
 use crate::engine::membership::entry::JoinOutcome;
 use crate::engine::peers::exchange::Intake;
+use crate::engine::peers::receipts::Receipt;
 use crate::engine::peers::{Asked, Locality, voted};
 use crate::ids::DeviceId;
 use crate::ledger::SignedEvent;
@@ -44,6 +45,12 @@ impl Parts {
                 self.peers.note_lacks(&from, lacks);
             }
             Request::Holds { digest, files } => {
+                if let (Some(receipt), Some(peer)) =
+                    (Receipt::read(digest, &files), self.peers.get_mut(&from))
+                {
+                    peer.receipt = Some(receipt);
+                    return cx.respond(id, Response::Ack);
+                }
                 self.peers
                     .copies_asked((from, id), digest, files, &self.global, &self.folder, cx);
             }

@@ -73,6 +73,7 @@ impl Peers {
             in_sync: false,
             leaves_out: false,
             lacks: None,
+            receipt: None,
             ask_at: None,
             not_before: None,
             caught_up: false,
@@ -126,6 +127,7 @@ impl Peers {
             peer.in_sync = same;
             peer.leaves_out = leaves_out;
             peer.lacks = None;
+            peer.receipt = None;
         }
     }
 

@@ -1,8 +1,9 @@
 //! Reports to the other members on how much content this device lacks, so that they can display its progress.
 //!
-//! No decision depends on them. A report is sent only when the amount has changed, and none for work that finishes within
+//! No decision depends on them. A report is sent only when the amount or the receipt has changed, and none for work that finishes within
 //! [`timers::PROGRESS_REPORT`], as most edits do. An idle group sends none, even if a path is stuck.
 
+use super::receipts::Receipt;
 use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -19,11 +20,15 @@ pub(in crate::engine) struct LackReports {
     at: Option<BootInstant>,
     /// The amount of work in the last report.
     sent: Option<(usize, u64, u64)>,
+    /// The heads at the last report, if a receipt was possible then.
+    heads: Option<[u8; 32]>,
+    receipt: Option<Receipt>,
 }
 
 impl LackReports {
     /// Makes the next report go out even if nothing changed, because a newly connected peer has received none.
-    pub(in crate::engine) const fn resend(&mut self) {
+    pub(in crate::engine) fn resend(&mut self) {
+        self.receipt = None;
         self.sent = None;
     }
 
@@ -48,13 +53,15 @@ impl Peers {
         self.get(device)?.lacks
     }
 
-    /// Schedules a report if the amount of work has changed since the last one.
-    pub(in crate::engine) fn note_lacking(&mut self, now: Now, folder: &Folder) {
+    /// Schedules a report if the amount of work or the receipt has changed since the last one.
+    pub(in crate::engine) fn note_lacking(&mut self, now: Now, global: &GlobalState, folder: &Folder) {
         if folder.state.phase != Phase::Running || folder.work.outstanding() == 0 {
             self.lack_reports = LackReports::default();
             return;
         }
-        let changed = self.lack_reports.sent != Some(folder.work.amount());
+        let heads = Receipt::is_possible(folder).then(|| self.digest(global));
+        let changed = self.lack_reports.sent != Some(folder.work.amount())
+            || (heads.is_some() && heads != self.lack_reports.heads);
         if changed && self.lack_reports.at.is_none() && !self.map.is_empty() {
             self.lack_reports.at = Some(now.boot.after(timers::PROGRESS_REPORT));
         }
@@ -73,6 +80,9 @@ impl Peers {
         self.lack_reports.at = None;
         self.lack_reports.sent = Some(folder.work.amount());
         let (digest, lacks) = (self.digest(global), folder.work.lacking());
+        self.lack_reports.heads = Receipt::is_possible(folder).then_some(digest);
+        let receipt = Receipt::of(digest, folder, global, cx.store());
+        let is_new = receipt != self.lack_reports.receipt;
         // A report that withdraws a confirmation goes to all members, since a summary may have passed that on.
         let withdraws = self.summaries.has_announced(digest);
         let members = self.connected().filter(|(device, peer)| {
@@ -85,6 +95,10 @@ impl Peers {
                 peer.sent_digest = None;
             }
             self.ask(device, Asked::Lacking, Request::Lacking { digest, lacks }, cx);
+            if let Some(receipt) = receipt.as_ref().filter(|_| is_new) {
+                self.ask(device, Asked::Lacking, receipt.request(), cx);
+            }
         }
+        self.lack_reports.receipt = receipt;
     }
 }

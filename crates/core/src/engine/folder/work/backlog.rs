@@ -48,7 +48,7 @@ impl Work {
     }
 
     /// Returns the paths that need something.
-    pub(in crate::engine::folder) fn all_needed(&self) -> impl Iterator<Item = RelPath> {
+    pub(in crate::engine) fn all_needed(&self) -> impl Iterator<Item = RelPath> {
         let packed = self.backlog.paths.iter().map(|(path, _)| path);
         self.needs.keys().cloned().chain(packed)
     }
