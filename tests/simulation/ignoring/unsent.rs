@@ -134,7 +134,10 @@ fn the_concurrent_work_of_others_stays() {
 fn many_cancelled_files_raise_no_question() {
     both_ways(|rig| {
         let names: Vec<_> = (0..400).map(|it| format!("d/{it}")).collect();
-        rig.part_with(&names[..200].iter().map(String::as_str).collect::<Vec<_>>());
+        for name in &names[..200] {
+            rig.write(PLAIN, name, name);
+        }
+        rig.part_with(&[]);
         let before = rig.files(PLAIN);
         for name in &names {
             rig.write(CHOOSY, name, &name.repeat(2));
@@ -150,4 +153,43 @@ fn many_cancelled_files_raise_no_question() {
                 .all(|it| it.status().mass_changes.is_empty())
         );
     });
+}
+
+#[test]
+fn cancelled_new_files_are_not_listed_as_a_mass_deletion() {
+    both_ways(|rig| {
+        rig.part_with(&[]);
+        for number in 0..300 {
+            rig.write(CHOOSY, &format!("d/{number}"), &number.to_string());
+        }
+        rig.rest();
+        rig.ignore(&["d"]);
+        rig.connect(true);
+        for device in [PLAIN, CHOOSY] {
+            let reports = rig
+                .world
+                .with_engine(device, |engine, now, _| Ok(engine.mass_reports(now.wall_ms)));
+            assert_eq!(reports.unwrap(), []);
+        }
+    });
+}
+
+#[test]
+fn a_cancelled_edit_does_not_follow_a_concurrent_move() {
+    for (from, to, file) in [("d", "e", "e/x"), ("d/x", "y", "y")] {
+        for text in ["d/x", "theirs"] {
+            both_ways(|rig| {
+                rig.part_with(&["d/x"]);
+                rig.save("d/x", "secret");
+                rig.ignore(&["d"]);
+                rig.world.play(&format!("{PLAIN} mv {from} {to}")).unwrap();
+                rig.rest();
+                rig.write(PLAIN, file, text);
+                rig.rest();
+                rig.connect(true);
+                assert_eq!(rig.files(PLAIN), [format!("{file}={text}")]);
+                assert!(rig.files(CHOOSY).contains(&"d/x=secret".to_owned()));
+            });
+        }
+    }
 }

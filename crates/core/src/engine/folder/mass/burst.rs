@@ -283,7 +283,7 @@ impl Burst {
         if version.entry.is_some() && (is_lossless || is_merge) {
             return;
         }
-        let replaced = replaced.filter(|_| !is_lossless);
+        let replaced = replaced.filter(|before| !is_lossless && !excuses.is_cancelled(before, &version));
         let source = old.and_then(|old| old.source.as_ref());
         let is_traced = replaced.zip(source).is_some_and(|(before, source)| {
             // A file belongs where it last was, unless the move there was a step of its destruction.

@@ -39,6 +39,7 @@ type EventWithMoves = (Arc<VerifiedEvent>, Vec<DirMove>);
 pub(super) struct Excuses<'a> {
     pub(super) env: Env<'a>,
     circumstances: Circumstances,
+    is_cancellation: bool,
     /// The directories in which the event writes files. A deletion there may be half of a rewrite under a new name.
     written_in: BTreeSet<Option<RelPath>>,
     events: BTreeMap<u64, Option<EventWithMoves>>,
@@ -54,6 +55,7 @@ impl<'a> Excuses<'a> {
         Self {
             env,
             circumstances: event.annotations().pop().unwrap_or_default(),
+            is_cancellation: event.is_cancellation(),
             written_in: written_in.collect(),
             events: BTreeMap::new(),
             generated: BTreeMap::new(),
@@ -69,6 +71,11 @@ impl<'a> Excuses<'a> {
         }
         (self.is_own_work(path, before, after) || self.env.store.is_revert(path, after))
             .then_some(Excuse::OwnWork)
+    }
+
+    /// Returns whether a device takes back its own version, which no other device has had.
+    pub(super) fn is_cancelled(&self, before: &Version, after: &Version) -> bool {
+        self.is_cancellation && before.dot.device == after.dot.device
     }
 
     fn is_generated(&mut self, dir: RelPath, now: Hlc) -> bool {
