@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{Output, StateView as _, Write};
 use p2p_sync_core::fold::Version;
+use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
@@ -49,7 +50,11 @@ impl Observer for NotBlamed {
                     }
                 }
                 let Item::Put(put) = item else { continue };
-                let is_restored = || moment.device.undoes && is_former_version(put, moment);
+                // Ignoring a file takes back its unsent edit.
+                let is_cancelled =
+                    || event.is_cancellation() && moment.device.rules.is_ignored(&put.path, false);
+                let is_restored =
+                    || (moment.device.undoes || is_cancelled()) && is_former_version(put, moment);
                 if moment.device.half_copied.contains(&put.path) && !is_restored() && !put.entry.node.is_dir()
                 {
                     let index = moment.device.index;
