@@ -73,7 +73,7 @@ impl History {
             } else {
                 entry.files.push(path.clone());
                 if !scope.members.is_delivered(path, current) {
-                    let delivered = last_delivered(path, &scope.members, events, view);
+                    let delivered = last_delivered(path, current, &scope.members, events, view);
                     note_change(
                         entry,
                         path,
@@ -120,14 +120,17 @@ fn note_change(
     }
 }
 
-/// Returns the newest version of a file that another member has, under this name or an earlier one.
+/// Returns the newest version of a file that another member has, under this name or an earlier one. One with the `current` content
+/// comes first, because it may have been moved over another file.
 fn last_delivered(
     path: &RelPath,
+    current: &Version,
     members: &Report,
     events: &mut Events,
     view: &StoreView,
 ) -> Option<Version> {
     let (mut names, mut seen) = (vec![path.clone()], BTreeSet::new());
+    let mut first = None;
     while let Some(name) = names.pop() {
         let (delivered, later): (Vec<_>, Vec<_>) = view
             .versions_of(&name)
@@ -137,11 +140,12 @@ fn last_delivered(
             .into_iter()
             .max_by_key(Version::order)
             .filter(|it| it.entry.is_some());
-        if last.is_some() {
+        if last.as_ref().and_then(Version::node) == current.node() {
             return last;
         }
+        first = first.or(last);
         let former = later.iter().filter_map(|it| events.moved_from(view, it.dot));
         names.extend(former.filter(|name| seen.insert(name.clone())));
     }
-    None
+    first
 }
