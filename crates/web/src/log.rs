@@ -4,6 +4,7 @@ mod bursts;
 mod export;
 mod filter;
 mod last_change;
+mod withdrawn;
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use tonic::Status;
 pub(super) use self::export::export;
 use self::filter::{Change, FIELDS, Filter, Found, KINDS, kind};
 pub(super) use self::last_change::LastChange;
+pub(super) use self::withdrawn::Withdrawn;
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};
@@ -251,6 +253,12 @@ fn sentence(change: &Change) -> Sentence<'_> {
         paths.join(", ")
     };
     let text = match &change.item.what {
+        Some(What::Put(put)) if change.is_withdrawal => {
+            return Sentence("withdrew its changes to ".to_owned(), &put.path, String::new());
+        }
+        Some(What::Del(del)) if change.is_withdrawal => {
+            return Sentence("stopped sharing ".to_owned(), &del.path, String::new());
+        }
         Some(What::Put(put)) => return put_sentence(put, change.is_restore),
         Some(What::Del(del)) if !del.moved_to.is_empty() => {
             let after = format!(" by moving it to {}", escape(&del.moved_to));

@@ -128,7 +128,7 @@ fn delivered_files_must_be_named_and_a_last_copy_needs_a_flag() -> Result<()> {
 #[test]
 fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> Result<()> {
     let group = Group::of(2)?;
-    for file in ["edited", "old-name", "project/one"] {
+    for file in ["edited", "old-name", "project/one", "draft", "project/final"] {
         group[0].write(file, file)?;
     }
     group.settle()?;
@@ -142,11 +142,18 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
         })
     };
     fs::rename(anna.path("old-name"), anna.path("renamed"))?;
+    fs::rename(anna.path("draft"), anna.path("project/final"))?;
     anna.write("edited", "secret")?;
     anna.write("project/two", "two")?;
     let database = rusqlite::Connection::open(anna.path("open.db"))?;
     database.execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
-    for (file, count) in [("renamed", 1), ("project/two", 1), ("open.db", 1), ("edited", 2)] {
+    for (file, count) in [
+        ("renamed", 1),
+        ("project/final", 2),
+        ("project/two", 1),
+        ("open.db", 1),
+        ("edited", 2),
+    ] {
         has_versions(file, count)?;
     }
     // More ignored copies of a shared file than one lookup returns.
@@ -173,7 +180,7 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
     ensure!(
         ben.path("renamed").exists() && ben.path("project/one").exists() && !ben.path("project/two").exists()
     );
-    ensure!(fs::read(ben.path("edited"))? == b"edited");
+    ensure!(fs::read(ben.path("edited"))? == b"edited" && fs::read(ben.path("project/final"))? == b"draft");
     ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
     let deleted = |device| Browser::open(device)?.get("/deleted");
     ensure!(deleted(ben)?.contains("open.db") && !deleted(anna)?.contains("open.db"));
@@ -297,6 +304,14 @@ fn a_file_that_is_ignored_while_the_others_are_off_needs_no_further_step() -> Re
     catch_up(anna, ben, "marker")?;
     ensure!(!ben.path("Private").exists() && !Browser::open(ben)?.get("/deleted")?.contains("diary"));
     ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
+    let browser = Browser::open(ben)?;
+    for (url, wanted, wrong) in [
+        ("/log?path=Private/diary", "stopped sharing", "deleted <a"),
+        ("/file?path=Private/diary", "Never sent", "/restore"),
+    ] {
+        let page = browser.get(url)?;
+        ensure!(page.contains(wanted) && !page.contains(wrong), "{page}");
+    }
     anna.ctl_ok(["ignore", "remove", "/Private/"])?;
     until("the file", || Ok(ben.path("Private/diary").exists()))
 }

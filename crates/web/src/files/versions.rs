@@ -15,6 +15,7 @@ use super::{may_write, state, steps, symbols, thumbnails};
 use crate::frame::QUESTIONS;
 use crate::guard::Refusal;
 use crate::locks::Locks;
+use crate::log::Withdrawn;
 use crate::query::{Query, link};
 use crate::sessions::Visitor;
 use crate::ui::{self, Mood, icon};
@@ -78,6 +79,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     };
     // Only texts and images have a preview, and only they can be compared.
     let comparable = current.as_ref().filter(|_| shown.is_ok());
+    let marks = marks(site, &found).await;
     let here = link(&visitor.at("/file"), "path", bytes);
     Ok(html! {
         (locks.download(visitor, query))
@@ -118,8 +120,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     @else if is_ignored { p.hint { "These are the shared versions; your copy may differ. While it is ignored, restoring changes only your copy." } }
                     @else { p.hint { "Restoring a version syncs it to all devices. The current file is kept as an old version." } }
                     ul.rows {
-                        @for index in 0..found.versions.len().min(VERSIONS as usize) {
-                            (row(visitor, bytes, &found, index, comparable, may_write(site), is_ignored))
+                        @for (index, mark) in marks.into_iter().enumerate() {
+                            (row(visitor, bytes, &found, (index, mark), comparable, may_write(site), is_ignored))
                         }
                     }
                     @if found.more || found.versions.len() > VERSIONS as usize {
@@ -201,11 +203,46 @@ fn restored_from(history: &v1::GetHistoryResponse, index: usize) -> Option<Strin
     ))
 }
 
+/// The part of a version in a withdrawal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mark {
+    None,
+    Withdrawal,
+    NeverSent,
+}
+
+/// Returns a mark for each version of the page. Only deletions and returns to an earlier content can be withdrawals.
+async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<Mark> {
+    let mut marks = Vec::new();
+    let mut cancellation: Option<&v1::PathVersion> = None;
+    for (index, version) in history.versions.iter().take(VERSIONS as usize).enumerate() {
+        cancellation = cancellation.filter(|it| it.content != version.content && it.author == version.author);
+        let may_withdraw =
+            version.kind() == v1::VersionKind::Deleted || restored_from(history, index).is_some();
+        if may_withdraw && let Some(how) = Withdrawn::of_version(&*site.rpcs, &version.id).await {
+            cancellation = (how == Withdrawn::BeforeSending).then_some(version);
+            marks.push(Mark::Withdrawal);
+        } else {
+            let is_unsent = cancellation.is_some() && version.kind() == v1::VersionKind::File;
+            let was_sent_later = history.versions[..index]
+                .iter()
+                .zip(&marks)
+                .any(|(it, mark)| *mark == Mark::None && it.content == version.content);
+            marks.push(if is_unsent && !was_sent_later {
+                Mark::NeverSent
+            } else {
+                Mark::None
+            });
+        }
+    }
+    marks
+}
+
 fn row(
     visitor: &Visitor,
     path: &[u8],
     history: &v1::GetHistoryResponse,
-    index: usize,
+    (index, mark): (usize, Mark),
     current: Option<&v1::PathVersion>,
     may_write: bool,
     is_ignored: bool,
@@ -216,6 +253,7 @@ fn row(
         v1::VersionKind::File => (symbols::of(path), size(version.size)),
         v1::VersionKind::Link => ("link", format!("Link to {}", escape(&version.target))),
         v1::VersionKind::Directory => ("folder", "Directory".to_owned()),
+        v1::VersionKind::Deleted if mark == Mark::Withdrawal => ("file", "Ignored and withdrawn".to_owned()),
         v1::VersionKind::Deleted => ("trash", "Deleted".to_owned()),
         v1::VersionKind::Unspecified => ("file", "Unknown".to_owned()),
     };
@@ -224,11 +262,12 @@ fn row(
         (Some(author), Some(role)) => format!("by {} ({role})", device_text(author)),
         (Some(author), None) => format!("by {}", device_text(author)),
     };
+    let is_elsewhere = version.at_hand() == v1::AtHand::No;
     let badge = match version {
+        _ if mark == Mark::NeverSent => Some((Mood::Idle, "Never sent")),
+        _ if mark == Mark::Withdrawal && kind == v1::VersionKind::Deleted => None,
         v1::PathVersion { current: true, .. } if is_ignored => Some((Mood::Idle, "Last shared")),
-        v1::PathVersion { current: true, .. } if version.at_hand() == v1::AtHand::No => {
-            Some((Mood::Idle, "Latest"))
-        }
+        v1::PathVersion { current: true, .. } if is_elsewhere => Some((Mood::Idle, "Latest")),
         v1::PathVersion { current: true, .. } => Some((Mood::Well, "Current")),
         v1::PathVersion { void: true, .. } => Some((Mood::Bad, "Rejected: no permission")),
         v1::PathVersion { conflict: true, .. } => Some((Mood::Look, "Conflict copy")),
@@ -241,10 +280,14 @@ fn row(
             @if let Some((mood, text)) = badge { (ui::badge(mood, text)) }
         }
         p { (what) ", " (who) }
-        @if let Some(text) = restored_from(history, index) { p { (text) } }
-        @if version.at_hand() == v1::AtHand::No { p { "Not stored on this device; other devices may have it." } }
+        @if mark == Mark::Withdrawal && kind == v1::VersionKind::File { p { "Its author ignored the file, and withdrew its changes." } }
+        @else if let Some(text) = restored_from(history, index) { p { (text) } }
+        @if is_elsewhere && mark != Mark::NeverSent { p { "Not stored on this device; other devices may have it." } }
         @if let Some(merge) = &version.merge { p { (ui::message(&merge.summary())) } }
     };
+    if is_elsewhere && mark == Mark::NeverSent {
+        return ui::row(&ui::tile(Mood::Idle, symbol), &content, &html! {});
+    }
     let at = |to: &str| link(&link(to, "path", path), "version", version.id.as_bytes());
     let can_compare = |version: &&v1::PathVersion| differences::can_compare(path, version);
     let other = current.filter(|current| current.content != version.content);

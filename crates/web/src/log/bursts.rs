@@ -15,6 +15,7 @@ fn verb(change: &Change) -> Option<&'static str> {
     match (&change.item.what, kind(&change.item).1) {
         _ if change.item.void => None,
         (Some(v1::event_item::What::DirMove(_)), _) => None,
+        (_, "change" | "delete") if change.is_withdrawal => Some("withdrew"),
         (_, "add") if change.is_restore => Some("restored"),
         (_, "add") => Some("added"),
         (_, "change" | "metadata") => Some("changed"),
@@ -56,6 +57,7 @@ pub(super) fn summary(changes: &[&Change]) -> String {
         // A move is recorded at both of its paths.
         ("moved", count("moved").max(count("moved away"))),
         ("deleted", count("deleted")),
+        ("withdrew", count("withdrew")),
     ];
     let parts = counts.into_iter().filter(|(_, count)| *count > 0);
     let parts = parts.map(|(verb, count)| format!("{verb} {}", counted(count, "item", "items")));

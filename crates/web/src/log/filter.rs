@@ -53,6 +53,7 @@ pub(super) struct Change {
     pub(super) paths: Vec<Vec<u8>>,
     /// Whether it is known to bring a deleted file back.
     pub(super) is_restore: bool,
+    pub(super) is_withdrawal: bool,
 }
 
 impl Change {
@@ -61,6 +62,7 @@ impl Change {
             item,
             paths,
             is_restore: false,
+            is_withdrawal: false,
         }
     }
 }
@@ -128,12 +130,15 @@ impl Filter {
             if self.until.is_some_and(|until| time_ms >= until.as_millisecond()) {
                 continue;
             }
-            let mut changes = Vec::new();
+            let (mut changes, is_withdrawal) = (Vec::new(), super::Withdrawn::of(&event).is_some());
             for mut item in std::mem::take(&mut event.items) {
                 item.void |= event.void;
                 if self.has_kind(&item) {
                     let paths = paths(rpcs, &item).await;
-                    changes.extend(self.has_path(&paths).then_some(Change::new(item, paths)));
+                    changes.extend(self.has_path(&paths).then_some(Change {
+                        is_withdrawal,
+                        ..Change::new(item, paths)
+                    }));
                 }
             }
             if !(filters_items && changes.is_empty()) {
@@ -224,20 +229,22 @@ async fn paths(rpcs: &dyn FolderApi, item: &v1::EventItem) -> Vec<Vec<u8>> {
     paths
 }
 
-/// Looks up an item by its id, `DEVICE-EVENT-ITEM`.
-pub(super) async fn item(rpcs: &dyn FolderApi, id: &str) -> Option<What> {
-    let (event, index) = id.rsplit_once('-')?;
+/// Looks up the event of an item's id, `DEVICE-EVENT-ITEM`.
+pub(super) async fn event_of(rpcs: &dyn FolderApi, id: &str) -> Option<v1::Event> {
     let request = v1::GetEventRequest {
-        event: event.replace('-', ":"),
+        event: id.rsplit_once('-')?.0.replace('-', ":"),
     };
-    let event = rpcs
-        .get_event(Request::new(request))
+    rpcs.get_event(Request::new(request))
         .await
         .ok()?
         .into_inner()
-        .event?;
-    let mut items = event.items.into_iter();
-    items.find(|item| index.parse() == Ok(item.index))?.what
+        .event
+}
+
+pub(super) async fn item(rpcs: &dyn FolderApi, id: &str) -> Option<What> {
+    let index: u32 = id.rsplit_once('-')?.1.parse().ok()?;
+    let mut items = event_of(rpcs, id).await?.items.into_iter();
+    items.find(|item| item.index == index)?.what
 }
 
 async fn locked_paths(rpcs: &dyn FolderApi, grant: &str) -> Option<Vec<Vec<u8>>> {

@@ -32,6 +32,7 @@ impl LastChange {
             };
             let page = rpcs.list_events(Request::new(request)).await.ok()?.into_inner();
             for mut event in page.events.into_iter().filter(|event| !event.void) {
+                let is_withdrawal = super::Withdrawn::of(&event).is_some();
                 let is_wanted = |item: &v1::EventItem| {
                     let is_directory_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory);
                     !item.void
@@ -39,7 +40,13 @@ impl LastChange {
                         && matches!(kind(item), ("write" | "delete", _) | (_, "move"))
                 };
                 if let Some(item) = std::mem::take(&mut event.items).into_iter().rfind(is_wanted) {
-                    return Some(Self(event, Change::new(item, Vec::new())));
+                    return Some(Self(
+                        event,
+                        Change {
+                            is_withdrawal,
+                            ..Change::new(item, Vec::new())
+                        },
+                    ));
                 }
             }
             page_token = Some(page.next_page_token).filter(|token| !token.is_empty())?;

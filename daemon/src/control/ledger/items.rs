@@ -68,7 +68,17 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         )
     });
     let mut total = items.len();
-    items.retain(|(_, item)| shown.path.is_none() || item.path() == shown.path.as_ref());
+    let applies_to_all = |item: &Item| {
+        matches!(
+            item,
+            Item::Unknown {
+                tag: TAG_WITHDRAWAL | TAG_CANCELLATION
+            }
+        )
+    };
+    items.retain(|(_, item)| {
+        shown.path.is_none() || item.path() == shown.path.as_ref() || applies_to_all(item)
+    });
     if let Some(leases) = &shown.brief {
         let is_implied = |item: &Item| match item {
             Item::LockGrant(grant) => !grant.durable,

@@ -1,0 +1,33 @@
+//! Recognizes withdrawals, whose items are recorded as deletions and edits although their author keeps the files.
+
+use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::event_item::What;
+
+const TAG_WITHDRAWAL: u64 = 35;
+const TAG_CANCELLATION: u64 = 36;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Withdrawn {
+    ByUser,
+    BeforeSending,
+}
+
+impl Withdrawn {
+    pub(super) fn of(event: &v1::Event) -> Option<Self> {
+        event.items.iter().find_map(|item| match item.what {
+            Some(What::Other(v1::OtherItem {
+                tag: TAG_WITHDRAWAL, ..
+            })) => Some(Self::ByUser),
+            Some(What::Other(v1::OtherItem {
+                tag: TAG_CANCELLATION,
+                ..
+            })) => Some(Self::BeforeSending),
+            _ => None,
+        })
+    }
+
+    pub(crate) async fn of_version(rpcs: &dyn FolderApi, id: &str) -> Option<Self> {
+        Self::of(&super::filter::event_of(rpcs, id).await?)
+    }
+}
