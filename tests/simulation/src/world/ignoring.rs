@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
@@ -115,6 +116,19 @@ impl World {
             before.is_ignored(path, false) && !after.is_ignored(path, false)
         });
         self.ignore(device, Arc::new(rules))
+    }
+
+    /// Returns whether a device refuses a content because all its files with it are its own and ignored.
+    pub(super) fn keeps_private(&self, device: usize, content: &ContentHash) -> bool {
+        let here = &self.devices[device];
+        let rows = here.store.durable().installed.iter();
+        let mut rows = rows
+            .filter(|(_, row)| row.entry.node.content().as_ref() == Some(content))
+            .peekable();
+        rows.peek().is_some()
+            && rows.all(|(path, row)| {
+                here.rules.is_ignored(path, false) && row.dots.iter().all(|dot| dot.device == here.id.short())
+            })
     }
 
     /// Gives the scanner the patterns that followed a rename, as the daemon does before a full scan.

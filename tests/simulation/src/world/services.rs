@@ -212,7 +212,9 @@ impl World {
         let asker = self.devices[device].id;
         let peers = job.from.iter().filter_map(|id| self.index_of(id));
         let willing = peers.filter(|peer| {
-            self.links.are_connected(device, *peer) && self.devices[*peer].members.contains(&asker)
+            self.links.are_connected(device, *peer)
+                && self.devices[*peer].members.contains(&asker)
+                && !self.keeps_private(*peer, &job.content)
         });
         let mut offers = willing.filter_map(|peer| self.devices[peer].disk.bytes_of(&job.content));
         offers.next()
