@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod stuck;
 mod unsent;
 mod withdrawing;
 

@@ -1,6 +1,6 @@
 //! A withdrawal changes no local file, deletes only what this device recorded, and lasts until its user shares the file again.
 
-use p2p_sync_core::engine::{Command, CommandId, Input, StateView as _, WithdrawalReport};
+use p2p_sync_core::engine::{CommandId, StateView as _, WithdrawalReport};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_sim::device;
 
@@ -13,18 +13,14 @@ impl Rig {
 
     /// Writes files whose events reach the other device, but whose contents do not.
     fn announce_and_part(&mut self, files: &[(&str, &str)]) {
-        let pause = |paused| Input::Command {
-            id: CommandId(1 << 42),
-            command: Command::SetPaused { paused },
-        };
-        self.world.tell(PLAIN, pause(true)).unwrap();
+        self.pause(PLAIN, true);
         for (name, text) in files {
             self.write(CHOOSY, name, text);
         }
         self.rest();
         self.world.set_reachable(PLAIN, CHOOSY, false).unwrap();
         self.rest();
-        self.world.tell(PLAIN, pause(false)).unwrap();
+        self.pause(PLAIN, false);
     }
 
     fn withdraw_to(&mut self, names: &[&str], earlier: Option<Dot>) -> WithdrawalReport {

@@ -39,17 +39,18 @@ impl Parts {
                 cx.respond(id, Response::Ack);
                 self.peers.note_in_sync(from, digest, leaves_out, &self.global);
                 self.folder.work.sources_changed(false);
+                self.peers.lack_reports.resend_receipt();
             }
             Request::Lacking { lacks, .. } => {
                 cx.respond(id, Response::Ack);
                 self.peers.note_lacks(&from, lacks);
             }
             Request::Holds { digest, files } => {
-                if let (Some(receipt), Some(peer)) =
-                    (Receipt::read(digest, &files), self.peers.get_mut(&from))
-                {
+                let receipt = Receipt::read(digest, &files, &*self.folder.ignoring.rules());
+                if let (Some(receipt), Some(peer)) = (receipt, self.peers.get_mut(&from)) {
                     peer.receipt = Some(receipt);
-                    return cx.respond(id, Response::Ack);
+                    cx.respond(id, Response::Ack);
+                    return self.cancel_stuck(cx);
                 }
                 self.peers
                     .copies_asked((from, id), digest, files, &self.global, &self.folder, cx);

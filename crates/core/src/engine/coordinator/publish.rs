@@ -7,6 +7,7 @@ use crate::engine::folder::publish::overriding::OverrideReport;
 use crate::engine::folder::publish::withdrawing;
 use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::JoinChoice;
+use crate::engine::peers::receipts::stuck_everywhere;
 use crate::ledger::{EventKind, MAX_ITEMS};
 
 impl Parts {
@@ -57,6 +58,13 @@ impl Parts {
         if self.has_connected_member() {
             self.folder.unsent.clear(cx);
         }
+    }
+
+    /// Cancels the changes to ignored paths for which all members wait in vain.
+    pub(super) fn cancel_stuck(&mut self, cx: &mut Context<'_>) {
+        let stuck = stuck_everywhere(&mut self.peers, &self.global);
+        let drafts = withdrawing::draft_stuck(&mut self.folder, &stuck, &self.global, cx);
+        self.publish_drafts(drafts, cx);
     }
 
     /// Handles the end of a full scan.

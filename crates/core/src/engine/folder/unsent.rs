@@ -107,6 +107,7 @@ type Sent = BTreeMap<RelPath, Vec<Version>>;
 impl Changes<'_> {
     fn to_cancel(&self) -> BTreeMap<RelPath, Option<Version>> {
         let sent = self.trace();
+        let is_shared = |head: &RelPath| !sent.get(head).is_some_and(Vec::is_empty);
         let cancel = |(path, earlier): (&RelPath, &Vec<Version>)| {
             let node = self.ignored_node(path)?;
             // Returning to one side of a merge would lose the other.
@@ -116,7 +117,7 @@ impl Changes<'_> {
                 .filter(|it| it.node().is_some_and(|it| it.is_dir() == node.is_dir()));
             let stays = is_merge
                 || earlier.and_then(Version::node) == Some(&node)
-                || self.is_in_shared_repository(path, &sent);
+                || is_in_ignored_repository(path, self.rules, self.store, is_shared);
             (!stays).then(|| (path.clone(), earlier.cloned()))
         };
         sent.iter().filter_map(cancel).collect()
@@ -184,19 +185,22 @@ impl Changes<'_> {
         }
         sent
     }
+}
 
-    /// Deletions are not cancelled, so a repository that was packed would be left without its objects.
-    fn is_in_shared_repository(&self, path: &RelPath, sent: &Sent) -> bool {
-        let dirs = path
-            .ancestors()
-            .flat_map(|dir| [dir.join(b".git").ok(), Some(dir)])
-            .flatten();
-        dirs.filter_map(|dir| dir.join(b"HEAD").ok()).any(|head| {
-            self.store.is_live(&head)
-                && self.rules.is_ignored(&head, false)
-                && !sent.get(&head).is_some_and(Vec::is_empty)
-        })
-    }
+/// Returns whether a path is in an ignored git repository whose `HEAD` is shared. Deletions are not cancelled, so a repository that
+/// was packed would be left without its objects.
+pub(super) fn is_in_ignored_repository(
+    path: &RelPath,
+    rules: &dyn IgnoreRules,
+    store: Store<'_>,
+    is_shared: impl Fn(&RelPath) -> bool,
+) -> bool {
+    let dirs = path
+        .ancestors()
+        .flat_map(|dir| [dir.join(b".git").ok(), Some(dir)])
+        .flatten();
+    dirs.filter_map(|dir| dir.join(b"HEAD").ok())
+        .any(|head| store.is_live(&head) && rules.is_ignored(&head, false) && is_shared(&head))
 }
 
 #[cfg(test)]

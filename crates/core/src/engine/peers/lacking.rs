@@ -1,9 +1,9 @@
 //! Reports to the other members on how much content this device lacks, so that they can display its progress.
 //!
-//! No decision depends on them. A report is sent only when the amount or the receipt has changed, and none for work that finishes within
+//! A report is sent only when the amount or the receipt has changed, and none for work that finishes within
 //! [`timers::PROGRESS_REPORT`], as most edits do. An idle group sends none, even if a path is stuck.
 
-use super::receipts::Receipt;
+use super::receipts::{Receipt, unsourced};
 use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -22,6 +22,8 @@ pub(in crate::engine) struct LackReports {
     sent: Option<(usize, u64, u64)>,
     /// The heads at the last report, if a receipt was possible then.
     heads: Option<[u8; 32]>,
+    /// The number of paths without a source at the last report.
+    unsourced: usize,
     receipt: Option<Receipt>,
 }
 
@@ -30,6 +32,11 @@ impl LackReports {
     pub(in crate::engine) fn resend(&mut self) {
         self.receipt = None;
         self.sent = None;
+    }
+
+    /// Makes the next receipt go out even if it is unchanged, because a peer may have added an ignore rule while it served nothing.
+    pub(in crate::engine) fn resend_receipt(&mut self) {
+        self.receipt = None;
     }
 
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
@@ -61,7 +68,9 @@ impl Peers {
         }
         let heads = Receipt::is_possible(folder).then(|| self.digest(global));
         let changed = self.lack_reports.sent != Some(folder.work.amount())
-            || (heads.is_some() && heads != self.lack_reports.heads);
+            || (heads.is_some()
+                && (heads, unsourced(folder).count())
+                    != (self.lack_reports.heads, self.lack_reports.unsourced));
         if changed && self.lack_reports.at.is_none() && !self.map.is_empty() {
             self.lack_reports.at = Some(now.boot.after(timers::PROGRESS_REPORT));
         }
@@ -78,11 +87,16 @@ impl Peers {
             return;
         }
         self.lack_reports.at = None;
-        self.lack_reports.sent = Some(folder.work.amount());
+        let was_sent = self.lack_reports.sent.replace(folder.work.amount());
+        self.lack_reports.unsourced = unsourced(folder).count();
         let (digest, lacks) = (self.digest(global), folder.work.lacking());
         self.lack_reports.heads = Receipt::is_possible(folder).then_some(digest);
         let receipt = Receipt::of(digest, folder, global, cx.store());
         let is_new = receipt != self.lack_reports.receipt;
+        // A failed retry ends where it began.
+        if !is_new && was_sent == self.lack_reports.sent {
+            return;
+        }
         // A report that withdraws a confirmation goes to all members, since a summary may have passed that on.
         let withdraws = self.summaries.has_announced(digest);
         let members = self.connected().filter(|(device, peer)| {

@@ -19,7 +19,7 @@ impl Annotation for Withdrawal {
     }
 }
 
-/// A withdrawal of versions whose contents never left the author's device.
+/// A withdrawal of versions whose contents no other member has.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cancellation;
 
@@ -35,7 +35,7 @@ impl Annotation for Cancellation {
 }
 
 impl VerifiedEvent {
-    /// Returns whether the event withdraws versions that no other member has had.
+    /// Returns whether the event withdraws versions that no other member has.
     #[must_use]
     pub fn is_cancellation(&self) -> bool {
         self.body.items.contains(&Item::Unknown {

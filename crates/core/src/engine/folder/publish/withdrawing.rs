@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::RunState;
+use crate::engine::folder::unsent::is_in_ignored_repository;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
 use crate::fold::{PathState, Version};
-use crate::ids::Dot;
+use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::annotation::Annotation;
 use crate::ledger::annotation::withdrawal::{Cancellation, Withdrawal};
 use crate::ledger::{Item, Put, PutFlags};
@@ -122,6 +123,65 @@ pub(in crate::engine) fn draft_unsent(
         return Vec::new();
     }
     draft(folder, &paths, &Cancellation, global, cx).0
+}
+
+/// Withdraws the changes that every member lacks. `stuck` has the content that they have at each path instead.
+pub(in crate::engine) fn draft_stuck(
+    folder: &mut Folder,
+    stuck: &BTreeMap<RelPath, Option<ContentHash>>,
+    global: &GlobalState,
+    cx: &mut Context<'_>,
+) -> Vec<Draft> {
+    let (log, rules, store) = (global.replica.me.short(), folder.ignoring.rules(), cx.store());
+    if check(&folder.state, global).is_err() || global.replica.forks.forked(log) {
+        return Vec::new();
+    }
+    let paths: BTreeMap<_, _> = stuck
+        .iter()
+        .filter(|(path, _)| !is_in_ignored_repository(path, &*rules, store, |_| true))
+        .filter_map(|(path, held)| match trace_back(path, *held, log, store)? {
+            Start::Created => Some((path.clone(), None)),
+            Start::Edited(earlier) => Some((path.clone(), Some(*earlier))),
+        })
+        .collect();
+    if paths.is_empty() {
+        return Vec::new();
+    }
+    draft(folder, &paths, &Cancellation, global, cx).0
+}
+
+/// How a series of this device's changes to a file began.
+enum Start {
+    Created,
+    Edited(Box<Version>),
+}
+
+/// Follows this device's changes back to the content that the members have. Returns `None` if that would also take back a move, a
+/// merge, a conflict or another device's work.
+fn trace_back(path: &RelPath, held: Option<ContentHash>, log: ShortId, store: Store<'_>) -> Option<Start> {
+    let is_held = |version: &Version| held.is_some() && version.node().and_then(Node::content) == held;
+    let [mut version] = <[Version; 1]>::try_from(store.path_state(path)?.heads.clone()).ok()?;
+    while version.dot.device == log && !is_held(&version) {
+        let Item::Put(put) = store.item_at(version.dot)? else {
+            return None;
+        };
+        let mut base = version
+            .base
+            .iter()
+            .filter_map(|dot| store.version(path, *dot))
+            .filter(|it| it.entry.is_some());
+        let Some(before) = base.next() else {
+            return (held.is_none() && !store.is_moved_in(version.dot, &put)).then_some(Start::Created);
+        };
+        if put.moved_from.is_some() || base.any(|it| it.node() != before.node()) {
+            return None;
+        }
+        if is_held(&before) {
+            return Some(Start::Edited(Box::new(before)));
+        }
+        version = before;
+    }
+    None
 }
 
 /// Updates the rows of the entries that can be withdrawn, and returns the events. An earlier version may be one of a former name.
