@@ -75,7 +75,7 @@ fn question(visitor: &Visitor, conflict: &v1::Conflict, choices: Choices, compar
                 div {
                     h2 { "Conflict in " (escape(&conflict.path)) }
                     p {
-                        "This file was changed on several devices at once, or while another device had locked it. "
+                        "This file was changed on several devices while they were not syncing it, or while another device had locked it. "
                         @if choices.may_write { "The versions that you do not keep can be restored later." }
                         @else { "A device with write access must resolve it." }
                     }

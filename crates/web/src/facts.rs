@@ -35,13 +35,17 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             dd {
                 (amount(facts.local.files, facts.local.bytes))
                 @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "item is", "items are")) " missing" }
-                @if let Some(dirs) = left_out(now) { " (without " a href=(visitor.at("/directories")) { (dirs) } ")" }
-                @else if facts.local.files < facts.files && now.is_settled() && folder.files_needed == 0 {
-                    " (see the " a href=(visitor.at(SETTINGS)) { "ignore rules" } ")"
+            }
+            @let is_counted = facts.local.files < facts.files && now.is_settled() && folder.files_needed == 0;
+            @if is_counted || left_out(now).is_some() {
+                dt { "Ignored or excluded" }
+                dd {
+                    @if is_counted { a href=(visitor.at(SETTINGS)) { (amount(facts.files - facts.local.files, facts.bytes.saturating_sub(facts.local.bytes))) } }
+                    @if let Some(dirs) = left_out(now) { @if is_counted { ", including " } a href=(visitor.at("/directories")) { (dirs) } }
                 }
             }
             @if let (files @ 1.., _) = facts.local.group_ignored {
-                dt { "No longer synced" } dd { (counted(files, "file", "files")) ", now ignored on all devices" }
+                dt { "No longer synced" } dd { (counted(files, "more file", "more files")) ", now ignored on all devices" }
             }
             dt { "Directories" } dd { (number(facts.local.directories)) }
         }

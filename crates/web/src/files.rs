@@ -7,6 +7,7 @@ pub(super) mod actions;
 pub(super) mod content;
 mod deleted;
 mod directory;
+mod lineage;
 mod listing;
 mod menu;
 mod natural;

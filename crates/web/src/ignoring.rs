@@ -229,6 +229,13 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
         true => format!("Added the rule {text}, which matches {} here.", found.text()),
         false => format!("The rule {text} already exists."),
     };
+    let has_members = site.rpcs.last_status().peers.is_some_and(|peers| peers.total > 0);
+    let notice = match is_new && has_members && !found.is_empty() && !text.starts_with('!') {
+        true => {
+            format!("{notice} Names that were already scanned stay in the log, which all members can read.")
+        }
+        false => notice,
+    };
     Ok(if is_new && of_group(site, form)? {
         with_unaware(site, notice)
     } else {
@@ -299,6 +306,7 @@ pub(super) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Ma
                 li { "Matching files stop syncing if another rule ignores them." }
             } @else {
                 li { "Unless another rule ignores them, matching files sync again. " strong { "All members can then read them." } }
+                li { "If another device has changed one of them too, both versions are kept as a conflict." }
                 li { "Adding the rule again does not take them back." }
             }
         }

@@ -68,7 +68,9 @@ fn terms(lock: &v1::Lock) -> Markup {
             "Locked by " (holder(lock))
             @if let Some(since) = lock.since { " since " span.nowrap { (time::local(since)) } }
             @if let Some(until) = lock.until { ", until " span.nowrap { (time::local(until)) } }
-            @if !lock.note.is_empty() { ": " (escape(lock.note.as_bytes())) }
+            @if lock.note == v1::Lock::SAVE_NOTE { ", until 30 seconds after the last save" }
+            @else if lock.is_automatic() { ": " (escape(lock.note.trim_matches(['[', ']']).as_bytes())) }
+            @else if !lock.note.is_empty() { ": " (escape(lock.note.as_bytes())) }
         }
     }
 }

@@ -77,8 +77,10 @@ async fn mark_additions(site: &Site, found: &mut Found) {
             && let [base] = &put.base[..]
             && let Some(What::Del(deletion)) = filter::item(&*site.rpcs, base).await
         {
+            let is_withdrawn = Withdrawn::of_version(&*site.rpcs, base).await.is_some();
             put.base.clear();
             if let [last] = &deletion.base[..]
+                && !is_withdrawn
                 && let Some(What::Put(last)) = filter::item(&*site.rpcs, last).await
             {
                 change.is_restore = (&last.content, last.mtime_ns) == (&put.content, put.mtime_ns);
@@ -166,6 +168,7 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         .map(|change| (change.item.void, kind(&change.item)))
     {
         Some((true, _)) => (Mood::Bad, "error"),
+        _ if changes.iter().any(|it| it.is_withdrawal) => (Mood::Idle, "info"),
         Some((_, (_, "merge" | "resolve"))) => (Mood::Well, "merge"),
         Some((_, (_, "add"))) => (Mood::Well, "plus"),
         Some((_, ("write", _))) => (Mood::Busy, "text"),
@@ -257,7 +260,7 @@ fn sentence(change: &Change) -> Sentence<'_> {
             return Sentence("withdrew its changes to ".to_owned(), &put.path, String::new());
         }
         Some(What::Del(del)) if change.is_withdrawal => {
-            return Sentence("stopped sharing ".to_owned(), &del.path, String::new());
+            return Sentence("withdrew ".to_owned(), &del.path, String::new());
         }
         Some(What::Put(put)) => return put_sentence(put, change.is_restore),
         Some(What::Del(del)) if !del.moved_to.is_empty() => {

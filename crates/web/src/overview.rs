@@ -8,6 +8,7 @@ use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, si
 use super::admin::MEMBERS;
 use super::devices::{self, Standing};
 use super::folders::List;
+use super::lifecycle::{MOVE, RESTORED};
 use super::now::{self, Now};
 use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
@@ -48,7 +49,10 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
-            @if !folder.failure.contains(super::lifecycle::RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
+            @if !folder.failure.contains(RESTORED) {
+                @if folder.failure.contains("syncctl folder move") { a.button href=(visitor.at(MOVE)) { "Locate folder" } }
+                (controls::buttons(visitor, folder.state(), None))
+            }
         }))
         (attention::section(&rows, is_urgent))
         (attention::reverted(visitor, None, now))
@@ -80,9 +84,9 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                 section {
                     h2 { "This folder" }
                     dl.facts {
-                        @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
                         dt { "Path" } dd { (escape(&folder.path)) }
                         @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
+                        @if list.label(listed) != listed.name { dt { "Name in syncctl" } dd { (listed.name) } }
                     }
                 }
                 (facts::of_device(list, &[now]))
@@ -127,9 +131,14 @@ fn explanation(now: &Now) -> String {
         }
         (FolderState::Syncing, _) if !now.has_connection() => "Reading your changes.",
         (FolderState::Syncing, _) => "Sending or receiving changes.",
-        (FolderState::InSync, _) if now.needs_attention() => "There is nothing to download.",
+        (FolderState::InSync, _) if now.needs_attention() => "Otherwise, this device is up to date.",
         (FolderState::InSync, _) if now.has_pause() => {
             "A paused device may have changes that are not here yet."
+        }
+        (FolderState::InSync, Elsewhere::Everywhere)
+            if now.facts.as_ref().is_some_and(|it| it.local.files < it.files) =>
+        {
+            "All connected devices have the latest changes, except to the files that are ignored or excluded here."
         }
         (FolderState::InSync, Elsewhere::Everywhere) => "All connected devices have the latest changes.",
         (FolderState::InSync, _) if now.queued_join().is_some() => {

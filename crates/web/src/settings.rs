@@ -111,18 +111,23 @@ fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
 }
 
 fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
+    let path = status
+        .folder
+        .as_ref()
+        .map(|it| escape(&it.path))
+        .unwrap_or_default();
+    let action = |title: &str, effect: &str, button: Markup| {
+        html! { li { div.row { div { strong { (title) } p { (effect) } } div.acts { (button) } } } }
+    };
     html! {
-        p { @if let Some(folder) = &status.folder { (escape(&folder.path)) } }
-        div.acts {
-            a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" }
+        ul.rows {
+            (action("Location", &path, html! { a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" } }))
+            (action("Stop syncing for now", "No files are deleted. Add the folder again to continue.",
+                html! { a.button.quiet href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" } }))
             @if status.peers.is_some_and(|peers| peers.total > 0) {
-                a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave folder\u{2026}" }
+                (action("End your membership", "You keep the files, but need a new invite to return.",
+                    html! { a.button.quiet.danger href=(visitor.at("/leave-group")) { "Leave folder\u{2026}" } }))
             }
-            a.button.quiet.danger href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" }
-        }
-        p.hint {
-            "Removing stops syncing here until you add the folder again, and deletes no files."
-            @if status.peers.is_some_and(|peers| peers.total > 0) { " Leaving ends your membership, so you need an invite to return." }
         }
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn of_nanos(nanos: i64) -> String {
     shown(nanos.div_euclid(1_000_000_000))
 }
 
-fn shown(seconds: i64) -> String {
+pub(super) fn shown(seconds: i64) -> String {
     // A clock beyond the calendar shows nothing.
     Timestamp::from_second(seconds).map_or_else(
         |_| String::new(),

@@ -111,15 +111,15 @@ fn every_form_that_shares_a_folder_asks_first() -> Result<()> {
 
 #[test]
 fn a_late_rule_in_a_shared_folder_is_explained_on_both_devices() -> Result<()> {
-    let group = Group::of(2)?;
+    let group = super::withdrawal::with_absent_member()?;
     group[1].ctl_ok(["pause"])?;
     group[0].write("run.log", vec![1; 100_000])?;
     wait_for(&["run.log"], || group[0].ctl_ok(["log"]))?;
     let (annas, bens) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     let page = annas.answer("/ignore", "pattern=*.log")?;
-    ensure!(page.contains("One more step"), "{page}");
+    ensure!(page.contains("Withdraw them now"), "{page}");
     group[0].write("run.log", "later")?;
-    wait_for(&["Ignored, shared earlier", "Last shared"], || {
+    wait_for(&["Ignored, not withdrawn", "Last recorded"], || {
         annas.get("/file?path=run.log")
     })?;
     group[1].ctl_ok(["resume"])?;

@@ -19,6 +19,14 @@ fn catch_up(from: &Device, to: &Device, marker: &str) -> Result<()> {
         .map(drop)
 }
 
+/// Returns a group whose third member is off and cannot report what it lacks, so that only the user can withdraw.
+pub(super) fn with_absent_member() -> Result<Group> {
+    let mut group = Group::of(3)?;
+    group.settle()?;
+    group.devices[2].stop()?;
+    Ok(group)
+}
+
 #[test]
 fn a_device_that_was_off_cannot_get_a_withdrawn_file_even_when_the_rule_lapses() -> Result<()> {
     let mut group = Group::of(2)?;
@@ -127,12 +135,14 @@ fn delivered_files_must_be_named_and_a_last_copy_needs_a_flag() -> Result<()> {
 
 #[test]
 fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> Result<()> {
-    let group = Group::of(2)?;
+    let mut group = Group::of(3)?;
     for file in ["edited", "old-name", "project/one", "draft", "project/final"] {
         group[0].write(file, file)?;
     }
     group.settle()?;
     group[0].ctl_ok(["wait", "--for", "others", "--timeout", "60s"])?;
+    // While it cannot report what it lacks, nothing is withdrawn automatically.
+    group.devices[2].stop()?;
     let (anna, ben) = (&group[0], &group[1]);
     ben.ctl_ok(["pause"])?;
     let has_versions = |file, count| {
@@ -183,7 +193,7 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
     ensure!(fs::read(ben.path("edited"))? == b"edited" && fs::read(ben.path("project/final"))? == b"draft");
     ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
     let deleted = |device| Browser::open(device)?.get("/deleted");
-    ensure!(deleted(ben)?.contains("open.db") && !deleted(anna)?.contains("open.db"));
+    ensure!(!deleted(ben)?.contains("open.db") && !deleted(anna)?.contains("open.db"));
     anna.ctl_ok(["ignore", "remove", "edited"])?;
     until("the edit", || Ok(fs::read(ben.path("edited"))? == b"secret"))
 }
@@ -306,14 +316,67 @@ fn a_file_that_is_ignored_while_the_others_are_off_needs_no_further_step() -> Re
     ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
     let browser = Browser::open(ben)?;
     for (url, wanted, wrong) in [
-        ("/log?path=Private/diary", "stopped sharing", "deleted <a"),
-        ("/file?path=Private/diary", "Never sent", "/restore"),
+        ("/log?path=Private/diary", "withdrew <a", "deleted <a"),
+        ("/file?path=Private/diary", "No other device had it", "/restore"),
     ] {
         let page = browser.get(url)?;
         ensure!(page.contains(wanted) && !page.contains(wrong), "{page}");
     }
     anna.ctl_ok(["ignore", "remove", "/Private/"])?;
-    until("the file", || Ok(ben.path("Private/diary").exists()))
+    until("the file", || Ok(ben.path("Private/diary").exists()))?;
+    let pages = browser.get("/file?path=Private/diary")? + &browser.get("/log?path=Private/diary")?;
+    ensure!(
+        pages.contains("stopped ignoring")
+            && !pages.contains("Restored from")
+            && !pages.contains("restored <a"),
+        "{pages}"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_member_that_was_paused_does_not_wait_for_ignored_changes() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.write("plan", "one")?;
+    group.settle()?;
+    ben.ctl_ok(["pause"])?;
+    anna.write("plan", "secret")?;
+    anna.ctl_ok(["rescan"])?;
+    anna.write("gifts", "another secret")?;
+    wait_for(&["gifts"], || ben.ctl_ok(["log", "--all"]))?;
+    anna.ctl_ok(["ignore", "add", "plan", "gifts"])?;
+    ben.ctl_ok(["resume"])?;
+    catch_up(anna, ben, "marker")?;
+    ensure!(fs::read(ben.path("plan"))? == b"one" && !ben.path("gifts").exists());
+    ensure!(!Browser::open(ben)?.get("/deleted")?.contains("gifts"));
+    until("the warning to end", || {
+        Ok(!anna.ctl_ok(["status"])?.contains("ignore withdraw"))
+    })?;
+    anna.ctl_ok(["ignore", "remove", "plan", "gifts"])?;
+    until("the changes", || {
+        Ok(fs::read(ben.path("plan"))? == b"secret" && ben.path("gifts").exists())
+    })
+}
+
+#[test]
+fn a_rule_that_is_added_during_a_pause_frees_a_member_that_already_waits() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    ben.ctl_ok(["pause"])?;
+    anna.write("video", vec![1; 100_000])?;
+    wait_for(&["video"], || ben.ctl_ok(["log", "--all"]))?;
+    anna.ctl_ok(["pause"])?;
+    ben.ctl_ok(["resume"])?;
+    wait_for(&["not available on any"], || {
+        Ok(ben.ctl(["why", "video"])?.stdout)
+    })?;
+    Browser::open(anna)?.wait_for("/folders", "Needs ")?;
+    anna.ctl_ok(["ignore", "add", "video"])?;
+    anna.ctl_ok(["resume"])?;
+    until("ben to stop waiting", || Ok(ben.status()?.in_sync()))?;
+    ensure!(!ben.path("video").exists() && anna.path("video").exists());
+    Ok(())
 }
 
 #[test]
@@ -335,7 +398,7 @@ fn the_first_member_waits_for_no_ignored_file_and_keeps_its_own_copies() -> Resu
 
 #[test]
 fn a_device_that_waits_for_one_file_still_confirms_the_others() -> Result<()> {
-    let group = Group::of(2)?;
+    let group = with_absent_member()?;
     let (anna, ben) = (&group[0], &group[1]);
     ben.ctl_ok(["pause"])?;
     anna.write("secret.txt", "one")?;
@@ -344,12 +407,12 @@ fn a_device_that_waits_for_one_file_still_confirms_the_others() -> Result<()> {
     anna.ctl_ok(["ignore", "add", "secret.txt"])?;
     ben.ctl_ok(["resume"])?;
     let browser = Browser::open(anna)?;
-    until("the receipt", || {
-        let page = browser.get("/folders")?;
-        Ok(page.contains("secret.txt") && !page.contains("report.txt"))
-    })?;
+    until("the report", || Ok(ben.path("report.txt").exists()))?;
     anna.ctl_ok(["ignore", "add", "report.txt"])?;
-    browser.wait_for(WITHDRAW, r#"value="secret.txt" checked"#)?;
+    until("the receipt", || {
+        let page = browser.get(WITHDRAW)?;
+        Ok(page.contains(r#"value="secret.txt" checked"#) && !page.contains(r#"value="report.txt" checked"#))
+    })?;
     ensure!(
         anna.ctl_ok(["ignore", "withdraw", "--yes"])?
             .contains("Withdrew 1 file;")

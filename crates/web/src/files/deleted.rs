@@ -61,7 +61,7 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup 
         }
         p {
             "Deleted by " (by.as_ref().map(device_text).unwrap_or_default()) ", "
-            span.nowrap { (time::exact(moment(deleted.time_ms))) }
+            span.nowrap { (time::shown(moment(deleted.time_ms).as_second())) }
         }
     };
     let restore = link(

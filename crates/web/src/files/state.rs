@@ -8,6 +8,7 @@ use p2p_sync_proto::v1::{self, PathCause};
 use p2p_sync_proto::words::{device_text, listed};
 
 use crate::Site;
+use crate::log::Withdrawn;
 use crate::ui::Mood;
 
 /// A busy folder's files are shown without a state after this time.
@@ -42,18 +43,36 @@ pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<Stat
             ..describe(why)
         });
     }
+    if why.cause() == PathCause::Deleted && !is_dir && is_withdrawn(site, path).await {
+        return Some(State {
+            label: "Withdrawn",
+            detail: "Its author has ignored it, and no longer shares it.".to_owned(),
+            ..describe(why)
+        });
+    }
     let is_plain = matches!(why.cause(), PathCause::InSync | PathCause::Unknown) && why.copies.is_empty();
     (!(is_dir && is_plain)).then(|| describe(why))
 }
 
-/// Returns the label of an ignored path, and what other devices have of it.
-async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
+async fn versions(site: &Site, path: &RelPath) -> Vec<v1::PathVersion> {
     let request = v1::GetHistoryRequest {
         path: path.as_bytes().to_vec(),
         ..Default::default()
     };
     let history = site.rpcs.get_history(tonic::Request::new(request)).await;
-    let versions = history.map(|it| it.into_inner().versions).unwrap_or_default();
+    history.map(|it| it.into_inner().versions).unwrap_or_default()
+}
+
+async fn is_withdrawn(site: &Site, path: &RelPath) -> bool {
+    match versions(site, path).await.first() {
+        Some(newest) => Withdrawn::of_version(&*site.rpcs, &newest.id).await.is_some(),
+        None => false,
+    }
+}
+
+/// Returns the label of an ignored path, and what other devices have of it.
+async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
+    let versions = versions(site, path).await;
     let (status, mut authors) = (site.rpcs.last_status(), versions.iter().flat_map(|it| &it.author));
     if !versions
         .iter()
@@ -67,11 +86,11 @@ async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
         )
     } else if authors.any(|author| status.device.iter().any(|own| own.id == author.id)) {
         (
-            "Ignored, shared earlier",
-            " It is no longer sent. Devices that have it keep it until you withdraw it in Settings.",
+            "Ignored, not withdrawn",
+            " This device does not send it. Any device that already has it keeps it until you withdraw it in Settings.",
         )
     } else {
-        (IGNORED, " Other devices still share it.")
+        (IGNORED, " Other devices keep their copies.")
     }
 }
 
@@ -94,7 +113,7 @@ pub(super) async fn copies(site: &Site, path: &[u8]) -> Result<Markup, tonic::St
                     v1::CopyState::Verified => "has a verified copy",
                     v1::CopyState::Unverified => "has a copy, which was not verified",
                     v1::CopyState::Damaged => "its copy is damaged",
-                    v1::CopyState::LeftOut => "no copy, because it ignores or excludes the file",
+                    v1::CopyState::LeftOut => "no synced copy, because it ignores or excludes the file",
                     v1::CopyState::Unspecified => "no answer",
                     _ => "does not have this version",
                 }
@@ -120,7 +139,7 @@ fn describe(why: v1::WhyResponse) -> State {
             None => (
                 Mood::Well,
                 "Synced",
-                "Devices that ignore or exclude it have no copy.",
+                "All devices that sync this file have this version.",
             ),
         },
         PathCause::Ignored => (Mood::Idle, "Excluded", ""),

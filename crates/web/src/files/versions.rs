@@ -11,6 +11,7 @@ use p2p_sync_texts::is_text;
 use tonic::{Code, Request, Status};
 
 use super::content::Content;
+use super::lineage::{self, Mark, number};
 use super::{may_write, state, steps, symbols, thumbnails};
 use crate::frame::QUESTIONS;
 use crate::guard::Refusal;
@@ -22,7 +23,7 @@ use crate::ui::{self, Mood, icon};
 use crate::{Site, differences, members, merges, time};
 
 /// Versions on one page.
-const VERSIONS: u32 = 50;
+pub(super) const VERSIONS: u32 = 50;
 /// Bytes of a text that its preview shows.
 const MAX_PREVIEW: u64 = 64 << 10;
 /// How long a preview waits for a version that another device has.
@@ -79,7 +80,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     };
     // Only texts and images have a preview, and only they can be compared.
     let comparable = current.as_ref().filter(|_| shown.is_ok());
-    let marks = marks(site, &found).await;
+    let marks = lineage::marks(site, &found).await;
     let here = link(&visitor.at("/file"), "path", bytes);
     Ok(html! {
         (locks.download(visitor, query))
@@ -117,7 +118,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 section #versions {
                     h2 { "Versions" }
                     @if found.versions.is_empty() { p.faint { "This file has no synced versions." } }
-                    @else if is_ignored { p.hint { "These are the shared versions; your copy may differ. While it is ignored, restoring changes only your copy." } }
+                    @else if is_ignored { p.hint { "These versions are from before the rule, or from other devices; your copy may differ. While it is ignored, restoring changes only your copy." } }
                     @else { p.hint { "Restoring a version syncs it to all devices. The current file is kept as an old version." } }
                     ul.rows {
                         @for (index, mark) in marks.into_iter().enumerate() {
@@ -177,67 +178,6 @@ async fn preview(path: &RelPath, content: Content, thumbnail: &str) -> Result<Ma
     })
 }
 
-/// Numbers the published versions from the oldest; `None` also if the history is too long to read at once.
-fn number(history: &v1::GetHistoryResponse, index: usize) -> Option<usize> {
-    let counts = |it: &v1::PathVersion| it.author.is_some() && it.kind() != v1::VersionKind::Deleted;
-    let versions = &history.versions[index..];
-    (!history.more && counts(&versions[0])).then(|| versions.iter().filter(|it| counts(it)).count())
-}
-
-/// The ledger records a restore as an edit. It is recognized by bringing back both the content and the modification time.
-fn restored_from(history: &v1::GetHistoryResponse, index: usize) -> Option<String> {
-    let (version, older) = history.versions[index..].split_first()?;
-    let is_edit =
-        version.kind() == v1::VersionKind::File && version.moved.is_empty() && version.author.is_some();
-    if !is_edit || older.first()?.content == version.content {
-        return None;
-    }
-    let source = older
-        .iter()
-        .rposition(|it| it.content == version.content && it.mtime_ns == version.mtime_ns)?;
-    let author = device_text(older[source].author.as_ref()?);
-    let number = number(history, index + 1 + source).map(|number| format!(" {number}"));
-    Some(format!(
-        "Restored from {author}'s version{}",
-        number.unwrap_or_default()
-    ))
-}
-
-/// The part of a version in a withdrawal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mark {
-    None,
-    Withdrawal,
-    NeverSent,
-}
-
-/// Returns a mark for each version of the page. Only deletions and returns to an earlier content can be withdrawals.
-async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<Mark> {
-    let mut marks = Vec::new();
-    let mut cancellation: Option<&v1::PathVersion> = None;
-    for (index, version) in history.versions.iter().take(VERSIONS as usize).enumerate() {
-        cancellation = cancellation.filter(|it| it.content != version.content && it.author == version.author);
-        let may_withdraw =
-            version.kind() == v1::VersionKind::Deleted || restored_from(history, index).is_some();
-        if may_withdraw && let Some(how) = Withdrawn::of_version(&*site.rpcs, &version.id).await {
-            cancellation = (how == Withdrawn::BeforeSending).then_some(version);
-            marks.push(Mark::Withdrawal);
-        } else {
-            let is_unsent = cancellation.is_some() && version.kind() == v1::VersionKind::File;
-            let was_sent_later = history.versions[..index]
-                .iter()
-                .zip(&marks)
-                .any(|(it, mark)| *mark == Mark::None && it.content == version.content);
-            marks.push(if is_unsent && !was_sent_later {
-                Mark::NeverSent
-            } else {
-                Mark::None
-            });
-        }
-    }
-    marks
-}
-
 fn row(
     visitor: &Visitor,
     path: &[u8],
@@ -264,9 +204,9 @@ fn row(
     };
     let is_elsewhere = version.at_hand() == v1::AtHand::No;
     let badge = match version {
-        _ if mark == Mark::NeverSent => Some((Mood::Idle, "Never sent")),
+        _ if matches!(mark, Mark::Withdrawn(_)) => Some((Mood::Idle, "Withdrawn")),
         _ if mark == Mark::Withdrawal && kind == v1::VersionKind::Deleted => None,
-        v1::PathVersion { current: true, .. } if is_ignored => Some((Mood::Idle, "Last shared")),
+        v1::PathVersion { current: true, .. } if is_ignored => Some((Mood::Idle, "Last recorded")),
         v1::PathVersion { current: true, .. } if is_elsewhere => Some((Mood::Idle, "Latest")),
         v1::PathVersion { current: true, .. } => Some((Mood::Well, "Current")),
         v1::PathVersion { void: true, .. } => Some((Mood::Bad, "Rejected: no permission")),
@@ -280,12 +220,11 @@ fn row(
             @if let Some((mood, text)) = badge { (ui::badge(mood, text)) }
         }
         p { (what) ", " (who) }
-        @if mark == Mark::Withdrawal && kind == v1::VersionKind::File { p { "Its author ignored the file, and withdrew its changes." } }
-        @else if let Some(text) = restored_from(history, index) { p { (text) } }
-        @if is_elsewhere && mark != Mark::NeverSent { p { "Not stored on this device; other devices may have it." } }
+        @if let Some(text) = lineage::explanation(history, index, mark) { p { (text) } }
+        @if is_elsewhere && !matches!(mark, Mark::Withdrawn(_)) { p { "Not stored on this device; other devices may have it." } }
         @if let Some(merge) = &version.merge { p { (ui::message(&merge.summary())) } }
     };
-    if is_elsewhere && mark == Mark::NeverSent {
+    if is_elsewhere && mark == Mark::Withdrawn(Withdrawn::Undelivered) {
         return ui::row(&ui::tile(Mood::Idle, symbol), &content, &html! {});
     }
     let at = |to: &str| link(&link(to, "path", path), "version", version.id.as_bytes());

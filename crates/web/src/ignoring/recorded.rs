@@ -57,11 +57,11 @@ pub(crate) async fn watch(
         {
             *back = visitor.at(if after.can_reset { FORGET } else { withdrawal::PATH });
             let effect = if after.can_reset {
-                "hides their names from future members"
+                "One more step hides their names from future members"
             } else {
-                "tells the other devices not to wait for them"
+                "Withdraw them now, so that no other device waits for them"
             };
-            *notice = format!("{notice}\nMatching files are not sent. One more step {effect}.");
+            *notice = format!("{notice}\nMatching files are not sent. {effect}.");
         } else if count > 0 {
             let example = new
                 .first()

@@ -39,10 +39,10 @@ pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
     }
     let subject = match tokio::time::timeout(PAGE_SEARCH, list(site, false)).await {
         Ok(Ok(Files { total: 0, .. }) | Err(_)) => return Markup::default(),
-        Ok(Ok(files)) => counted(files.total, "ignored file is", "ignored files are"),
-        Err(_) => "Some ignored files may be".to_owned(),
+        Ok(Ok(files)) => counted(files.total, "ignored file", "ignored files"),
+        Err(_) => "ignored files".to_owned(),
     };
-    html! { p { (subject) " still shared from before the rule. " a href=(visitor.at(PATH)) { "Withdraw\u{2026}" } } }
+    html! { p { "Other devices may have, or wait for, " (subject) " from before the rules. " a href=(visitor.at(PATH)) { "Withdraw\u{2026}" } } }
 }
 
 /// Lists the entries of which `count` counts any files. `total` includes those that `files` does not name.
@@ -74,7 +74,8 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         h2.group { "Unconfirmed changes" }
         p {
             "These were announced before you ignored them, so other devices may wait for them. "
-            "Until you withdraw them, a rename or rule change on another device can still publish them."
+            "New and edited files are withdrawn automatically once all other devices are online and report that they lack them. "
+            "Until then, a rename or rule change on another device can still publish them."
         }
         @if unsent.may_have_arrived {
             p { strong { "Another device may already have some of these." } " Withdrawing moves them to its old versions, where it can still read them." }
@@ -96,11 +97,11 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
     };
     let content = html! {
         @if all.total + unsent.total == 0 {
-            p { "This device has no ignored file that is still shared." }
+            p { "There is nothing left to withdraw." }
             div.acts { a.button.quiet href=(back) { "Back to settings" } }
         } @else {
             p {
-                strong { "This device keeps its ignored files, and does not send your changes to them." } " Members can still see their names in Log and Deleted. "
+                strong { "This device keeps its ignored files, and does not send your changes to them." } " Members can still see their names in the log. "
                 a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
             }
         }

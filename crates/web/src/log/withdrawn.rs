@@ -10,7 +10,7 @@ const TAG_CANCELLATION: u64 = 36;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Withdrawn {
     ByUser,
-    BeforeSending,
+    Undelivered,
 }
 
 impl Withdrawn {
@@ -22,7 +22,7 @@ impl Withdrawn {
             Some(What::Other(v1::OtherItem {
                 tag: TAG_CANCELLATION,
                 ..
-            })) => Some(Self::BeforeSending),
+            })) => Some(Self::Undelivered),
             _ => None,
         })
     }

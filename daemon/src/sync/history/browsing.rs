@@ -76,12 +76,9 @@ impl History {
                     limit,
                     reply,
                 } => {
-                    let installer = Arc::clone(&this.installer);
-                    let list = move |view: &StoreView| {
-                        deleted(view, dir.as_ref(), &filter, skip, limit, |path| {
-                            installer.is_taken(path)
-                        })
-                    };
+                    let history = Arc::clone(&this);
+                    let list =
+                        move |view: &StoreView| deleted(view, dir.as_ref(), &filter, skip, limit, &history);
                     answer(reply, this.query(list)).await;
                 }
                 FilesCommand::PreviewRestore(path, time, reply) => {
@@ -199,13 +196,23 @@ pub(super) fn before(view: &StoreView, dir: Option<&RelPath>, before_ms: u64) ->
     listed(children)
 }
 
+fn below<'a, T>(
+    all: &'a BTreeMap<RelPath, T>,
+    dir: &'a RelPath,
+) -> impl Iterator<Item = (&'a RelPath, &'a T)> {
+    let end = dir.below_range().1;
+    let after = all.range((Bound::Excluded(dir), Bound::Unbounded));
+    let near = after.take_while(move |(other, _)| other.as_bytes() < &end[..]);
+    near.filter(move |(other, _)| other.is_below(dir))
+}
+
 fn deleted(
     view: &StoreView,
     dir: Option<&RelPath>,
     filter: &NameFilter,
     skip: usize,
     limit: usize,
-    exists: impl Fn(&RelPath) -> bool,
+    history: &History,
 ) -> Vec<Deleted> {
     let mut all: BTreeMap<RelPath, (Hlc, Dot)> = BTreeMap::new();
     view.for_each_deleted(dir, |path, deletion| {
@@ -215,20 +222,26 @@ fn deleted(
     // The sort is stable, so the paths of one event stay in order.
     matching.sort_by_key(|(_, (hlc, _))| Reverse(*hlc));
     let began = |path: &RelPath, time_ms: u64| {
-        let end = path.below_range().1;
-        let after = all.range((Bound::Excluded(path), Bound::Unbounded));
-        let near = after.take_while(|(other, _)| other.as_bytes() < &end[..]);
-        let times = near.filter(|(other, _)| other.is_below(path));
-        let times = times.map(|(_, (hlc, _))| hlc.wall_ms());
+        let times = below(&all, path).map(|(_, (hlc, _))| hlc.wall_ms());
         times
             .filter(|time| time.saturating_add(SAME_DELETION_MS) >= time_ms)
             .fold(time_ms, u64::min)
     };
+    let has_old_version = |path: &RelPath| {
+        let mut contents = view
+            .versions_of(path)
+            .into_iter()
+            .filter_map(|it| it.node()?.content());
+        contents.any(|content| !history.old_versions.with_content(&content, 1).is_empty())
+    };
+    // A withdrawal deleted nothing here if this device keeps the file, or never had it.
+    let was_removed_here = |path: &RelPath| {
+        !history.installer.is_taken(path)
+            && (has_old_version(path) || below(&all, path).any(|(it, _)| has_old_version(it)))
+    };
     let (mut events, mut renamed) = (Events::default(), None);
     let rows = matching.into_iter().filter_map(|(path, (hlc, dot))| {
-        // A cancelled file never existed on the other devices.
-        let is_kept =
-            events.is_withdrawal(view, *dot) && (events.is_cancellation(view, *dot) || exists(path));
+        let is_kept = events.is_withdrawal(view, *dot) && !was_removed_here(path);
         if is_kept || events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
             return None;
         }

@@ -53,11 +53,6 @@ impl Events {
             .is_some_and(|event| event.is_withdrawal())
     }
 
-    pub(super) fn is_cancellation(&mut self, view: &StoreView, dot: Dot) -> bool {
-        self.get(view, dot.device, dot.seq)
-            .is_some_and(|event| event.is_cancellation())
-    }
-
     /// Returns the path from which a version was moved.
     pub(super) fn moved_from(&mut self, view: &StoreView, dot: Dot) -> Option<RelPath> {
         let event = self.get(view, dot.device, dot.seq)?;

@@ -1,0 +1,96 @@
+//! Relates a file's versions to each other: their numbers, and which ones restore or withdraw another.
+
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::device_text;
+
+use super::versions::VERSIONS;
+use crate::Site;
+use crate::log::Withdrawn;
+
+/// Numbers the published versions from the oldest; `None` also if the history is too long to read at once.
+pub(super) fn number(history: &v1::GetHistoryResponse, index: usize) -> Option<usize> {
+    let counts = |it: &v1::PathVersion| it.author.is_some() && it.kind() != v1::VersionKind::Deleted;
+    let versions = &history.versions[index..];
+    (!history.more && counts(&versions[0])).then(|| versions.iter().filter(|it| counts(it)).count())
+}
+
+/// The ledger records a restore as an edit. It is recognized by bringing back both the content and the modification time.
+fn restored_from(history: &v1::GetHistoryResponse, index: usize) -> Option<String> {
+    let (version, older) = history.versions[index..].split_first()?;
+    let is_edit =
+        version.kind() == v1::VersionKind::File && version.moved.is_empty() && version.author.is_some();
+    if !is_edit || older.first()?.content == version.content {
+        return None;
+    }
+    let source = older
+        .iter()
+        .rposition(|it| it.content == version.content && it.mtime_ns == version.mtime_ns)?;
+    let author = device_text(older[source].author.as_ref()?);
+    let number = number(history, index + 1 + source).map(|number| format!(" {number}"));
+    Some(format!(
+        "Restored from {author}'s version{}",
+        number.unwrap_or_default()
+    ))
+}
+
+/// The part of a version in a withdrawal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mark {
+    None,
+    Withdrawal,
+    /// A withdrawal took it back.
+    Withdrawn(Withdrawn),
+    /// It is the next version by the author of a withdrawal.
+    SharedAgain,
+}
+
+/// Returns a mark for each version of the page. Only deletions and returns to an earlier content can be withdrawals.
+pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<Mark> {
+    let mut marks = Vec::new();
+    let mut withdrawal: Option<(&v1::PathVersion, Withdrawn)> = None;
+    for (index, version) in history.versions.iter().take(VERSIONS as usize).enumerate() {
+        withdrawal =
+            withdrawal.filter(|(it, _)| it.content != version.content && it.author == version.author);
+        let may_withdraw =
+            version.kind() == v1::VersionKind::Deleted || restored_from(history, index).is_some();
+        if may_withdraw && let Some(how) = Withdrawn::of_version(&*site.rpcs, &version.id).await {
+            if let Some((next @ Mark::None, later)) = marks.last_mut().zip(history.versions[..index].last())
+                && later.author == version.author
+                && later.kind() == v1::VersionKind::File
+            {
+                *next = Mark::SharedAgain;
+            }
+            withdrawal = Some((version, how));
+            marks.push(Mark::Withdrawal);
+            continue;
+        }
+        let mut later = history.versions.iter().zip(&marks);
+        let was_shared_later = later.any(|(it, mark)| {
+            matches!(mark, Mark::None | Mark::SharedAgain) && it.content == version.content
+        });
+        marks.push(match withdrawal {
+            Some((_, how)) if version.kind() == v1::VersionKind::File && !was_shared_later => {
+                Mark::Withdrawn(how)
+            }
+            _ => Mark::None,
+        });
+    }
+    marks
+}
+
+/// Returns the sentence below a version's author, if it needs one.
+pub(super) fn explanation(history: &v1::GetHistoryResponse, index: usize, mark: Mark) -> Option<String> {
+    let version = &history.versions[index];
+    let text = match mark {
+        Mark::Withdrawal if version.kind() == v1::VersionKind::File => {
+            "Its author ignored the file, and withdrew the later changes."
+        }
+        Mark::Withdrawn(Withdrawn::Undelivered) => "No other device had it.",
+        Mark::Withdrawn(Withdrawn::ByUser) if version.at_hand() == v1::AtHand::No => {
+            "Not stored on this device. Only a device that received it before can send it."
+        }
+        Mark::SharedAgain => "Shared after its author stopped ignoring the file.",
+        _ => return restored_from(history, index),
+    };
+    Some(text.to_owned())
+}
