@@ -92,9 +92,14 @@ impl Peers {
         let (digest, lacks) = (self.digest(global), folder.work.lacking());
         self.lack_reports.heads = Receipt::is_possible(folder).then_some(digest);
         let receipt = Receipt::of(digest, folder, global, cx.store());
-        let is_new = receipt != self.lack_reports.receipt;
-        // A failed retry ends where it began.
-        if !is_new && was_sent == self.lack_reports.sent {
+        let last = self.lack_reports.receipt.as_ref();
+        let is_new = receipt.as_ref() != last;
+        // A retry hides a stuck path for a while, which is no news.
+        if was_sent == self.lack_reports.sent
+            && receipt
+                .as_ref()
+                .is_none_or(|it| last.is_some_and(|last| last.implies(it)))
+        {
             return;
         }
         // A report that withdraws a confirmation goes to all members, since a summary may have passed that on.

@@ -84,6 +84,15 @@ impl Receipt {
         })
     }
 
+    /// Returns whether this receipt states everything that another does.
+    pub(super) fn implies(&self, other: &Self) -> bool {
+        (self.digest, &self.paths) == (other.digest, &other.paths)
+            && other
+                .stuck
+                .iter()
+                .all(|(path, held)| self.stuck.get(path) == Some(held))
+    }
+
     pub(super) fn request(&self) -> Request {
         let file = |path| FileAt {
             content: self
