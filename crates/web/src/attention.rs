@@ -5,13 +5,14 @@ use p2p_sync_proto::findings::{Kind, is_about_absence, sentence};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape_line};
 
-use super::admin::{LOCKS, MEMBERS, SETTINGS};
+use super::admin::{LOCKS, MEMBERS};
 use super::device::DEVICE;
 use super::frame::QUESTIONS;
 use super::help;
 use super::lifecycle::{MOVE, RESTORED};
 use super::now::Now;
 use super::sessions::Visitor;
+use super::settings::{IGNORE_RULES, LOCKING, OLD_VERSIONS};
 use super::ui::{self, Mood};
 
 pub(super) const REVERTED: &str = "/reverted";
@@ -32,16 +33,16 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         | "RELAY_DOWN" => (MEMBERS, "Members"),
         "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
         "DEVICE_PAUSED" => (MEMBERS, "Resume\u{2026}"),
-        "BAD_PATTERN" | "PATTERN_MOVED" => (SETTINGS, "Edit rules"),
+        "BAD_PATTERN" | "PATTERN_MOVED" => (IGNORE_RULES, "Edit rules"),
         // Its conflict is what Pending counts.
         "SAVED_UNDER_LOCK" => ("/questions#", "Compare"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
         "PATH_STUCK" => ("/#stuck", "Show why"),
         "FOLDER_FAILED" | "DEVICE_REMOVED" | "JOIN_QUEUED" | "FOLDER_PAUSED" => ("/", "Overview"),
-        "DISK_FULL" | "DISK_LOW" => (SETTINGS, "Free space"),
+        "DISK_FULL" | "DISK_LOW" => (OLD_VERSIONS, "Free space"),
         "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
-        "LOCKS_BLOCKED" | "VOTER_REMOVED" => (SETTINGS, "Lock settings"),
+        "LOCKS_BLOCKED" | "VOTER_REMOVED" => (LOCKING, "Lock settings"),
         "IGNORED_BUT_RECORDED" => (super::ignoring::recorded::FORGET, "Keep private\u{2026}"),
         "IGNORED_BUT_QUEUED" => (super::ignoring::withdrawal::PATH, "Withdraw\u{2026}"),
         "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),

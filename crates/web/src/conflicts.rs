@@ -108,12 +108,7 @@ fn side(visitor: &Visitor, path: &[u8], version: &v1::PathVersion, copy: &[u8], 
             strong { (version.author.as_ref().map(device_text).unwrap_or_default()) }
             @if copy.is_empty() { (ui::badge(Mood::Idle, "Current file")) }
             @else { span title=(escape(copy)) { (ui::badge(Mood::Idle, "Conflict copy")) } }
-            // The event's time is that of the scan, which may be long after an edit on a stopped or paused device.
-            @let when = match version.mtime_ns {
-                0 => version.time.map(time::local).unwrap_or_default(),
-                modified => format!("Modified {}", time::of_nanos(modified)),
-            };
-            p.faint { span { (when) } ", " span.nowrap { (size(version.size)) } }
+            p.faint { span { @if version.mtime_ns != 0 { "Modified " } (time::modified(version)) } ", " span.nowrap { (size(version.size)) } }
             (differences::picture(visitor, path, version))
             div.acts { (keep) @if version.kind() == v1::VersionKind::File { a href=(download) { "Download" } } }
         }

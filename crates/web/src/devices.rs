@@ -82,6 +82,11 @@ impl Standing {
             }
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Waiting for your decision"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Has different files"),
+            _ if details.is_some_and(|it| it.folder_blocked)
+                && now.finding("IGNORED_BUT_QUEUED").is_some() =>
+            {
+                (Mood::Look, "Waiting for files ignored here")
+            }
             _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
             Holds::Chosen if omitted.is_none() => (Mood::Well, "Up to date, except some directories"),
             Holds::All | Holds::Chosen => (Mood::Well, UP_TO_DATE),

@@ -179,8 +179,7 @@ async fn compare(before: Vec<u8>, after: Vec<u8>) -> Vec<Hunk> {
 
 fn who(version: &v1::PathVersion) -> String {
     let author = version.author.as_ref().map(device_text).unwrap_or_default();
-    let time = version.time.map(time::local).unwrap_or_default();
-    format!("{author}, {time}")
+    format!("{author}, {}", time::modified(version))
 }
 
 fn change(visitor: &Visitor, path: &[u8], comparison: &Comparison, hunks: &[Hunk]) -> Markup {

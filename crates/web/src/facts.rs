@@ -8,11 +8,12 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, escape, escape_line, number, role, short, size};
 
 use super::adding::MODES;
-use super::admin::{LOCKS, SETTINGS};
+use super::admin::LOCKS;
 use super::folders::List;
 use super::frame::QUESTIONS;
 use super::now::Now;
 use super::sessions::Visitor;
+use super::settings::{IGNORE_RULES, OLD_VERSIONS};
 use super::{backlog, storage, time, ui};
 
 /// Items of a list that are named; the rest is counted.
@@ -40,7 +41,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             @if is_counted || left_out(now).is_some() {
                 dt { "Ignored or excluded" }
                 dd {
-                    @if is_counted { a href=(visitor.at(SETTINGS)) { (amount(facts.files - facts.local.files, facts.bytes.saturating_sub(facts.local.bytes))) } }
+                    @if is_counted { a href=(visitor.at(IGNORE_RULES)) { (amount(facts.files - facts.local.files, facts.bytes.saturating_sub(facts.local.bytes))) } }
                     @if let Some(dirs) = left_out(now) { @if is_counted { ", including " } a href=(visitor.at("/directories")) { (dirs) } }
                 }
             }
@@ -51,7 +52,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         }
         @if let Some(patterns) = now.facts.as_ref().and_then(|facts| abridged(facts.ignore_patterns.iter().map(|it| escape_line(it.as_bytes())))) {
             dt { "Ignore rules" }
-            dd { a href=(visitor.at(SETTINGS)) { (patterns) } }
+            dd { a href=(visitor.at(IGNORE_RULES)) { (patterns) } }
         }
         @if let Some(locks) = abridged(now.locks.iter().flat_map(locked_paths)) {
             dt { "Locked" }
@@ -66,7 +67,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
         @if let Some((_, mode, _)) = mode.filter(|_| !is_removed) { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
         @if let Some(kept) = list.device.retention.get(&listed.name) {
-            dt { "Old versions" } dd { a href=(visitor.at(SETTINGS)) { "Kept for up to " (storage::period(kept.as_secs())) } }
+            dt { "Old versions" } dd { a href=(visitor.at(OLD_VERSIONS)) { "Kept for up to " (storage::period(kept.as_secs())) } }
         }
         dt { "Your role" } dd { (role(now.status.role()).filter(|_| list.awaited_by(listed).is_none()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
         dt { "Shared with" } dd { (members(visitor, now)) }

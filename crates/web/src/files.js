@@ -49,6 +49,37 @@
   }
 })();
 
+/** @param {(old: HTMLElement) => boolean} mayReplace */
+const refreshListing = async (mayReplace = () => true) => {
+  const page = await (await fetch(location.href)).text();
+  const listing = new DOMParser().parseFromString(page, "text/html").getElementById("listing");
+  const old = document.getElementById("listing");
+  if (listing && old && !listing.isEqualNode(old) && mayReplace(old)) {
+    old.replaceWith(listing);
+  }
+};
+
+// Refreshes the listing while files in it are on their way. The delay grows, because an offline device keeps them so for days.
+const followListing = (() => {
+  const [FIRST_DELAY, MAX_DELAY] = [1500, 60000];
+  /** @param {HTMLElement} listing */
+  const isUnused = (listing) => !listing.querySelector("[open], :checked, :focus, :active");
+  let timer = 0;
+  const follow = (delay = FIRST_DELAY) => {
+    clearTimeout(timer);
+    if (document.querySelector("#listing[data-transient]")) {
+      timer = setTimeout(async () => {
+        if (!document.hidden) {
+          await refreshListing(isUnused).catch(() => {});
+        }
+        follow(Math.min(delay * 1.2, MAX_DELAY));
+      }, delay);
+    }
+  };
+  follow();
+  return follow;
+})();
+
 // Uploads, and the fallback for images that have no thumbnail.
 (() => {
   /** @param {EventTarget | null} image */
@@ -163,14 +194,6 @@
   const uploads = [];
   let [running, done, stored] = [false, 0, 0];
 
-  const refresh = async () => {
-    const page = await (await fetch(location.href)).text();
-    const listing = new DOMParser().parseFromString(page, "text/html").getElementById("listing");
-    if (listing) {
-      document.getElementById("listing")?.replaceWith(listing);
-    }
-  };
-
   const run = async () => {
     if (running || done === uploads.length) {
       return;
@@ -182,7 +205,8 @@
     }
     running = false;
     // The results above stay correct if the listing cannot be loaded.
-    await refresh().catch(() => {});
+    await refreshListing().catch(() => {});
+    followListing();
     if (!running) {
       summary.textContent = chooser.multiple ? `Uploaded ${stored} of ${done}.` : stored ? "Uploaded." : "";
     }

@@ -30,7 +30,7 @@ use super::sessions::Visitor;
 use super::{Site, ui};
 
 pub(super) const PATH_RULE: &str = "/ignore/path";
-pub(super) const NOT_WITHDRAWN: &str = "Members still see the names of files that were already scanned, and keep any copies until you withdraw them.";
+pub(super) const NOT_WITHDRAWN: &str = "If a file was here before its rule, members still see its name, and keep any copy until you take it back with Withdraw.";
 
 /// How long the folder is searched for the settings page, and for a form.
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
@@ -232,7 +232,7 @@ pub(super) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     let has_members = site.rpcs.last_status().peers.is_some_and(|peers| peers.total > 0);
     let notice = match is_new && has_members && !found.is_empty() && !text.starts_with('!') {
         true => {
-            format!("{notice} Names that were already scanned stay in the log, which all members can read.")
+            format!("{notice} Members may still see the names of these files in the log.")
         }
         false => notice,
     };

@@ -35,9 +35,10 @@ fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered:
             (hidden)
             label for=(name) { (label) }
             input id=(name) name=(name) type="text" value=(value)
-                placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
+                placeholder="Unlimited" list="rates" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
             (beside(name, entered))
         }
+        datalist #rates { @for rate in ["100kB/s", "500kB/s", "1MB/s", "5MB/s", "20MB/s"] { option value=(rate) {} } }
         p.hint id="limit-hint" { "A rate such as " code { "5MB/s" } ", or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
     }
 }

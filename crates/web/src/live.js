@@ -1,4 +1,4 @@
-// Optional conveniences: live updates, copy buttons, path completion and the folder menu. Every page works without them.
+// Optional conveniences: live updates, tabs, copy buttons, path completion and the folder menu. Every page works without them.
 "use strict";
 
 // Keeps the element that has data-live up to date.
@@ -98,12 +98,48 @@
   setTimeout(renew, PAUSE);
 })();
 
+// Shows one tab at a time: the one that the address points into, or the one from which a form or dialog was opened.
+(() => {
+  const KEY = "settings-tab";
+  const links = [...document.querySelectorAll("[data-tabs] a")];
+  const tabs = [...document.querySelectorAll(".tab")];
+  if (!document.querySelector('.sidebar [aria-current][href$="/settings"]')) {
+    sessionStorage.removeItem(KEY);
+  }
+  if (tabs.length === 0) {
+    return;
+  }
+  /** @param {string} id of a tab, or of an element in one */
+  const show = (id) => {
+    const target = document.getElementById(id);
+    const chosen = target?.closest(".tab") ?? tabs[0];
+    tabs.forEach((tab, index) => {
+      tab.toggleAttribute("hidden", tab !== chosen);
+      links[index].ariaCurrent = tab === chosen ? "true" : null;
+    });
+    sessionStorage.setItem(KEY, chosen.id);
+    if (target && target !== chosen) {
+      target.closest("details")?.setAttribute("open", "");
+      target.scrollIntoView({ block: "center" });
+    }
+  };
+  for (const [index, link] of links.entries()) {
+    link.addEventListener("click", (event) => {
+      event.preventDefault();
+      history.replaceState(null, "", `#${tabs[index].id}`);
+      show(tabs[index].id);
+    });
+  }
+  window.addEventListener("hashchange", () => show(location.hash.slice(1)));
+  show(location.hash.slice(1) || (sessionStorage.getItem(KEY) ?? ""));
+})();
+
 // Asks before saving one section discards what was entered in another.
 (() => {
   /** @type {Set<HTMLFormElement>} */
   const edited = new Set();
   document.addEventListener("input", ({ target }) => {
-    const form = target instanceof Element && target.closest(".columns.even form");
+    const form = target instanceof Element && target.closest(".columns.even form, .tab form");
     if (form instanceof HTMLFormElement) {
       edited.add(form);
     }

@@ -68,9 +68,7 @@ fn terms(lock: &v1::Lock) -> Markup {
             "Locked by " (holder(lock))
             @if let Some(since) = lock.since { " since " span.nowrap { (time::local(since)) } }
             @if let Some(until) = lock.until { ", until " span.nowrap { (time::local(until)) } }
-            @if lock.note == v1::Lock::SAVE_NOTE { ", until 30 seconds after the last save" }
-            @else if lock.is_automatic() { ": " (escape(lock.note.trim_matches(['[', ']']).as_bytes())) }
-            @else if !lock.note.is_empty() { ": " (escape(lock.note.as_bytes())) }
+            @if !lock.note.is_empty() { ": " (super::locks::note(lock)) }
         }
     }
 }
@@ -115,7 +113,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
                     h2 { "Devices that grant locks" }
                     p.faint { "To lock a file, more than half of these devices must be online." }
                     ul.devices { @for voter in &listed.voters { (voter_row(voter)) } }
-                    div.acts { a.button.quiet href={ (visitor.at(super::admin::SETTINGS)) "#locking" } { "Lock settings" } }
+                    div.acts { a.button.quiet href=(visitor.at(super::settings::LOCKING)) { "Lock settings" } }
                 }
             }
         }

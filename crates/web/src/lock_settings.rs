@@ -93,7 +93,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     let is_owner = site.rpcs.last_status().role() == v1::Role::Owner;
     let reset = html! { button.quiet name="policy" value=(i32::from(LockPolicy::Auto)) { "Make optional" } };
     Ok(html! {
-        p.faint #locking { "These apply to all devices." @if !is_owner { " Only an owner can change them." } }
+        p.faint { "These apply to all devices." @if !is_owner { " Only an owner can change them." } }
         @if policies.is_empty() { p { "Locks are optional in the whole folder." } } @else {
             table {
                 thead { tr { th { "In" } th { "Locks are" } th { span.unseen { "Action" } } } }

@@ -95,10 +95,19 @@ impl Locks {
                     span class={ "badge " (mood.class()) } {
                         (icon("lock")) @if lock.is_automatic() { "auto-" } "locked by " (holder)
                     }
-                    " " (escape(lock.note.as_bytes()))
+                    " " (note(lock))
                 }
             }
         }
+    }
+}
+
+/// Returns a lock's note, without the brackets that mark an automatic one.
+pub(super) fn note(lock: &v1::Lock) -> String {
+    match &*lock.note {
+        v1::Lock::SAVE_NOTE => "ends 30 seconds after the last save".to_owned(),
+        note if lock.is_automatic() => escape(note.trim_matches(['[', ']']).as_bytes()),
+        note => escape(note.as_bytes()),
     }
 }
 

@@ -18,7 +18,7 @@ use tonic::Status;
 pub(super) use self::export::export;
 use self::filter::{Change, FIELDS, Filter, Found, KINDS, kind};
 pub(super) use self::last_change::LastChange;
-pub(super) use self::withdrawn::Withdrawn;
+pub(super) use self::withdrawn::{Withdrawn, base_of};
 use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::ui::{self, Mood, icon};
@@ -159,9 +159,11 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
     let (event, changes) = &burst[0];
     let [began, ended] =
         [&burst[burst.len() - 1].0, event].map(|it| it.time.map(time::local).unwrap_or_default());
-    let all = burst
-        .iter()
-        .flat_map(|(_, changes)| changes.iter().filter(|it| !is_replaced_grant(it, changes)));
+    let all = burst.iter().flat_map(|(_, changes)| {
+        changes
+            .iter()
+            .filter(|it| !is_replaced_grant(it, changes) && Withdrawn::of_item(&it.item).is_none())
+    });
     let (routine, notable): (Vec<_>, Vec<_>) = all.partition(|change| bursts::is_routine(change));
     let (mood, symbol) = match changes
         .first()
@@ -257,10 +259,14 @@ fn sentence(change: &Change) -> Sentence<'_> {
     };
     let text = match &change.item.what {
         Some(What::Put(put)) if change.is_withdrawal => {
-            return Sentence("withdrew its changes to ".to_owned(), &put.path, String::new());
+            return Sentence(
+                "ignored ".to_owned(),
+                &put.path,
+                " and withdrew the last changes to it".to_owned(),
+            );
         }
         Some(What::Del(del)) if change.is_withdrawal => {
-            return Sentence("withdrew ".to_owned(), &del.path, String::new());
+            return Sentence("ignored and withdrew ".to_owned(), &del.path, String::new());
         }
         Some(What::Put(put)) => return put_sentence(put, change.is_restore),
         Some(What::Del(del)) if !del.moved_to.is_empty() => {

@@ -248,6 +248,15 @@ impl Now {
             .is_some_and(|files| files > 0)
     }
 
+    /// Names the connected members that report leaving out shared files.
+    pub(super) fn omitting_devices(&self) -> Option<String> {
+        let omits = |details: &v1::PeerDetails| details.omitted_files.is_some_and(|files| files > 0);
+        let devices = self.progress.devices.iter();
+        let omitting =
+            devices.filter(|it| it.holds() != v1::Holds::Away && self.details(it).is_some_and(omits));
+        listed(omitting.flat_map(|it| &it.device).map(device_text).collect())
+    }
+
     /// Returns what each connected member has reported.
     fn omitted_files(&self) -> impl Iterator<Item = Option<u64>> {
         let connected = self

@@ -86,7 +86,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                     dl.facts {
                         dt { "Path" } dd { (escape(&folder.path)) }
                         @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
-                        @if list.label(listed) != listed.name { dt { "Name in syncctl" } dd { (listed.name) } }
+                        @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
                     }
                 }
                 (facts::of_device(list, &[now]))
@@ -134,6 +134,11 @@ fn explanation(now: &Now) -> String {
         (FolderState::InSync, _) if now.needs_attention() => "Otherwise, this device is up to date.",
         (FolderState::InSync, _) if now.has_pause() => {
             "A paused device may have changes that are not here yet."
+        }
+        (FolderState::InSync, Elsewhere::Everywhere) if let Some(names) = now.omitting_devices() => {
+            return format!(
+                "All connected devices have the latest changes, except to the files that are ignored or excluded on {names}."
+            );
         }
         (FolderState::InSync, Elsewhere::Everywhere)
             if now.facts.as_ref().is_some_and(|it| it.local.files < it.files) =>

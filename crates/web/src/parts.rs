@@ -7,10 +7,10 @@ use p2p_sync_proto::words::{counted, escape, listed, size};
 use tonic::{Request, Status};
 
 use super::Site;
-use super::admin::SETTINGS;
 use super::ignoring::rule_of;
 use super::query::{Query, link};
 use super::sessions::Visitor;
+use super::settings::IGNORE_RULES;
 use super::ui::{self, Mood};
 
 /// Files in the way, and files that stay, that are named.
@@ -69,7 +69,7 @@ fn row(visitor: &Visitor, part: &v1::FolderPart, rule: Option<&str>) -> Markup {
             td { (ui::badge(mood, state)) @if let Some(rule) = rule { " by the rule " code { (rule) } } }
             td.right {
                 @if rule.is_some() {
-                    a.button.quiet href=(visitor.at(SETTINGS)) { "Ignore rules" }
+                    a.button.quiet href=(visitor.at(IGNORE_RULES)) { "Ignore rules" }
                 } @else if part.held() == v1::PartHeld::No {
                     (visitor.form(&link("/take-in", "path", &part.path), &html! { button.quiet { "Include" } }))
                 } @else {

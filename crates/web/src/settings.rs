@@ -16,11 +16,10 @@ use super::routes::Call;
 use super::sessions::Visitor;
 use super::{Site, help, ignoring, lock_settings, storage, ui};
 
-const IGNORE_RULES: &str = "Ignore rules";
-const FOLDER: &str = "Folder";
-const SELECTION: &str = "Selective sync";
-const LOCKING: &str = "Locking";
-const VERSIONS: &str = "Space used by old versions";
+/// The paths of the tabs that other pages link to.
+pub(super) const IGNORE_RULES: &str = "/settings#tab-ignore";
+pub(super) const LOCKING: &str = "/settings#tab-locking";
+pub(super) const OLD_VERSIONS: &str = "/settings#tab-versions";
 
 pub(super) async fn view(site: &Site, call: &Call) -> Markup {
     filled(site, call, &Query::default()).await
@@ -43,28 +42,56 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         storage::section(site, visitor),
     );
     let section = |title, topic, content| section(title, &help::link(visitor, topic), content);
-    html! {
-        (ui::heading("Settings", "These apply to this folder.", &html! {
-            a.button.quiet href=(DEVICE) { "Network, bandwidth and remote access" }
-        }))
-        nav.contents aria-label="Sections" {
-            @for title in [IGNORE_RULES, FOLDER, SELECTION, LOCKING, VERSIONS] { a href={ "#" (anchor(title)) } { (title) } }
-        }
+    let general = html! {
         div.columns.even {
             div {
                 @if let Some(form) = &call.settings {
                     (section("Options", "web-ui.md#folder-settings", Ok(form.clone())))
                 }
-                (section(IGNORE_RULES, "ignoring.md", rules))
             }
             div {
-                (section(FOLDER, "folders.md", Ok(folder(visitor, &status))))
-                (section(SELECTION, "selective-sync.md", Ok(selection(visitor, &status))))
-                (section(LOCKING, "web-ui.md#locks", lock_settings::section(site, visitor).await))
-                (section(VERSIONS, "versions.md#retention", versions))
+                (section("Folder", "folders.md", Ok(folder(visitor, &status))))
                 (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
+    };
+    let locking = lock_settings::section(site, visitor).await;
+    let tabs = [
+        ("tab-general", "General", general),
+        (
+            "tab-ignore",
+            "Ignore rules",
+            section("Ignore rules", "ignoring.md", rules),
+        ),
+        (
+            "tab-selection",
+            "Selective sync",
+            section(
+                "Selective sync",
+                "selective-sync.md",
+                Ok(selection(visitor, &status)),
+            ),
+        ),
+        (
+            "tab-locking",
+            "Locking",
+            section("Locking", "web-ui.md#locks", locking),
+        ),
+        (
+            "tab-versions",
+            "Storage",
+            section("Space used by old versions", "versions.md#retention", versions),
+        ),
+    ];
+    html! {
+        (ui::heading("Settings", "These apply to this folder.", &html! {
+            a.button.quiet href=(DEVICE) { "Network, bandwidth and remote access" }
+        }))
+        // The script shows one tab at a time.
+        nav.file-tabs data-tabs aria-label="Sections" {
+            @for (id, title, _) in &tabs { a href={ "#" (id) } { (title) } }
+        }
+        @for (id, _, content) in &tabs { div.tab id=(id) { (content) } }
     }
 }
 

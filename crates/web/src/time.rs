@@ -32,6 +32,14 @@ pub(super) fn localize(message: &str) -> String {
     })
 }
 
+/// Returns when a version was saved. Its event's time is that of the scan, which may be long after an edit on a stopped or paused device.
+pub(super) fn modified(version: &p2p_sync_proto::v1::PathVersion) -> String {
+    match version.mtime_ns {
+        0 => version.time.map(local).unwrap_or_default(),
+        nanos => of_nanos(nanos),
+    }
+}
+
 /// Returns a time of a file to the minute.
 pub(super) fn of_nanos(nanos: i64) -> String {
     shown(nanos.div_euclid(1_000_000_000))

@@ -117,9 +117,9 @@ fn a_late_rule_in_a_shared_folder_is_explained_on_both_devices() -> Result<()> {
     wait_for(&["run.log"], || group[0].ctl_ok(["log"]))?;
     let (annas, bens) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     let page = annas.answer("/ignore", "pattern=*.log")?;
-    ensure!(page.contains("Withdraw them now"), "{page}");
+    ensure!(page.contains("take back their last changes"), "{page}");
     group[0].write("run.log", "later")?;
-    wait_for(&["Ignored, not withdrawn", "Last recorded"], || {
+    wait_for(&["Ignored, others may have it", "Last recorded"], || {
         annas.get("/file?path=run.log")
     })?;
     group[1].ctl_ok(["resume"])?;

@@ -380,6 +380,37 @@ fn a_rule_that_is_added_during_a_pause_frees_a_member_that_already_waits() -> Re
 }
 
 #[test]
+fn a_delivered_side_of_a_conflict_is_not_shown_as_withdrawn() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let edit = |device: &Device, text: &str| {
+        device.write("code", text)?;
+        device
+            .ctl_ok(["wait", "--for", "in-sync", "--timeout", "60s"])
+            .map(drop)
+    };
+    group.devices[0].stop()?;
+    edit(&group[1], "by ben")?;
+    group.devices[1].stop()?;
+    group.devices[0].start()?;
+    edit(&group[0], "by anna")?;
+    group.devices[1].start()?;
+    until("the conflict", || {
+        Ok(group[1].ctl_ok(["conflict", "list"])?.contains("code"))
+    })?;
+    group.settle()?;
+    let browser = Browser::open(&group[0])?;
+    group[0].ctl_ok(["conflict", "keep", "code", "--version", &group[1].name])?;
+    group.settle()?;
+    group.devices[1].stop()?;
+    edit(&group[0], "secret")?;
+    group[0].ctl_ok(["ignore", "add", "code"])?;
+    group.devices[1].start()?;
+    let page = browser.wait_for("/file?path=code", "No other device had it")?;
+    ensure!(page.matches("No other device had it").count() == 1, "{page}");
+    Ok(())
+}
+
+#[test]
 fn the_first_member_waits_for_no_ignored_file_and_keeps_its_own_copies() -> Result<()> {
     let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
     for file in ["d/only", "d/other", "d/same"] {

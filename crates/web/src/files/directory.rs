@@ -108,7 +108,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             @if may_add { (upload::progress()) }
             @if may_add { (crate::lock_settings::requirement(site, dir).await) }
             (place.toolbar())
-            div #listing {
+            div #listing data-transient[rows.iter().flat_map(|row| &row.state).any(State::is_transient)] {
                 @if rows.is_empty() { (place.empty()) }
                 @else if query.text("view") == "grid" { ul.gallery { @for row in &rows { (place.card(row)) } } }
                 @else { (place.table(&rows)) }

@@ -1,11 +1,13 @@
 //! Relates a file's versions to each other: their numbers, and which ones restore or withdraw another.
 
+use std::collections::BTreeMap;
+
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::device_text;
 
 use super::versions::VERSIONS;
 use crate::Site;
-use crate::log::Withdrawn;
+use crate::log::{Withdrawn, base_of};
 
 /// Numbers the published versions from the oldest; `None` also if the history is too long to read at once.
 pub(super) fn number(history: &v1::GetHistoryResponse, index: usize) -> Option<usize> {
@@ -47,12 +49,15 @@ pub(super) enum Mark {
 /// Returns a mark for each version of the page. Only deletions and returns to an earlier content can be withdrawals.
 pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<Mark> {
     let mut marks = Vec::new();
-    let mut withdrawal: Option<(&v1::PathVersion, Withdrawn)> = None;
+    // By id, the versions that a withdrawal replaces directly or through others. A conflict puts unrelated ones between them.
+    let mut replaced: BTreeMap<String, (&v1::PathVersion, Withdrawn)> = BTreeMap::new();
     for (index, version) in history.versions.iter().take(VERSIONS as usize).enumerate() {
-        withdrawal =
-            withdrawal.filter(|(it, _)| it.content != version.content && it.author == version.author);
+        let is_file = version.kind() == v1::VersionKind::File;
         let may_withdraw =
             version.kind() == v1::VersionKind::Deleted || restored_from(history, index).is_some();
+        let mut withdrawal = replaced
+            .remove(&version.id)
+            .filter(|(it, _)| is_file && it.content != version.content && it.author == version.author);
         if may_withdraw && let Some(how) = Withdrawn::of_version(&*site.rpcs, &version.id).await {
             if let Some((next @ Mark::None, later)) = marks.last_mut().zip(history.versions[..index].last())
                 && later.author == version.author
@@ -62,18 +67,25 @@ pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<
             }
             withdrawal = Some((version, how));
             marks.push(Mark::Withdrawal);
-            continue;
+        } else {
+            let mut later = history.versions.iter().zip(&marks);
+            let was_shared_later = later.any(|(it, mark)| {
+                matches!(mark, Mark::None | Mark::SharedAgain) && it.content == version.content
+            });
+            marks.push(
+                withdrawal
+                    .filter(|_| !was_shared_later)
+                    .map_or(Mark::None, |(_, how)| Mark::Withdrawn(how)),
+            );
         }
-        let mut later = history.versions.iter().zip(&marks);
-        let was_shared_later = later.any(|(it, mark)| {
-            matches!(mark, Mark::None | Mark::SharedAgain) && it.content == version.content
-        });
-        marks.push(match withdrawal {
-            Some((_, how)) if version.kind() == v1::VersionKind::File && !was_shared_later => {
-                Mark::Withdrawn(how)
-            }
-            _ => Mark::None,
-        });
+        if let Some(withdrawal) = withdrawal {
+            replaced.extend(
+                base_of(&*site.rpcs, &version.id)
+                    .await
+                    .into_iter()
+                    .map(|id| (id, withdrawal)),
+            );
+        }
     }
     marks
 }

@@ -17,6 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// The start of every label of an ignored path.
 pub(super) const IGNORED: &str = "Ignored";
 pub(super) const UNREADABLE: &str = "Unreadable";
+const NOT_SYNCED: &str = "Not synced";
+const UP_TO_DATE_HERE: &str = "Up to date here";
 
 #[derive(Debug)]
 pub(super) struct State {
@@ -26,6 +28,14 @@ pub(super) struct State {
     pub(super) detail: String,
     /// The file whose conflict this path is part of.
     pub(super) conflict: Option<Vec<u8>>,
+}
+
+impl State {
+    /// Returns whether it is expected to change by itself.
+    pub(super) fn is_transient(&self) -> bool {
+        self.mood == Mood::Busy
+            || (self.mood == Mood::Idle && [NOT_SYNCED, UP_TO_DATE_HERE].contains(&self.label))
+    }
 }
 
 /// Returns `None` if the state is unknown. A directory that is in sync has none either, because its contents may not be.
@@ -86,8 +96,8 @@ async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
         )
     } else if authors.any(|author| status.device.iter().any(|own| own.id == author.id)) {
         (
-            "Ignored, not withdrawn",
-            " This device does not send it. Any device that already has it keeps it until you withdraw it in Settings.",
+            "Ignored, others may have it",
+            " This device does not send your changes. To take the file back from devices that have it, withdraw it in Settings.",
         )
     } else {
         (IGNORED, " Other devices keep their copies.")
@@ -135,7 +145,7 @@ fn describe(why: v1::WhyResponse) -> State {
         PathCause::InSync if !why.copy_of.is_empty() => (Mood::Look, "Conflict copy", ""),
         PathCause::InSync if conflict.is_some() => (Mood::Look, "Conflict", ""),
         PathCause::InSync => match &lacking {
-            Some(detail) => (Mood::Idle, "Up to date here", &**detail),
+            Some(detail) => (Mood::Idle, UP_TO_DATE_HERE, &**detail),
             None => (
                 Mood::Well,
                 "Synced",
@@ -153,7 +163,7 @@ fn describe(why: v1::WhyResponse) -> State {
         PathCause::Parked if why.reason.is_empty() => (Mood::Busy, "Retrying", ""),
         PathCause::Parked => (Mood::Look, "Not synced", ""),
         PathCause::NoSource => (Mood::Look, "Unavailable", "No connected device has this version."),
-        PathCause::Unknown | PathCause::Starting | PathCause::Unspecified => (Mood::Idle, "Not synced", ""),
+        PathCause::Unknown | PathCause::Starting | PathCause::Unspecified => (Mood::Idle, NOT_SYNCED, ""),
         PathCause::Publishing | PathCause::Leased => (Mood::Busy, "Sending", ""),
         _ if why.removal => (Mood::Busy, "Deleting", ""),
         PathCause::Waiting => (Mood::Busy, "Queued", ""),

@@ -59,7 +59,7 @@ pub(crate) async fn watch(
             let effect = if after.can_reset {
                 "One more step hides their names from future members"
             } else {
-                "Withdraw them now, so that no other device waits for them"
+                "You can also take back their last changes"
             };
             *notice = format!("{notice}\nMatching files are not sent. {effect}.");
         } else if count > 0 {

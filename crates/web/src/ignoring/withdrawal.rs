@@ -6,9 +6,9 @@ use p2p_sync_proto::words::{counted, escape};
 use tonic::{Request, Status};
 
 use super::PAGE_SEARCH;
-use crate::admin::SETTINGS;
 use crate::query::{Query, encoded};
 use crate::sessions::Visitor;
+use crate::settings::IGNORE_RULES;
 use crate::{Site, help, ui};
 
 pub(crate) const PATH: &str = "/ignore/withdraw";
@@ -69,19 +69,19 @@ fn checkboxes(
 
 pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let (unsent, all) = (list(site, true).await?, list(site, false).await?);
-    let back = visitor.at(SETTINGS);
+    let back = visitor.at(IGNORE_RULES);
     let keep = html! {
-        h2.group { "Unconfirmed changes" }
+        h2.group { "Not delivered yet" }
         p {
-            "These were announced before you ignored them, so other devices may wait for them. "
-            "New and edited files are withdrawn automatically once all other devices are online and report that they lack them. "
-            "Until then, a rename or rule change on another device can still publish them."
+            "Other devices heard of these changes before you ignored them, and may be waiting. "
+            "If you do nothing, they are usually withdrawn once all other devices are online and syncing. "
+            "Until then, a rename or rule change on another device can still share them."
         }
         @if unsent.may_have_arrived {
             p { strong { "Another device may already have some of these." } " Withdrawing moves them to its old versions, where it can still read them." }
         }
         (checkboxes(&unsent, unsent.total, |it| it.files, !unsent.may_have_arrived))
-        p.hint { "The other devices return to what they last confirmed. To send the changes instead, remove the rule." }
+        p.hint { "The other devices keep the last version that they are known to have. To send the changes instead, remove the rule." }
         input type="hidden" name="unsent" value="1";
         div.acts { button { "Withdraw changes" } a.button.quiet href=(back) { "Later" } }
     };
@@ -101,7 +101,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
             div.acts { a.button.quiet href=(back) { "Back to settings" } }
         } @else {
             p {
-                strong { "This device keeps its ignored files, and does not send your changes to them." } " Members can still see their names in the log. "
+                strong { "Withdrawing takes a file or change back from the other devices. This device keeps it." } " Members can still see its name in the log. "
                 a href=(help::link(visitor, "ignoring.md#withdrawing-files")) { "Learn more" }
             }
         }

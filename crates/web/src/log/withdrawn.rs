@@ -15,7 +15,11 @@ pub(crate) enum Withdrawn {
 
 impl Withdrawn {
     pub(super) fn of(event: &v1::Event) -> Option<Self> {
-        event.items.iter().find_map(|item| match item.what {
+        event.items.iter().find_map(Self::of_item)
+    }
+
+    pub(super) const fn of_item(item: &v1::EventItem) -> Option<Self> {
+        match item.what {
             Some(What::Other(v1::OtherItem {
                 tag: TAG_WITHDRAWAL, ..
             })) => Some(Self::ByUser),
@@ -24,10 +28,18 @@ impl Withdrawn {
                 ..
             })) => Some(Self::Undelivered),
             _ => None,
-        })
+        }
     }
 
     pub(crate) async fn of_version(rpcs: &dyn FolderApi, id: &str) -> Option<Self> {
         Self::of(&super::filter::event_of(rpcs, id).await?)
+    }
+}
+
+/// Returns the ids of the versions that a version replaces.
+pub(crate) async fn base_of(rpcs: &dyn FolderApi, id: &str) -> Vec<String> {
+    match super::filter::item(rpcs, id).await {
+        Some(What::Put(v1::PutItem { base, .. }) | What::Del(v1::DelItem { base, .. })) => base,
+        _ => Vec::new(),
     }
 }

@@ -165,7 +165,7 @@ impl EventLoop {
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
         let why = match self.engine.mode() {
             FolderMode::ReceiveOnly => "whose folder is receive-only",
-            FolderMode::SendReceive | FolderMode::SendOnly => "which has no write access there",
+            FolderMode::SendReceive | FolderMode::SendOnly => "whose role does not allow changes there",
         };
         Some(Warning {
             code: LOCAL_ONLY_WARNING,
