@@ -134,6 +134,12 @@ impl Provider {
         }
     }
 
+    /// Makes running transfers look up their files again, so that those end which the index no longer offers.
+    #[doc(hidden)] // Internal.
+    pub fn recheck_open_files(&self) {
+        self.source.generation.fetch_add(1, Ordering::Release);
+    }
+
     /// Reads a verified chunk for this device's own use, also while serving is paused. Blocks.
     pub(super) fn read_local(&self, request: &Request) -> Option<Vec<u8>> {
         let mut bytes = vec![0; request.payload_len()];

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -41,6 +41,8 @@ pub(super) struct Source {
     /// The files in which a chunk was wrong, oldest first. Several streams read one file.
     reported: Mutex<VecDeque<(ContentLocation, ContentHash, Instant)>>,
     pub(super) paused: AtomicBool,
+    /// Counts the times at which the index may have stopped offering a file that a stream has open.
+    pub(super) generation: AtomicU64,
 }
 
 impl Source {
@@ -56,6 +58,7 @@ impl Source {
             manifests: Mutex::new(Vec::new()),
             reported: Mutex::default(),
             paused: AtomicBool::new(false),
+            generation: AtomicU64::new(0),
         }
     }
 
@@ -164,6 +167,8 @@ pub(super) struct Answerer {
     /// Most recently used last.
     open: Vec<OpenFile>,
     places: Places,
+    /// The source's generation before `open` and `places` were looked up.
+    generation: u64,
 }
 
 struct OpenFile {
@@ -177,6 +182,7 @@ struct OpenFile {
 impl Answerer {
     pub(super) fn new(source: Arc<Source>, in_use: InUse, checksums: Checksums) -> Self {
         Self {
+            generation: source.generation.load(Ordering::Acquire),
             source,
             in_use,
             checksums,
@@ -236,6 +242,11 @@ impl Answerer {
     fn answer(&mut self, request: &Request, payload: &mut [u8]) -> Answer {
         if self.source.paused.load(Ordering::Relaxed) {
             return Answer::NotFound;
+        }
+        let generation = self.source.generation.load(Ordering::Acquire);
+        if std::mem::replace(&mut self.generation, generation) != generation {
+            self.close_files();
+            self.places = Places::default();
         }
         self.find(request, payload)
     }
