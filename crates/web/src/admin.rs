@@ -140,7 +140,14 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
                 && withdrawal::list(site, false)
                     .await
                     .is_ok_and(|it| it.undelivered == 0);
-            (if is_finished { SETTINGS } else { withdrawal::PATH }, done)
+            (
+                if is_finished {
+                    settings::IGNORE_RULES
+                } else {
+                    withdrawal::PATH
+                },
+                done,
+            )
         }
         "/limits" => (SETTINGS, limits::save(site, form).await),
         "/prune" => (SETTINGS, storage::prune(site, query).await),

@@ -383,6 +383,6 @@ pub(super) fn last_error(error: Option<&v1::ConnectionError>) -> Markup {
 pub(super) fn amount(verb: &str, amount: &v1::Amount) -> Markup {
     html! {
         progress max="100" value=(amount.percent) aria-label="Progress" {}
-        p { (verb) " " @if amount.bytes_to_go == 0 { (counted(amount.files_to_go, "change", "changes")) } @else { (left(amount)) } "; " (amount.percent) "% done" (speed(amount.bytes_per_second, amount.time_left)) }
+        p { (verb) " " @if amount.bytes_to_go == 0 { (counted(amount.files_to_go, "change", "changes")) } @else { (left(amount)) @if amount.percent > 0 { " left" } } "; " (amount.percent) "% done" (speed(amount.bytes_per_second, amount.time_left)) }
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::Group;
 
 use super::Browser;
+use crate::folders::until;
 use crate::monitoring::wait_for;
 
 #[test]
@@ -77,29 +78,61 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     wait_for(&["Everything is up to date"], || anna.get("/folders"))?;
 
     group[1].ctl_ok(["limit", "--down", "50kB/s"])?;
+    let id = group[1].status()?.0["device"]["id"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned();
     group[1].stop()?;
     group[0].write("large", incompressible(20 << 20))?;
     for number in 0..210 {
         group[0].write(&format!("empty-{number}"), "")?;
     }
     wait_for(&["up to 211 files", "Show all"], || anna.get("/folders"))?;
-    group[1].start()?;
-    let id = group[1].status()?.0["device"]["id"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    let last_page = anna.get(&format!("/backlog?device={id}&page=1"))?;
+    let backlog = format!("/backlog?device={id}");
+    let last_page = anna.get(&format!("{backlog}&page=1"))?;
     ensure!(last_page.matches("/log?path=").count() == 11, "{last_page}");
+    group[1].start()?;
     wait_for(&["Needs 1 file"], || anna.get("/folders"))?;
+    until("the receipt", || {
+        Ok(anna.get(&backlog)?.matches("/log?path=").count() == 1)
+    })?;
     group[1].kill()?;
     wait_for(&["Offline since"], || anna.get("/folders"))?;
     group[0].restart()?;
     let anna = Browser::open(&group[0])?;
     group[0].write("later", "text")?;
-    wait_for(
-        &["Changes to send</dt><dd>about 2 changes", "about 210 of these"],
-        || anna.get("/folders"),
-    )
+    wait_for(&["Changes to send</dt><dd>up to 2 files"], || {
+        anna.get("/folders")
+    })
+    .map(drop)
+}
+
+#[test]
+fn the_backlog_of_a_device_that_lacked_too_much_for_a_receipt_is_estimated() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].ctl_ok(["limit", "--down", "50kB/s"])?;
+    let anna = Browser::open(&group[0])?;
+    group[1].stop()?;
+    for number in 0..300 {
+        group[0].write(
+            &format!("photo-{number}"),
+            [format!("{number}").into_bytes(), incompressible(200_000)].concat(),
+        )?;
+        group[0].write(&format!("empty-{number}"), "")?;
+    }
+    wait_for(&["up to 600 files"], || anna.get("/folders"))?;
+    group[1].start()?;
+    until("a report of progress", || {
+        let page = anna.get("/folders")?;
+        Ok((257..=300).any(|count| page.contains(&format!("Needs {count} files"))))
+    })?;
+    group[1].kill()?;
+    wait_for(&["Offline since"], || anna.get("/folders"))?;
+    group[0].restart()?;
+    let anna = Browser::open(&group[0])?;
+    wait_for(&["Changes to send</dt><dd>about ", " of these"], || {
+        anna.get("/folders")
+    })
     .map(drop)
 }
 
@@ -112,14 +145,19 @@ fn an_ignored_file_counts_as_no_copy() -> Result<()> {
     group[0].write("dir/b", "123")?;
     let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     wait_for(
-        &["All files</dt><dd>2 files, 8 B", "here</dt><dd>1 file, 3 B (see"],
+        &[
+            "All files</dt><dd>2 files, 8 B",
+            "here</dt><dd>1 file, 3 B<",
+            "Ignored or excluded</dt>",
+            ">1 file, 5 B<",
+        ],
         || ben.get("/"),
     )?;
     group[0].ctl_ok(["lock", "dir/b"])?;
     wait_for(&["Ignore rules</dt>", ">*.pdf<", ">dir/b by anna<"], || {
         ben.get("/folders")
     })?;
-    wait_for(&["ben: no copy"], || anna.get("/file?path=a.pdf&copies=1"))?;
+    wait_for(&["ben: no synced copy"], || anna.get("/file?path=a.pdf&copies=1"))?;
     wait_for(&["ben: has a verified copy"], || {
         anna.get("/file?path=dir/b&copies=1")
     })
@@ -157,7 +195,7 @@ fn an_interrupted_download_waits_and_the_offline_device_is_counted() -> Result<(
     .map(drop)
 }
 
-fn incompressible(size: usize) -> Vec<u8> {
+pub(super) fn incompressible(size: usize) -> Vec<u8> {
     let mut bytes = vec![0; size];
     blake3::Hasher::new().finalize_xof().fill(&mut bytes);
     bytes
@@ -188,7 +226,7 @@ fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
     shows(&[
         "except 1 file",
         "3 of 4 files",
-        "No longer synced</dt><dd>2 files",
+        "No longer synced</dt><dd>2 more files",
     ])?;
     group[1].ctl_ok(["ignore", "remove", "/d"])?;
     shows(&["Everything is up to date", "4 of 4 files (100%)"])?;

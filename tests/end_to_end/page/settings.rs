@@ -211,7 +211,7 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         let again = format!("path={}&mode=1&ignore=*.iso&unmatched=1", dir.display());
         let page = browser.send("/add", &again)?;
         ensure!(
-            page.contains(r#"name="ignore" value="*.iso""#) && page.contains("already scanned"),
+            page.contains(r#"name="ignore" value="*.iso""#) && page.contains("still see its name"),
             "{page}"
         );
         browser.send("/add", &format!("{again}&resume=1"))?;

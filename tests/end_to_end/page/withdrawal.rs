@@ -191,7 +191,12 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
         ben.path("renamed").exists() && ben.path("project/one").exists() && !ben.path("project/two").exists()
     );
     ensure!(fs::read(ben.path("edited"))? == b"edited" && fs::read(ben.path("project/final"))? == b"draft");
-    ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
+    let restored = ben.ctl(["restore", "open.db"])?;
+    ensure!(
+        restored.code != Some(0) && !ben.path("open.db").exists(),
+        "{restored:?} {:?}",
+        fs::read(ben.path("open.db")).map(|it| it.len())
+    );
     let deleted = |device| Browser::open(device)?.get("/deleted");
     ensure!(!deleted(ben)?.contains("open.db") && !deleted(anna)?.contains("open.db"));
     anna.ctl_ok(["ignore", "remove", "edited"])?;
@@ -313,7 +318,12 @@ fn a_file_that_is_ignored_while_the_others_are_off_needs_no_further_step() -> Re
     let (anna, ben) = (&group[0], &group[1]);
     catch_up(anna, ben, "marker")?;
     ensure!(!ben.path("Private").exists() && !Browser::open(ben)?.get("/deleted")?.contains("diary"));
-    ensure!(ben.ctl(["restore", "open.db"])?.code != Some(0) && !ben.path("open.db").exists());
+    let restored = ben.ctl(["restore", "open.db"])?;
+    ensure!(
+        restored.code != Some(0) && !ben.path("open.db").exists(),
+        "{restored:?} {:?}",
+        fs::read(ben.path("open.db")).map(|it| it.len())
+    );
     let browser = Browser::open(ben)?;
     for (url, wanted, wrong) in [
         ("/log?path=Private/diary", "withdrew <a", "deleted <a"),
@@ -382,11 +392,11 @@ fn a_rule_that_is_added_during_a_pause_frees_a_member_that_already_waits() -> Re
 #[test]
 fn a_delivered_side_of_a_conflict_is_not_shown_as_withdrawn() -> Result<()> {
     let mut group = Group::of(2)?;
+    group.settle()?;
     let edit = |device: &Device, text: &str| {
         device.write("code", text)?;
-        device
-            .ctl_ok(["wait", "--for", "in-sync", "--timeout", "60s"])
-            .map(drop)
+        let size = format!("code ({} B)", text.len());
+        wait_for(&[&size], || device.ctl_ok(["log", "--all"])).map(drop)
     };
     group.devices[0].stop()?;
     edit(&group[1], "by ben")?;
@@ -402,11 +412,28 @@ fn a_delivered_side_of_a_conflict_is_not_shown_as_withdrawn() -> Result<()> {
     group[0].ctl_ok(["conflict", "keep", "code", "--version", &group[1].name])?;
     group.settle()?;
     group.devices[1].stop()?;
-    edit(&group[0], "secret")?;
+    edit(&group[0], "a secret")?;
     group[0].ctl_ok(["ignore", "add", "code"])?;
     group.devices[1].start()?;
     let page = browser.wait_for("/file?path=code", "No other device had it")?;
     ensure!(page.matches("No other device had it").count() == 1, "{page}");
+    Ok(())
+}
+
+#[test]
+fn a_rule_ends_a_running_upload() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.ctl_ok(["limit", "--up", "500kB/s"])?;
+    let outside = anna.folder().with_file_name("video");
+    fs::write(&outside, super::facts::incompressible(60 << 20))?;
+    fs::rename(outside, anna.path("video"))?;
+    let browser = Browser::open(anna)?;
+    browser.wait_for("/folders", " left; ")?;
+    anna.ctl_ok(["ignore", "add", "video"])?;
+    anna.ctl_ok(["limit", "--up", "none"])?;
+    catch_up(anna, ben, "marker")?;
+    ensure!(!ben.path("video").exists());
     Ok(())
 }
 
