@@ -19,6 +19,17 @@ fn catch_up(from: &Device, to: &Device, marker: &str) -> Result<()> {
         .map(drop)
 }
 
+/// Moves the database into place, because a new file is sometimes published while it is empty, and anyone can restore that version.
+fn open_database(device: &Device) -> Result<rusqlite::Connection> {
+    let outside = device.folder().with_file_name("open.db");
+    rusqlite::Connection::open(&outside)?
+        .execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
+    fs::rename(outside, device.path("open.db"))?;
+    let database = rusqlite::Connection::open(device.path("open.db"))?;
+    database.execute_batch("INSERT INTO secrets VALUES (1);")?;
+    Ok(database)
+}
+
 /// Returns a group whose third member is off and cannot report what it lacks, so that only the user can withdraw.
 pub(super) fn with_absent_member() -> Result<Group> {
     let mut group = Group::of(3)?;
@@ -155,8 +166,7 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
     fs::rename(anna.path("draft"), anna.path("project/final"))?;
     anna.write("edited", "secret")?;
     anna.write("project/two", "two")?;
-    let database = rusqlite::Connection::open(anna.path("open.db"))?;
-    database.execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
+    let _database = open_database(anna)?;
     for (file, count) in [
         ("renamed", 1),
         ("project/final", 2),
@@ -303,8 +313,7 @@ fn a_file_that_is_ignored_while_the_others_are_off_needs_no_further_step() -> Re
     let anna = &group[0];
     anna.write("Private/diary", "secret")?;
     anna.write("public", "public")?;
-    let database = rusqlite::Connection::open(anna.path("open.db"))?;
-    database.execute_batch("PRAGMA journal_mode=WAL; CREATE TABLE secrets(it);")?;
+    let _database = open_database(anna)?;
     wait_for(&["diary", "open.db", "public"], || anna.ctl_ok(["log", "--all"]))?;
     let output = anna.ctl(["ignore", "add", "/Private/", "open.db*"])?;
     ensure!(
