@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod conflicts;
 mod racing;
 mod reused_names;
 mod whole;
@@ -168,22 +169,6 @@ fn files_follow_while_the_device_that_moved_them_is_off() {
             .has(2, tree);
         group.play("1 start").all_have(tree);
     });
-}
-
-#[test]
-fn a_conflict_follows_with_its_winner() {
-    converges(
-        "1 offline; 2 offline; 1 mv a b; 0 write a/x 3; 2 write a/x 4; rest; 1 stop; 2 online; rest; 1 online; 1 start",
-        "b/s/y=2 b/x=4 b/x~=3",
-    );
-}
-
-#[test]
-fn new_files_with_one_name_become_a_conflict() {
-    converges(
-        "2 offline; 1 mv a b; 1 write b/n 3; 2 write a/n 4; 2 online",
-        "b/n=4 b/n~=3 b/s/y=2 b/x=1",
-    );
 }
 
 #[test]
@@ -425,34 +410,6 @@ fn an_open_document_follows_when_it_is_closed() {
 #[test]
 fn a_copy_of_a_locked_file_is_writable() {
     converges("1 lock a/x; 2 cp a/x w; 1 unlock a/x", "a/s/y=2 a/x=1 w=1");
-}
-
-#[test]
-fn a_carried_conflict_copy_is_named_after_its_author() {
-    each_timing(|group| {
-        group.play("2 offline; 1 mv a b; 1 lock b/x; 1 write b/x 3; 1 unlock b/x; 2 write a/x 4; 2 online");
-        group.all_have("b/s/y=2 b/x=3 b/x~=4");
-        let tree = group.0.devices[0].disk.tree();
-        assert!(
-            tree.keys()
-                .any(|path| path.to_string().contains("(conflict device 2,")),
-            "{tree:?}"
-        );
-    });
-}
-
-#[test]
-fn conflict_copies_in_a_renamed_directory_stay_conflicts() {
-    each_timing(|group| {
-        group.play("0 stop; 1 offline; 2 offline; 0 write a/x 3; 1 write a/x 4; 2 write a/x 5; rest; 0 start; 1 online; 2 online");
-        let tree = group.tree(0);
-        for (script, dir) in [("1 mv a b", "b/"), ("2 stop; 2 mv b c; 2 start; 0 mv c d", "d/")] {
-            group.play(script).all_have(&tree.replace("a/", dir));
-            for device in &group.0.devices {
-                assert_eq!(device.status().conflicts, 2, "after {script}");
-            }
-        }
-    });
 }
 
 #[test]

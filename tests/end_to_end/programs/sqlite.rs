@@ -326,12 +326,7 @@ fn two_writers_in_a_renamed_directory_leave_no_copy_per_commit() -> Result<()> {
         let query = "SELECT text, count(*) FROM rows GROUP BY text";
         found.push(run(&group[2].folder(), "sqlite3", &[&uri, query])?);
     }
-    // On a busy machine, the state at the time of the rename can remain as one more copy.
-    let (mut last, earlier): (Vec<_>, Vec<_>) = found.into_iter().partition(|rows| rows.ends_with("|10\n"));
-    last.sort();
-    ensure!(
-        last == ["0|10\n", "1|10\n"] && earlier.len() <= 1,
-        "{last:?} and {earlier:?}"
-    );
+    found.sort();
+    ensure!(found == ["0|10\n", "1|10\n"], "{found:?}");
     Ok(())
 }

@@ -54,7 +54,7 @@ impl Followers {
             .any(|(_, holder)| *holder == replica.me);
         let is_author = state.standing().any(|version| replica.is_own(version.dot.device));
         state.copies().into_iter().chain(winner).find_map(|version| {
-            let route = router.route(path, version, replica, store)?;
+            let mut route = router.route(path, version, replica, store)?;
             let is_fallback = !is_holder && !route.is_late && !replica.is_own(route.moved.0.device);
             // Only the device that made the move knows whether its user has deleted a version that it had seen.
             let was_seen = replica.is_before((version.dot, version.hlc), route.moved, store);
@@ -62,14 +62,17 @@ impl Followers {
             let would_hide = deps.ignoring.is_ignored(&route.to, None, None)
                 && !deps.ignoring.is_ignored(path, None, None);
             // A winner that goes elsewhere or stays is another file of the same name.
-            let is_rival = |winner| {
-                let other = router.route(path, winner, replica, store);
-                other.is_some_and(|other| other.to == route.to) || !deps.dir_moves.covers(path)
-            };
-            let is_beaten = Some(version) != winner && winner.is_none_or(is_rival);
+            let rival = (winner.filter(|winner| *winner != version))
+                .and_then(|winner| router.route(path, winner, replica, store))
+                .filter(|other| other.to == route.to);
+            let is_beaten = Some(version) != winner
+                && (winner.is_none() || rival.is_some() || !deps.dir_moves.covers(path));
             // A save under a lock beats the mover's, even if that was published later because the lock held the move back.
             let is_outdated = was_seen && route.base.is_empty() && version.standing.token == Token::default();
             let has_lost = is_beaten || version.import || is_outdated;
+            if has_lost {
+                route.spare_current_file(rival.as_ref(), store);
+            }
             let is_shared = router.is_in_new_repository(path, replica, store);
             let is_done = is_shared && store.is_live(&route.to);
             (is_mine && !is_done && !would_hide && replica.may_write(&route.to)).then(|| Carry {
@@ -254,7 +257,8 @@ impl Carry {
             Route {
                 to,
                 mut base,
-                earlier,
+                mut earlier,
+                first,
                 displaced,
                 ..
             },
@@ -284,6 +288,7 @@ impl Carry {
         if !(is_dir && is_taken) {
             // An import never wins against another version.
             let import = self.has_lost && (is_taken || !is_winner);
+            earlier.extend(first);
             if !earlier.is_empty() {
                 let there = store.path_state(&to).unwrap_or_default();
                 base.retain(|dot| there.head(*dot).is_some() && !earlier.contains(dot));

@@ -134,6 +134,8 @@ pub(in crate::engine) struct Route {
     pub(super) base: Vec<Dot>,
     /// The earlier saves of it that were carried there. It replaces them even if it has lost a conflict.
     pub(super) earlier: Vec<Dot>,
+    /// The earlier saves of it that began a file there, such as the moved file itself.
+    pub(super) first: Vec<Dot>,
     /// The move that left it behind.
     pub(super) moved: At,
     /// Whether no other device can know that the move applies.
@@ -148,9 +150,21 @@ impl Route {
             to,
             base,
             earlier: Vec::new(),
+            first: Vec::new(),
             moved,
             is_late: false,
             displaced: None,
+        }
+    }
+
+    /// Keeps a version that has lost a conflict from replacing the moved file, which would make it the file at the new path.
+    /// It does replace it if `rival`, the winner, follows and is not based on that file: nothing else would remove it.
+    pub(super) fn spare_current_file(&mut self, rival: Option<&Self>, store: Store<'_>) {
+        let there = store.path_state(&self.to).unwrap_or_default();
+        if let Some(current) = there.winner()
+            && rival.is_none_or(|rival| rival.first.contains(&current.dot))
+        {
+            self.first.retain(|dot| *dot != current.dot);
         }
     }
 }
@@ -284,9 +298,11 @@ impl Router<'_> {
         };
         let there = store.path_state(&route.to).unwrap_or_default();
         for head in there.standing().filter(is_earlier) {
-            // The moved file itself stays until the winner replaces it.
+            let is_same_event = (head.dot.device, head.dot.seq) == (version.dot.device, version.dot.seq);
             if head.import || !head.base.is_empty() {
                 route.earlier.push(head.dot);
+            } else if !version.standing.fenced && !is_same_event {
+                route.first.push(head.dot);
             }
         }
         (!is_trash(&route.to)).then_some(route)
