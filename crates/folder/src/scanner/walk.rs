@@ -217,8 +217,11 @@ impl<'a> Walk<'a> {
             !stat.is_dir() && fingerprint == Some(stat.fingerprint())
         };
         match self.scanner.root.lstat(path) {
-            // The usual case after an install; ignored or not, there is nothing to report.
-            Ok(Some(stat)) if !self.reads_unchanged && is_as_known(&stat) => self.report.files += 1,
+            // The usual case after an install; ignored or not, the file itself has nothing to report.
+            Ok(Some(stat)) if !self.reads_unchanged && is_as_known(&stat) => {
+                self.report.files += 1;
+                self.check_log_of(path, stat.size);
+            }
             Ok(Some(stat)) if self.is_below_ignored(path, stat.is_dir()) => self.sight_ignored(path),
             Ok(Some(stat)) => {
                 if installed.is_none() && !stat.is_dir() {

@@ -162,3 +162,28 @@ fn hints_for_many_new_directories_read_few_rows_each() {
     let rows = *index.0.lock().unwrap();
     assert!(rows <= 4 * dirs.len(), "{rows} rows");
 }
+
+#[test]
+fn a_hinted_database_is_reported_with_the_commits_in_its_log() {
+    let rig = Rig::new();
+    let execute = |sql: &str| {
+        let program = rusqlite::Connection::open(rig.path("db")).unwrap();
+        program.execute_batch(sql).unwrap();
+        program
+    };
+    drop(execute("PRAGMA journal_mode=wal; CREATE TABLE rows (text TEXT);"));
+    // The fingerprint of a fresh file is not trusted.
+    let file = fs::File::options().write(true).open(rig.path("db")).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_secs(3600))
+        .unwrap();
+    drop(file);
+    let content = |changes: &[LocalChange]| changes.first()?.after.as_ref()?.entry.node.content();
+    let before = content(&rig.scan());
+    assert_eq!(names(&rig.scan_paths(&["db"], Below::Changed)), [""; 0]);
+
+    // The engine asks for the database, not for its log, after it has dropped a report during an install.
+    let _program = execute("INSERT INTO rows VALUES ('row');");
+    let changes = rig.scan_paths(&["db"], Below::Changed);
+    assert_eq!(names(&changes), ["+db"]);
+    assert_ne!(content(&changes), before);
+}

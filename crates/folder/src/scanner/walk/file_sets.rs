@@ -4,7 +4,7 @@ use std::io;
 
 use p2p_sync_core::engine::{LocalChange, Observed};
 use p2p_sync_core::file_set::WITHHELD;
-use p2p_sync_core::file_set::sqlite::{Sidecar, is_blank};
+use p2p_sync_core::file_set::sqlite::{Sidecar, is_blank, is_database_size};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 
@@ -89,6 +89,15 @@ impl Walk<'_> {
             }
         }
         true
+    }
+
+    /// Queues an unchanged file to be read if it is a database with a write-ahead log: commits change only the log.
+    pub(super) fn check_log_of(&mut self, path: &RelPath, size: u64) {
+        let root = &self.scanner.root;
+        let is_log = |log: RelPath| is_companion(root, &log, || head_at(root, &log));
+        if is_database_size(size) && Sidecar::Wal.of(path).is_some_and(is_log) {
+            self.check_database(path);
+        }
     }
 
     /// Queues a database to be read if it changed, or has a log with frames.
