@@ -34,6 +34,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             findings: overview.as_ref().map(|it| &it.findings[..]),
             progress: progress.as_ref(),
             peers: &peers,
+            details: overview.as_ref().map_or(&[], |it| &it.peers),
         };
         let mut offers = folders::fetch(session, true).await.unwrap_or_default();
         // The warning about an accepted offer ends with its name.

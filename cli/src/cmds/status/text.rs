@@ -33,6 +33,7 @@ const MAX_LACKING: usize = 3;
 pub(super) struct Rest<'a> {
     pub(super) progress: Option<&'a Progress>,
     pub(super) peers: &'a [v1::Peer],
+    pub(super) details: &'a [v1::PeerDetails],
     /// `None` if the daemon is too old to list them.
     pub(super) findings: Option<&'a [v1::Finding]>,
 }
@@ -43,6 +44,7 @@ pub(super) fn render(
     Rest {
         progress,
         peers,
+        details,
         findings,
     }: &Rest<'_>,
     now: SystemTime,
@@ -66,7 +68,7 @@ pub(super) fn render(
     rows.add(
         "Peers",
         &members
-            .map(|progress| others(progress, &folder, peers))
+            .map(|progress| [others(progress, &folder, peers), omissions(progress, details)].concat())
             .unwrap_or_default(),
     );
     if folder.state() != FolderState::Removed {
@@ -185,6 +187,18 @@ fn others(progress: &Progress, folder: &v1::FolderStatus, peers: &[v1::Peer]) ->
         )
     }));
     lines
+}
+
+/// Returns how many shared files each device that is up to date does not have.
+fn omissions(progress: &Progress, details: &[v1::PeerDetails]) -> Vec<String> {
+    let is_done = |it: &&v1::DeviceProgress| matches!(it.holds(), v1::Holds::All | v1::Holds::Chosen);
+    let devices = progress.devices.iter().filter(is_done).flat_map(|it| &it.device);
+    let line = |device: &v1::Device| {
+        let details = details.iter().find(|it| it.device_id == device.id)?;
+        let files = counted(details.omitted_files.filter(|files| *files > 0)?, "file", "files");
+        Some(format!("{} ignores or excludes {files}", device_text(device)))
+    };
+    devices.filter_map(line).take(MAX_LACKING).collect()
 }
 
 fn backlogs(progress: &Progress, folder: &v1::FolderStatus) -> Vec<String> {

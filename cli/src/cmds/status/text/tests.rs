@@ -18,6 +18,7 @@ fn with(progress: &Progress) -> Rest<'_> {
     Rest {
         progress: Some(progress),
         findings: None,
+        details: &[],
         peers,
     }
 }
@@ -55,6 +56,32 @@ Problems  "
         ),
         "{text}"
     );
+}
+
+#[test]
+fn a_device_that_is_up_to_date_is_named_with_the_files_that_it_leaves_out() {
+    let mut progress = sample();
+    let mut details = Vec::new();
+    for (number, device) in progress
+        .devices
+        .iter_mut()
+        .flat_map(|it| &mut it.device)
+        .enumerate()
+    {
+        device.id = number.to_string();
+        details.push(v1::PeerDetails {
+            device_id: device.id.clone(),
+            omitted_files: Some(2),
+            ..Default::default()
+        });
+    }
+    let rest = Rest {
+        details: &details,
+        ..with(&progress)
+    };
+    let text = render(&sample_status(), &rest, now(), None);
+    assert!(text.contains("top ignores or excludes 2 files\n"), "{text}");
+    assert_eq!(text.matches("ignores or excludes").count(), 1, "{text}");
 }
 
 #[test]
