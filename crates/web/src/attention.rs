@@ -45,6 +45,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "LOCKS_BLOCKED" | "VOTER_REMOVED" => (LOCKING, "Lock settings"),
         "IGNORED_BUT_RECORDED" => (super::ignoring::recorded::FORGET, "Keep private\u{2026}"),
         "IGNORED_BUT_QUEUED" => (super::ignoring::withdrawal::PATH, "Withdraw\u{2026}"),
+        "LOCAL_ONLY" => ("/files", "Show files"),
         "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),
         _ => return None,
     })

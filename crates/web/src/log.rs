@@ -4,6 +4,7 @@ mod bursts;
 mod export;
 mod filter;
 mod last_change;
+mod origins;
 mod withdrawn;
 
 use std::time::Duration;
@@ -44,7 +45,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         Err(status) => (Vec::new(), String::new(), Some(status)),
     };
     members::name_former(site, devices_in(&mut found)).await;
-    mark_additions(site, &mut found).await;
+    origins::mark(&*site.rpcs, &mut found).await;
     let filtered = |view: &str| {
         let fields = FIELDS.iter().filter_map(|name| Some((name, query.get(name)?)));
         fields.fold(visitor.at(view), |url, (name, value)| link(&url, name, value))
@@ -67,26 +68,6 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             }
         }
     })
-}
-
-/// Shows a file that replaces only its own deletion as added or restored. Each check reads an event, so large changes are not checked.
-async fn mark_additions(site: &Site, found: &mut Found) {
-    let small = found.iter_mut().filter(|(_, changes)| changes.len() <= FEW);
-    for change in small.flat_map(|(_, changes)| changes).take(ENOUGH * FEW) {
-        if let Some(What::Put(put)) = &mut change.item.what
-            && let [base] = &put.base[..]
-            && let Some(What::Del(deletion)) = filter::item(&*site.rpcs, base).await
-        {
-            let is_withdrawn = Withdrawn::of_version(&*site.rpcs, base).await.is_some();
-            put.base.clear();
-            if let [last] = &deletion.base[..]
-                && !is_withdrawn
-                && let Some(What::Put(last)) = filter::item(&*site.rpcs, last).await
-            {
-                change.is_restore = (&last.content, last.mtime_ns) == (&put.content, put.mtime_ns);
-            }
-        }
-    }
 }
 
 /// Returns the authors of events, and the devices that they remove.
@@ -160,9 +141,10 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
     let [began, ended] =
         [&burst[burst.len() - 1].0, event].map(|it| it.time.map(time::local).unwrap_or_default());
     let all = burst.iter().flat_map(|(_, changes)| {
+        let is_repeated = |it| is_replaced_grant(it, changes) || is_old_end(it, changes);
         changes
             .iter()
-            .filter(|it| !is_replaced_grant(it, changes) && Withdrawn::of_item(&it.item).is_none())
+            .filter(move |it| !is_repeated(it) && Withdrawn::of_item(&it.item).is_none())
     });
     let (routine, notable): (Vec<_>, Vec<_>) = all.partition(|change| bursts::is_routine(change));
     let (mood, symbol) = match changes
@@ -201,6 +183,18 @@ fn is_replaced_grant(change: &Change, event: &[Change]) -> bool {
     event.iter().any(|it| {
         !it.item.void && matches!(&it.item.what, Some(What::Grant(grant)) if grant.device == revoke.device)
     })
+}
+
+/// A move is recorded at both of its paths.
+fn is_old_end(change: &Change, event: &[Change]) -> bool {
+    let Some(What::Del(del)) = &change.item.what else {
+        return false;
+    };
+    let is_new_end = |it: &Change| {
+        matches!(&it.item.what, Some(What::Put(put)) if put.path == del.moved_to && put.moved_from == del.path)
+            && it.item.void == change.item.void
+    };
+    !del.moved_to.is_empty() && event.iter().any(is_new_end)
 }
 
 fn list(visitor: &Visitor, changes: &[&Change], may_write: bool) -> Markup {
@@ -274,6 +268,10 @@ fn sentence(change: &Change) -> Sentence<'_> {
             return Sentence("removed ".to_owned(), &del.path, after);
         }
         Some(What::Del(del)) => return Sentence("deleted ".to_owned(), &del.path, String::new()),
+        Some(What::Discard(it)) if change.is_withdrawal => {
+            let after = ", because another device had changed it".to_owned();
+            return Sentence("did not withdraw ".to_owned(), &it.path, after);
+        }
         Some(What::Discard(it)) => {
             return Sentence("resolved a conflict in ".to_owned(), &it.path, String::new());
         }
@@ -310,7 +308,8 @@ fn put_sentence(put: &v1::PutItem, is_restore: bool) -> Sentence<'_> {
         _ if put.is_metadata => ("changed the timestamp or permissions of ", String::new()),
         v1::VersionKind::Directory => ("created the directory ", String::new()),
         v1::VersionKind::Link => ("linked ", format!(" to {}", escape(&put.target))),
-        _ if is_restore => ("restored ", format!(", {}", size(put.size))),
+        _ if is_restore && put.base.is_empty() => ("restored ", format!(", {}", size(put.size))),
+        _ if is_restore => ("restored an earlier version of ", format!(", {}", size(put.size))),
         _ if put.base.is_empty() => ("added ", format!(", {}", size(put.size))),
         _ => ("changed ", format!(", {}", size(put.size))),
     };

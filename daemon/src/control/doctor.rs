@@ -118,7 +118,14 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
             .map(|(disk, needed)| machine::disk(disk, needed)),
     );
     if report.is_live {
-        findings.push(machine::watches(snapshot.watcher_degraded.as_deref()));
+        // A folder that has failed detects nothing.
+        if status
+            .folder
+            .iter()
+            .all(|it| it.state() != v1::FolderState::Failed)
+        {
+            findings.push(machine::watches(snapshot.watcher_degraded.as_deref()));
+        }
         findings.push(machine::port(
             &report.ports,
             &snapshot.listen,

@@ -133,7 +133,9 @@ fn a_folder_that_vanishes_is_one_problem_and_a_restored_copy_can_be_located() ->
     }
     let doctor = anna.ctl(["--folder", "work", "doctor", "--json"])?.stdout;
     ensure!(
-        doctor.contains(r#""problems":1"#) && doctor.contains("DISK_UNAVAILABLE"),
+        doctor.contains(r#""problems":1"#)
+            && doctor.contains("DISK_UNAVAILABLE")
+            && !doctor.contains("detected automatically"),
         "{doctor}"
     );
     Browser::open(&ben)?.wait_for("/folders", "Needs attention on anna")?;

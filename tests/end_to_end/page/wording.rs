@@ -217,3 +217,24 @@ fn other_devices_show_a_problem_until_a_restore_is_finished() -> Result<()> {
         .map_err(|error| error.context("on anna"))?;
     wait_for(&["Everything is up to date"], || ben.get("/folders")).map(drop)
 }
+
+#[test]
+fn the_log_names_a_restore_and_shows_a_move_once() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let browser = Browser::open(&anna)?;
+    let log = |path: &str, text: &str| browser.wait_for(&format!("/log?path={path}"), text);
+    anna.write("plan", "one")?;
+    log("plan", "3 B")?;
+    anna.write("plan", "second")?;
+    let page = log("plan", "6 B")?;
+    ensure!(!page.contains("restored"), "{page}");
+    anna.write("plan", "one")?;
+    wait_for(&["restored "], || browser.get("/log?path=plan"))?;
+
+    anna.write("draft", "text")?;
+    log("draft", "4 B")?;
+    std::fs::rename(anna.path("draft"), anna.path("final"))?;
+    let page = browser.wait_for("/log?kind=move", "moved draft to ")?;
+    ensure!(!page.contains("by moving it"), "{page}");
+    Ok(())
+}

@@ -47,7 +47,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
         ),
         ("Not sent yet", listed(unsent.collect())),
         (
-            "Locking waits for offline devices",
+            "No new locks until more devices connect",
             folders(|now| {
                 !now.needs_attention()
                     && now.status.role() > Role::Viewer

@@ -172,6 +172,7 @@ mod tests {
             ("disk full", "Free up"),
             ("conflict", "Resolve a"),
             ("stolen laptop", "Remove a"),
+            ("is my data encrypted", "Check that"),
         ] {
             let best = &search(&stems(query))[0];
             assert!(

@@ -16,7 +16,7 @@ fn verb(change: &Change) -> Option<&'static str> {
         _ if change.item.void => None,
         (Some(v1::event_item::What::DirMove(_)), _) => None,
         (_, "change" | "delete") if change.is_withdrawal => Some("withdrew"),
-        (_, "add") if change.is_restore => Some("restored"),
+        (_, "add" | "change") if change.is_restore => Some("restored"),
         (_, "add") => Some("added"),
         (_, "change" | "metadata") => Some("changed"),
         (_, "delete") => Some("deleted"),

@@ -51,7 +51,7 @@ pub(super) struct Change {
     pub(super) item: v1::EventItem,
     /// The path that a move leads to comes first.
     pub(super) paths: Vec<Vec<u8>>,
-    /// Whether it is known to bring a deleted file back.
+    /// Whether it is known to bring back a deleted file or an earlier version.
     pub(super) is_restore: bool,
     pub(super) is_withdrawal: bool,
 }

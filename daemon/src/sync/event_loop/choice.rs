@@ -164,8 +164,8 @@ impl EventLoop {
             .collect();
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
         let why = match self.engine.mode() {
-            FolderMode::ReceiveOnly => "whose folder is receive-only",
-            FolderMode::SendReceive | FolderMode::SendOnly => "whose role does not allow changes there",
+            FolderMode::ReceiveOnly => "because the folder is receive-only here",
+            FolderMode::SendReceive | FolderMode::SendOnly => "because its role may not add files there",
         };
         Some(Warning {
             code: LOCAL_ONLY_WARNING,
