@@ -241,6 +241,25 @@ fn a_restore_of_the_whole_folder_keeps_the_groups_rules() -> Result<()> {
 }
 
 #[test]
+fn a_restore_of_a_directory_keeps_the_edits_of_ignored_files() -> Result<()> {
+    let group = Group::of(2)?;
+    group[0].write("d/own.csv", "shared")?;
+    settle_as_left(&group, 0)?;
+    group[1].ctl_ok(["ignore", "add", "*.csv"])?;
+    group[1].write("d/own.csv", "private")?;
+    let ctl = group[1].ctl(["restore", "--before", "0s", "d"])?;
+    ensure!(
+        ctl.code == Some(0) && ctl.stderr.contains("Skipped d/own.csv: it is ignored"),
+        "{ctl:?}"
+    );
+    ensure!(fs::read(group[1].path("d/own.csv"))? == b"private");
+
+    group[1].ctl_ok(["restore", "--before", "0s", "d/own.csv"])?;
+    ensure!(fs::read(group[1].path("d/own.csv"))? == b"shared");
+    Ok(())
+}
+
+#[test]
 fn a_directory_that_holds_an_ignored_file_stays_and_says_why() -> Result<()> {
     let mut group = Group::of(2)?;
     group[0].write("d/e/a", "a")?;

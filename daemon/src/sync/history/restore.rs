@@ -9,9 +9,10 @@ use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::ignore::GROUP_FILE;
+use p2p_sync_core::ignore::{GROUP_FILE, IgnoreRules as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
 use tokio::sync::{mpsc, oneshot};
 
@@ -35,7 +36,18 @@ const IN_USE_PAUSE: Duration = Duration::from_millis(600);
 /// Paths that a preview names.
 const MAX_EXAMPLES: usize = 50;
 
+const IGNORED: &str = "it is ignored, so its state at that time is unknown; restore this file by its name";
+
 type Steps = mpsc::Sender<Result<RestoreStep, ControlError>>;
+
+/// What a restore by time puts back.
+#[derive(Debug)]
+struct Target {
+    scope: Scope,
+    before_ms: u64,
+    /// The rules whose files stay as they are; `None` if the requested directory is itself ignored.
+    rules: Option<Arc<Rules>>,
+}
 
 /// The position of a walk over a directory, and its findings.
 #[derive(Debug, Default)]
@@ -100,6 +112,33 @@ impl History {
         Ok(total)
     }
 
+    async fn restore_target(
+        self: &Arc<Self>,
+        path: Option<RelPath>,
+        time: SystemTime,
+    ) -> Result<Arc<Target>, ControlError> {
+        let (rules, before_ms) = (self.ignore_rules().await?, lookup::millis(time));
+        let rules = Some(rules).filter(|rules| path.iter().all(|dir| !rules.is_ignored(dir, true)));
+        let scope = self
+            .query(move |view| Scope::of(view, path.as_ref(), before_ms))
+            .await?;
+        Ok(Arc::new(Target {
+            scope,
+            before_ms,
+            rules,
+        }))
+    }
+
+    async fn next_batch(
+        self: &Arc<Self>,
+        target: &Arc<Target>,
+        after: Option<RelPath>,
+    ) -> Result<Batch, ControlError> {
+        let target = Arc::clone(target);
+        self.blocking(move |this| this.read(|view| Ok(next_batch(view, &this.installer, &target, after))))
+            .await
+    }
+
     async fn restore_below(
         self: &Arc<Self>,
         dir: Option<RelPath>,
@@ -107,17 +146,9 @@ impl History {
         steps: &Steps,
     ) -> Result<RestoreStep, ControlError> {
         let mut total = RestoreStep::default();
-        let (path, before_ms, mut at) = (dir.clone(), lookup::millis(time), None);
-        let scope = self
-            .blocking(move |this| this.read(|view| Ok(Arc::new(Scope::of(view, path.as_ref(), before_ms)))))
-            .await?;
+        let (target, mut at) = (self.restore_target(dir.clone(), time).await?, None);
         loop {
-            let (scope, after) = (Arc::clone(&scope), at.take());
-            let batch = self
-                .blocking(move |this| {
-                    this.read(|view| Ok(next_batch(view, &this.installer, &scope, after, before_ms)))
-                })
-                .await?;
+            let batch = self.next_batch(&target, at.take()).await?;
             total.unchanged += batch.unchanged + batch.skipped.len() as u64;
             total.problems.extend(batch.skipped);
             self.restore_allowed(batch.jobs, true, &mut total).await?;
@@ -148,18 +179,10 @@ impl History {
         path: Option<RelPath>,
         time: SystemTime,
     ) -> Result<RestorePreview, ControlError> {
-        let before_ms = lookup::millis(time);
-        let scope = self
-            .blocking(move |this| this.read(|view| Ok(Arc::new(Scope::of(view, path.as_ref(), before_ms)))))
-            .await?;
+        let target = self.restore_target(path, time).await?;
         let (mut preview, mut at) = (RestorePreview::default(), None);
         loop {
-            let scope = Arc::clone(&scope);
-            let mut batch = self
-                .blocking(move |this| {
-                    this.read(|view| Ok(next_batch(view, &this.installer, &scope, at, before_ms)))
-                })
-                .await?;
+            let mut batch = self.next_batch(&target, at).await?;
             let mut jobs = std::mem::take(&mut batch.jobs);
             let refused = self.take_refused(&mut jobs).await?;
             preview.locked += refused.iter().filter(|it| it.reason != WITHHELD).count() as u64;
@@ -364,13 +387,8 @@ fn stands(view: &StoreView, installer: &Installer, path: &RelPath, entry: &Entry
 }
 
 /// Looks at the paths behind `after`, the directory itself first.
-fn next_batch(
-    view: &StoreView,
-    installer: &Installer,
-    scope: &Scope,
-    after: Option<RelPath>,
-    before_ms: u64,
-) -> Batch {
+fn next_batch(view: &StoreView, installer: &Installer, target: &Target, after: Option<RelPath>) -> Batch {
+    let (scope, before_ms) = (&target.scope, target.before_ms);
     let dir = scope.source.as_ref();
     let mut batch = Batch {
         at: after,
@@ -394,6 +412,20 @@ fn next_batch(
         let path = scope.target(&path);
         if stands(view, installer, &path, &entry) {
             batch.unchanged += 1;
+            continue;
+        }
+        let is_ignored = |rules: &Arc<Rules>| rules.is_ignored(&path, entry.node.is_dir());
+        let is_requested = batch.at.as_ref() == dir;
+        if !is_requested && target.rules.iter().any(is_ignored) && installer.is_taken(&path) {
+            if entry.node.is_dir() {
+                batch.unchanged += 1;
+            } else {
+                batch.skipped.push(RestoreProblem {
+                    path,
+                    not_at_hand: false,
+                    reason: IGNORED.to_owned(),
+                });
+            }
             continue;
         }
         if dir.is_none() && path.as_bytes() == GROUP_FILE.as_bytes() {
