@@ -141,8 +141,9 @@ pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
                 @if let Some(all) = measured.filter(|all| all.len() > 1 && all.len() == list.folders.len()) {
                     dt { "All folders" } dd { (amount(all.iter().map(|it| it.files).sum(), all.iter().map(|it| it.bytes).sum())) }
                 }
-                dt { "Received" } dd { (traffic(|peer| peer.bytes_in)) }
-                dt { "Sent" } dd { (traffic(|peer| peer.bytes_out)) }
+                @let extent = if folders.len() == 1 && list.folders.len() > 1 { " in this folder" } else { "" };
+                dt { "Received" } dd { (traffic(|peer| peer.bytes_in)) (extent) }
+                dt { "Sent" } dd { (traffic(|peer| peer.bytes_out)) (extent) }
                 @if let Some(addresses) = listen_addresses(status) { dt { "Listening on" } dd { (addresses) } }
                 @if let Some(start) = list.device.started_at.map(Into::into).or(status.started_at) { dt { "Started" } dd { (time::recent(start)) } }
                 dt { "Version" } dd { "p2p-sync " (status.version) }

@@ -172,6 +172,8 @@ mod tests {
             ("disk full", "Free up"),
             ("conflict", "Resolve a"),
             ("stolen laptop", "Remove a"),
+            ("wifi slow", "Pause"),
+            ("subfolder", "Free up"),
             ("is my data encrypted", "Check that"),
         ] {
             let best = &search(&stems(query))[0];
