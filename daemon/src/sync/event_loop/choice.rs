@@ -164,7 +164,7 @@ impl EventLoop {
             .collect();
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
         let why = match self.engine.mode() {
-            FolderMode::ReceiveOnly => "because the folder is receive-only here",
+            FolderMode::ReceiveOnly => "because its folder is receive-only",
             FolderMode::SendReceive | FolderMode::SendOnly => "because its role may not add files there",
         };
         Some(Warning {
