@@ -62,7 +62,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
                             " reverted. The current contents are kept as old versions."
                         }
                     }
-                    li { "Ignored files, and those that were added since then, stay as they are. The changes sync to all devices." }
+                    li { "Files that were added since then stay. The changes sync to all devices." }
                 }
                 ul.restored {
                     @for (path, exists) in &preview.examples {
