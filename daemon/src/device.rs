@@ -15,6 +15,7 @@ pub(crate) mod overrides;
 pub(crate) mod owner;
 mod pauses;
 mod plan;
+mod program;
 mod registry;
 mod reload;
 mod rpc;
@@ -39,6 +40,7 @@ pub use self::error::FolderError;
 pub(crate) use self::folder::Folder;
 use self::hosts::Hosts;
 use self::plan::Plan;
+pub(crate) use self::program::Program;
 use self::registry::Registry;
 pub use self::supervisor::runtime;
 use crate::config::Settings;
@@ -77,8 +79,7 @@ pub(crate) struct Device {
     offers: mpsc::Sender<ReceivedOffer>,
     outbox: sharing::outbox::Outbox,
     metrics: Option<Exporter>,
-    /// Whether this is the daemon program, which serves sockets and reports to systemd.
-    is_service: bool,
+    program: Option<Program>,
     runtime: tokio::runtime::Handle,
     stopping: watch::Sender<bool>,
     servers: Mutex<Vec<JoinHandle<()>>>,
@@ -96,7 +97,7 @@ impl Device {
     pub(crate) fn launch(
         settings: Settings,
         rebind: bool,
-        is_service: bool,
+        program: Option<Program>,
     ) -> Result<Arc<Self>, DaemonError> {
         let mut registry = Registry::open(settings.folders.registry.clone())?;
         let plans = Plan::all(&settings, &registry)?;
@@ -112,6 +113,9 @@ impl Device {
         let (offers, received) = mpsc::channel(OFFER_QUEUE);
         let web_ui = WebUi::default();
         let overridden = settings::overridden(&settings)?;
+        if let Some(program) = &program {
+            program.log.show(&overridden.log);
+        }
         let device = Arc::new(Self {
             hosts: Hosts::new(&overridden, home, &plans)?,
             overridden: Mutex::new(overridden),
@@ -129,7 +133,7 @@ impl Device {
             changing: tokio::sync::Mutex::default(),
             offers,
             outbox: sharing::outbox::Outbox::default(),
-            is_service,
+            program,
             runtime: tokio::runtime::Handle::current(),
             stopping: watch::Sender::new(false),
             servers: Mutex::default(),
@@ -153,6 +157,11 @@ impl Device {
         Ok(device)
     }
 
+    /// Returns whether this is the daemon program, which serves sockets and reports to systemd.
+    const fn is_service(&self) -> bool {
+        self.program.is_some()
+    }
+
     /// Waits for the folders, then serves the control socket. Fails if the only folder cannot start.
     pub(crate) async fn started(self: &Arc<Self>) -> Result<(), DaemonError> {
         let settled = async {
@@ -165,7 +174,7 @@ impl Device {
                 }
             }
         };
-        if !self.is_service {
+        if !self.is_service() {
             return settled.await;
         }
         tokio::select! {
@@ -190,9 +199,6 @@ impl Device {
 
     /// Stops everything in order. Fails if the only folder had failed.
     pub(crate) async fn stop(&self) -> Result<(), DaemonError> {
-        if self.is_service {
-            systemd::stopping();
-        }
         self.stopping.send_replace(true);
         let _changing = self.changing.lock().await;
         self.web_access.stop().await;

@@ -191,7 +191,7 @@ async fn run_service(cli: &Cli, settings: Settings, log: logging::Log) -> Result
         () = signals.wait_for_stop() => None,
     };
     if matches!(started, Some(Ok(()))) {
-        signals.wait(&mut reloader).await;
+        return service.run(&mut signals, &mut reloader).await;
     }
     let stopped = service.shut_down(signals.wait_for_stop()).await;
     started.unwrap_or(Ok(())).and(stopped)

@@ -99,7 +99,7 @@ impl Builder {
         let mut settings = Settings::resolve_in(&self.0, &environment)?;
         settings.folders.has_primary = false;
         let node = Node(tokio::task::block_in_place(|| {
-            Device::launch(settings, false, false)
+            Device::launch(settings, false, None)
         })?);
         node.0.started().await?;
         Ok(node)

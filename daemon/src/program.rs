@@ -4,12 +4,18 @@ pub mod demo;
 pub mod manual;
 pub mod relay;
 mod reload;
+mod restart;
 pub mod salvage;
 mod signals;
 
 use std::sync::Arc;
 
+use futures::FutureExt as _;
+use p2p_sync_daemon_web::Ending;
+use tokio::sync::watch;
+
 pub use self::reload::Reloader;
+use self::restart::Invocation;
 pub use self::signals::Signals;
 use crate::config::{Cli, Settings};
 use crate::daemon::DaemonError;
@@ -17,12 +23,17 @@ use crate::daemon::DaemonError;
 pub use crate::device::overrides::overridden_settings;
 pub use crate::device::owner::check_owner;
 pub use crate::device::runtime;
-use crate::device::{Device, last_failure};
+use crate::device::{Device, Program, last_failure};
 use crate::support::logging::Log;
+use crate::support::systemd;
 
 /// The device of the daemon program, with its sockets and its reports to systemd.
 #[derive(Debug)]
-pub struct Service(Arc<Device>);
+pub struct Service {
+    device: Arc<Device>,
+    ending: watch::Receiver<Option<Ending>>,
+    invocation: Invocation,
+}
 
 impl Service {
     /// Starts the folders in the background. Must be called on a [`runtime`].
@@ -30,9 +41,22 @@ impl Service {
     /// # Errors
     /// The list of folders cannot be used.
     pub fn launch(cli: &Cli, settings: Settings, log: Log) -> Result<(Self, Reloader), DaemonError> {
-        let device = Device::launch(settings.clone(), cli.rebind, true)?;
+        let (invocation, (sender, ending)) = (Invocation::current(), watch::channel(None));
+        let program = Program {
+            cli: cli.clone(),
+            log: log.clone(),
+            ending: sender,
+        };
+        let device = Device::launch(settings.clone(), cli.rebind, Some(program))?;
         let reloader = Reloader::of_device(cli.clone(), settings, log, Arc::clone(&device));
-        Ok((Self(device), reloader))
+        Ok((
+            Self {
+                device,
+                ending,
+                invocation,
+            },
+            reloader,
+        ))
     }
 
     /// Waits for the folders, then serves the control socket.
@@ -40,7 +64,7 @@ impl Service {
     /// # Errors
     /// The only folder cannot start, or the socket cannot be used.
     pub async fn started(&self) -> Result<(), DaemonError> {
-        self.0.started().await
+        self.device.started().await
     }
 
     /// Stops everything in order.
@@ -48,7 +72,8 @@ impl Service {
     /// # Errors
     /// The only folder had failed.
     pub async fn stop(self) -> Result<(), DaemonError> {
-        self.0.stop().await
+        systemd::stopping();
+        self.device.stop().await
     }
 
     /// Stops after a grace period for sending the last changes, which ends early when `hurry` completes.
@@ -56,13 +81,42 @@ impl Service {
     /// # Errors
     /// The only folder had failed.
     pub async fn shut_down(self, hurry: impl Future<Output = ()>) -> Result<(), DaemonError> {
-        crate::support::systemd::stopping();
+        systemd::stopping();
         tokio::select! {
             biased;
             () = hurry => {}
-            () = self.0.run_grace_periods() => {}
+            () = self.device.run_grace_periods() => {}
         }
         self.stop().await
+    }
+
+    /// Runs until a signal or the web UI ends the daemon, and shuts it down. A restart does not return.
+    ///
+    /// # Errors
+    /// The only folder had failed, or the program cannot be started again.
+    #[doc(hidden)] // Internal.
+    pub async fn run(mut self, signals: &mut Signals, reloader: &mut Reloader) -> Result<(), DaemonError> {
+        let ending = tokio::select! {
+            () = signals.wait(reloader) => None,
+            asked = self.ending.wait_for(Option::is_some) => asked.ok().and_then(|ending| *ending),
+        };
+        if ending != Some(Ending::Restart) {
+            return self.shut_down(signals.wait_for_stop()).await;
+        }
+        // systemd is not told that the daemon stops: it would wait for the process to exit. A signal cancels the restart.
+        tracing::info!("Restarting");
+        tokio::select! {
+            () = signals.wait_for_stop() => return self.stop().await,
+            () = self.device.run_grace_periods() => {}
+        }
+        let stopped = self.device.stop().await;
+        if signals.wait_for_stop().now_or_never().is_some() {
+            return stopped;
+        }
+        Err(DaemonError::Loop(format!(
+            "Cannot restart: {}",
+            self.invocation.repeat()
+        )))
     }
 }
 

@@ -10,6 +10,7 @@ mod offers;
 mod other_device;
 mod pausing;
 mod recorded;
+mod restarting;
 mod rule_editor;
 mod selection;
 mod settings;

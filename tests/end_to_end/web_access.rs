@@ -256,6 +256,38 @@ fn a_password_session_works_over_tls_until_it_signs_out_or_the_password_changes(
 }
 
 #[test]
+fn a_password_session_outlasts_a_restart_unless_the_settings_or_the_password_changed() -> Result<()> {
+    let (mut device, port) = start("")?;
+    set_password(&device, PASSWORD)?;
+    let mut client = Client::new(port, None);
+    client.sign_in()?;
+    let (form, instance) = (client.form()?, client.expect(200, "GET /instance", "")?);
+    device.restart()?;
+    client.expect(303, "POST /rescan", &form)?;
+    ensure!(client.expect(200, "GET /instance", "")?.lines().last() != instance.lines().last());
+
+    device.stop()?;
+    configure(&device, port, "add_folders = false")?;
+    device.start()?;
+    client.expect(401, "GET /", "")?;
+    client.sign_in()?;
+    for action in ["POST /this-device/restart", "POST /this-device/stop"] {
+        let page = client.expect(200, action, &client.form()?)?;
+        ensure!(
+            page.contains("notice bad") && !page.contains("data-instance"),
+            "{page}"
+        );
+    }
+    client.expect(403, "GET /this-device/configuration", "")?;
+
+    device.stop()?;
+    fs::remove_file(device.state().join("web/password"))?;
+    device.start()?;
+    client.expect(401, "GET /", "")?;
+    Ok(())
+}
+
+#[test]
 fn foreign_oversized_and_idle_requests_neither_act_nor_block() -> Result<()> {
     let (device, port) = start("tls = true")?;
     set_password(&device, PASSWORD)?;

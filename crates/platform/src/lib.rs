@@ -42,8 +42,8 @@ pub mod mounts {
 pub mod net {
     //! Socket options, local sockets, and the kernel's socket and routing tables.
     pub use crate::sys::net::{
-        LocalListener, PortClaim, has_listener, is_writable, limit_unsent, listen_locally, set_keepalive,
-        set_user_timeout, take_passed_listener,
+        LocalListener, PortClaim, has_listener, is_writable, keep_across_exec, limit_unsent, listen_locally,
+        set_keepalive, set_user_timeout, take_passed_listener,
     };
     pub use crate::sys::route::default_router;
     pub use crate::sys::socket_owner::socket_owner;

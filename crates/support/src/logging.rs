@@ -24,7 +24,7 @@ const INFO: u8 = 6;
 const DEBUG: u8 = 7;
 
 /// The running log.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Log {
     filter: reload::Handle<EnvFilter, Registry>,
 }

@@ -35,6 +35,14 @@ pub fn clear_umask() {
     let _already = UMASK.set(set_umask(0));
 }
 
+/// Undoes [`clear_umask`], for the program that replaces this process.
+#[doc(hidden)] // Internal.
+pub fn reset_umask() {
+    if let Some(mode) = UMASK.get() {
+        set_umask(*mode);
+    }
+}
+
 /// Names a synced folder by its real path. From then on no hook is run from it.
 pub fn distrust(folder: &Path) {
     let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);

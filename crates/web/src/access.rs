@@ -15,13 +15,15 @@ use p2p_sync_proto::v1::web_service_server::WebService;
 use p2p_sync_proto::{reason, v1};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
 use super::folders::{FolderSource, Folders};
 use super::login::Login;
 use super::password::{self, Password};
+use super::sessions::Sessions;
+use super::sessions::saved::Resumable;
 use super::tls::Tls;
 use super::{Server, WebUi, locked, server};
 use crate::config::{Origin, Web};
@@ -37,7 +39,7 @@ pub struct WebAccess(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    /// Holds the password and the generated certificate.
+    /// Holds the password, the generated certificate and the saved sessions.
     dir: PathBuf,
     web_ui: WebUi,
     state: tokio::sync::Mutex<State>,
@@ -50,13 +52,17 @@ struct State {
     /// `None` until the daemon serves, and after it has stopped.
     folders: Option<Folders>,
     running: Option<Running>,
+    /// The sessions of the daemon's last run and their terms, until the server starts.
+    resumable: Option<(String, Sessions)>,
 }
 
 #[derive(Debug)]
 struct Running {
     server: Arc<Server>,
     stop: watch::Sender<bool>,
-    task: JoinHandle<()>,
+    task: JoinHandle<JoinSet<()>>,
+    /// See [`Resumable::terms`].
+    terms: String,
 }
 
 /// What a server at the fixed address has in addition to a temporary one.
@@ -85,9 +91,24 @@ impl WebAccess {
         self.0.problem.subscribe()
     }
 
-    pub async fn start(&self, web: Web, folders: Arc<dyn FolderSource>) {
-        self.0.state.lock().await.folders = Some(Folders::Device(folders));
+    /// Starts the fixed address, and resumes the sessions that [`Self::stop`] has saved.
+    pub async fn start(&self, web: Web, folders: Arc<dyn FolderSource>, stopping: watch::Receiver<bool>) {
+        let (dir, folders) = (self.0.dir.clone(), Folders::Device(folders));
+        let unusable =
+            |error: io::Error| tracing::warn!(%error, "Cannot resume the web UI's sessions; sign in again");
+        let taken = spawn_blocking(move || Resumable::take(&dir, SystemTime::now())).await;
+        let taken = taken.unwrap_or_else(|error| Err(error.into()));
+        let last = taken.map_err(unusable).unwrap_or_default();
+        {
+            let mut state = self.0.state.lock().await;
+            (state.folders, state.resumable) = (Some(folders.clone()), Some((last.terms, last.fixed)));
+        }
         self.configure(web).await;
+        let resumed = self
+            .0
+            .web_ui
+            .resume(&folders, last.temporary, &last.ports, stopping);
+        resumed.unwrap_or_else(unusable);
         tokio::spawn(retry(Arc::downgrade(&self.0), self.problem()));
     }
 
@@ -131,10 +152,29 @@ impl WebAccess {
         Ok(())
     }
 
+    /// Saves the sessions once no connection can end one any more. The device's `stopping` must be set.
     pub async fn stop(&self) {
         let mut state = self.0.state.lock().await;
         state.folders = None;
-        self.0.close(&mut state).await;
+        let finish = async |task: JoinHandle<JoinSet<()>>, server: &Server| {
+            server::drain(&mut task.await.unwrap_or_default()).await;
+            std::mem::take(&mut *server.sessions())
+        };
+        let (mut last, servers) = (
+            Resumable::default(),
+            std::mem::take(&mut *locked(&self.0.web_ui.0)),
+        );
+        if let Some(running) = state.running.take() {
+            running.stop.send_replace(true);
+            (last.terms, last.fixed) = (running.terms, finish(running.task, &running.server).await);
+        }
+        if let Some(running) = servers.temporary {
+            (last.ports, last.temporary) = (running.ports, finish(running.task, &running.server).await);
+        }
+        let dir = self.0.dir.clone();
+        if let Ok(Err(error)) = spawn_blocking(move || last.save(&dir, SystemTime::now())).await {
+            tracing::warn!(%error, "Cannot save the web UI's sessions");
+        }
     }
 
     /// Changes the stored password. It runs in a task, so that a caller that hangs up cannot leave the old one in effect.
@@ -189,7 +229,7 @@ impl Shared {
                 let kept = |why| format!("The web UI still uses its previous certificate: {why}");
                 renewed.err().map(kept)
             }
-            (Some(address), Some(folders), None) => match self.open(address, &state.web, folders).await {
+            (Some(address), Some(folders), None) => match self.open(address, state, folders).await {
                 Ok(running) => {
                     state.running = Some(running);
                     None
@@ -215,8 +255,13 @@ impl Shared {
         loaded.transpose()
     }
 
-    async fn open(&self, address: SocketAddr, web: &Web, folders: Folders) -> Result<Running, String> {
-        let password = Password::load(&self.dir)?;
+    async fn open(
+        &self,
+        address: SocketAddr,
+        state: &mut State,
+        folders: Folders,
+    ) -> Result<Running, String> {
+        let (web, password) = (&state.web, Password::load(&self.dir)?);
         if password.is_none() && !web.is_local() {
             return Err("remote access needs a password. Set one: syncctl web password".to_owned());
         }
@@ -234,21 +279,28 @@ impl Shared {
         if tls.is_none() && !web.is_loopback() {
             tracing::warn!("[web] tls is off, so the password and files cross the network unencrypted");
         }
+        let terms = format!("{web:?} {:?}", password.as_ref().map(Password::salted_hash));
+        let terms = blake3::hash(terms.as_bytes()).to_string();
+        let resumed = state.resumable.take().filter(|(earlier, _)| *earlier == terms);
+        let sessions = resumed.map(|(_, sessions)| sessions).unwrap_or_default();
         let server = Arc::new(Server {
-            address,
-            folders,
-            sessions: Mutex::default(),
             fixed: Some(Fixed {
                 web: web.clone(),
                 login: password.map(Login::new),
                 tls: Mutex::new(tls),
             }),
+            ..Server::new(address, folders, sessions).map_err(|error| error.to_string())?
         });
         locked(&self.web_ui.0).fixed = web.is_local().then(|| Arc::clone(&server));
         let (stop, stopping) = watch::channel(false);
         let serving = server::run(listener, Arc::clone(&server), self.web_ui.clone(), stopping);
         let task = tokio::spawn(serving);
-        Ok(Running { server, stop, task })
+        Ok(Running {
+            server,
+            stop,
+            task,
+            terms,
+        })
     }
 
     /// Returns when the port and all connections are closed.
@@ -256,7 +308,7 @@ impl Shared {
         locked(&self.web_ui.0).fixed = None;
         if let Some(running) = state.running.take() {
             running.stop.send_replace(true);
-            let _panicked = running.task.await;
+            running.task.await.unwrap_or_default().detach_all();
         }
     }
 

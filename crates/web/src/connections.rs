@@ -25,7 +25,7 @@ impl SignedIn {
         self.is_set.store(true, Ordering::Relaxed);
     }
 
-    /// Lets the connection outlive its server, to answer a request that replaces the server. It must close after that answer.
+    /// Lets the connection outlive its server, to answer a request that ends the server. It must close after that answer.
     pub(super) fn spare(&self) {
         self.is_spared.store(true, Ordering::Relaxed);
     }
@@ -65,12 +65,11 @@ impl Connections {
         true
     }
 
-    /// Returns when all connections but the spared ones are closed.
-    pub(super) async fn close(mut self, mut tasks: JoinSet<()>) {
+    /// Closes all connections but the spared ones, which stay in `tasks`.
+    pub(super) async fn close(mut self, tasks: &mut JoinSet<()>) {
         self.0.retain(|(_, signed_in, _)| !signed_in.is_spared());
         self.0.iter().for_each(|(.., task)| task.abort());
         while self.0.iter().any(|(.., task)| !task.is_finished()) && tasks.join_next().await.is_some() {}
-        tasks.detach_all();
     }
 
     pub(super) fn add(&mut self, client: IpAddr, signed_in: SignedIn, task: AbortHandle) {

@@ -2,6 +2,7 @@
 
 mod network;
 mod remote;
+mod service;
 pub(super) mod theme;
 
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::Status;
 
+pub(super) use self::service::{RESTART, STOP};
 use super::folders::{DeviceInfo, List};
 use super::form_errors::{self, beside, both, invalid};
 use super::frame::Reply;
@@ -39,7 +41,7 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
         (sync_settings::DEFAULTS, form) => {
             return Ok(sync_settings::defaults(server.folders.service()?, visitor, form.as_ref()).await?);
         }
-        _ => return Err(Refusal::not_found()),
+        _ => return service::answer(server, call).await,
     };
     let (entered, notice) = refused.unzip();
     let page = html! { (notice.unwrap_or_default()) (view(server, &sites, visitor, entered.as_ref()).await) };
@@ -55,13 +57,16 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
     let mut results = Vec::new();
     for (is_changed, subject) in [
         (is_edited(form, theme::KEY), "Theme"),
+        (is_edited(form, service::LOG), "Level of diagnostic messages"),
         (!changes.is_empty(), "Network settings"),
         (replaces_server, "Remote access"),
     ] {
         results.extend(is_changed.then(|| Ok(format!("{subject} saved."))));
     }
     changes.extend(listen.map(|address| (remote::LISTEN.to_owned(), address)));
-    let own = [NAME, theme::KEY].into_iter().filter(|key| is_edited(form, key));
+    let own = [NAME, theme::KEY, service::LOG]
+        .into_iter()
+        .filter(|key| is_edited(form, key));
     changes.extend(own.map(|key| (key.to_owned(), form.text(key))));
     if changes.get(NAME).is_some_and(String::is_empty) {
         return Err(invalid(NAME, "Enter a name."));
@@ -121,6 +126,9 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
     let network = current
         .clone()
         .map(|(values, _)| network::section(&values, status.as_ref().ok(), entered));
+    let program = current
+        .clone()
+        .map(|(values, _)| service::section(&values, entered));
     let info = server.folders.info();
     let defaults = html! {
         p.faint { "Old versions, locks, notifications and the other options that a new folder starts with." }
@@ -131,6 +139,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
         div.columns.even {
             div {
                 (section("This device", "members.md", status.map(|status| about(&status, &info, entered))))
+                (section("Service", "web-ui.md#restarting-and-stopping", program))
                 (section("Network", "network.md", network))
                 (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }

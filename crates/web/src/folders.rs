@@ -42,6 +42,12 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         password: Option<String>,
     ) -> Result<(), Status>;
 
+    /// Returns all settings in effect, in the syntax of the configuration file.
+    fn configuration(&self, request: Request<()>) -> Result<String, Status>;
+
+    /// Asks the daemon to end, and returns at once.
+    async fn end(&self, request: Request<Ending>) -> Result<(), Status>;
+
     /// Returns the settings that new folders get.
     fn defaults(&self) -> Result<BTreeMap<String, String>, Status>;
 
@@ -79,6 +85,13 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
 
     /// Returns `None` while the folder is starting or between two runs. Never waits.
     fn site(&self, name: &str) -> Option<Arc<Site>>;
+}
+
+/// How the user wants the daemon's run to end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    Restart,
+    Stop,
 }
 
 /// A removed folder's last mode, and the names of its other members by their ids; `Unspecified` and empty if unknown.

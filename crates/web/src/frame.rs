@@ -68,6 +68,8 @@ pub(super) struct Frame<'a> {
     /// `None` on the pages about all folders.
     pub(super) folder: Option<&'a v1::Folder>,
     pub(super) visitor: &'a Visitor,
+    /// Whether the page answers a form, so that a reload would lose it or send the form again.
+    pub(super) is_posted: bool,
 }
 
 impl Frame<'_> {
@@ -92,7 +94,7 @@ impl Frame<'_> {
             (DOCTYPE)
             html lang="en" {
                 (head(&format!("{title}{suffix}")))
-                body.app data-layout=(self.list.layout()) data-suffix=(suffix) {
+                body.app data-layout=(self.list.layout()) data-suffix=(suffix) data-posted[self.is_posted] {
                     a.skip href="#main" { "Skip to content" }
                     header.sidebar {
                         (brand(device.as_deref()))

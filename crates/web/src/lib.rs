@@ -3,7 +3,7 @@
 //!
 //! One server serves all folders. `OpenPage` (`syncctl open`) starts a temporary one on a free port of 127.0.0.1, which runs until
 //! its last session ends; `access.rs` runs one at a fixed address, with a password.
-//! Sessions, and each folder's last status and throughput samples, are not persisted.
+//! Sessions outlast a clean restart of the daemon; each folder's last status and throughput samples do not.
 //!
 //! Any local user can connect to loopback, and browsers send the cookies of 127.0.0.1 to every port, so
 //! neither the login URL nor the cookie is sufficient there. Such a session is bound to one local user, and the
@@ -73,6 +73,7 @@ mod settings;
 mod site;
 mod storage;
 mod sync_settings;
+mod temporary;
 mod throttle;
 mod time;
 mod tls;
@@ -80,7 +81,7 @@ mod ui;
 mod views;
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -99,10 +100,11 @@ pub use self::config::Web;
 pub use self::config::{Network, Origin};
 use self::folders::Folders;
 #[doc(hidden)] // Internal.
-pub use self::folders::{DeviceInfo, FolderSource, OfferInfo, Resumed};
+pub use self::folders::{DeviceInfo, Ending, FolderSource, OfferInfo, Resumed};
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;
+use self::temporary::Temporary;
 
 /// The servers that accept links. A server is taken out under this lock, so that no token is issued for one that is ending.
 #[derive(Debug, Clone, Default)]
@@ -111,7 +113,7 @@ pub struct WebUi(Arc<Mutex<Servers>>);
 
 #[derive(Debug, Default)]
 struct Servers {
-    temporary: Option<Arc<Server>>,
+    temporary: Option<Temporary>,
     /// The server at the fixed address, if it is for local browsers only.
     fixed: Option<Arc<Server>>,
 }
@@ -135,9 +137,28 @@ struct Server {
     sessions: Mutex<Sessions>,
     /// `None` for a temporary server.
     fixed: Option<Fixed>,
+    /// Set on a former port of the temporary server, which only redirects.
+    moved_to: Option<SocketAddr>,
+    /// A random text by which a page notices a restart.
+    instance: String,
 }
 
 impl Server {
+    fn new(address: SocketAddr, folders: Folders, sessions: Sessions) -> io::Result<Self> {
+        Ok(Self {
+            address,
+            folders,
+            sessions: Mutex::new(sessions),
+            fixed: None,
+            moved_to: None,
+            instance: sessions::secret()?,
+        })
+    }
+
+    fn is_temporary(&self) -> bool {
+        self.fixed.is_none() && self.moved_to.is_none()
+    }
+
     fn web(&self) -> Option<&crate::config::Web> {
         self.fixed.as_ref().map(|fixed| &fixed.web)
     }
@@ -182,28 +203,16 @@ impl Pages {
     fn open(&self, uid: u32, base: &str) -> io::Result<String> {
         let secret = sessions::secret()?;
         let mut running = locked(&self.web_ui.0);
-        let server = match running.fixed.as_ref().or(running.temporary.as_ref()) {
-            Some(server) => Arc::clone(server),
-            None => Arc::clone(running.temporary.insert(self.start()?)),
+        let temporary = running.temporary.as_ref().map(|it| &it.server);
+        let server = if let Some(server) = running.fixed.as_ref().or(temporary) {
+            Arc::clone(server)
+        } else {
+            let stopping = self.stopping.clone();
+            let started = Temporary::start(&self.web_ui, &self.folders, Sessions::default(), &[], stopping)?;
+            Arc::clone(&running.temporary.insert(started).server)
         };
         server.sessions().issue(&secret, uid, Instant::now());
         Ok(format!("http://{}{base}/open?token={secret}", server.address))
-    }
-
-    fn start(&self) -> io::Result<Arc<Server>> {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        listener.set_nonblocking(true)?;
-        let server = Arc::new(Server {
-            address: listener.local_addr()?,
-            folders: self.folders.clone(),
-            sessions: Mutex::default(),
-            fixed: None,
-        });
-        let listener = tokio::net::TcpListener::from_std(listener)?;
-        tracing::info!(address = %server.address, "Web UI started");
-        let (web_ui, stopping) = (self.web_ui.clone(), self.stopping.clone());
-        tokio::spawn(server::run(listener, Arc::clone(&server), web_ui, stopping));
-        Ok(server)
     }
 }
 

@@ -1,13 +1,54 @@
 // Optional conveniences: live updates, tabs, copy buttons, path completion and the folder menu. Every page works without them.
 "use strict";
 
+// After a restart the server may be on another port, to which the old one redirects. A request must not follow that; the page does.
+/** @type {RequestInit} */
+const POLL = { cache: "no-store", redirect: "manual" };
+const PAUSE = 2000;
+
+// Follows a restart on the pages that have no live updates.
+(() => {
+  const waiting = document.querySelector("[data-instance]");
+  if (!waiting && (!document.body.classList.contains("app") || document.querySelector("[data-live]"))) {
+    return;
+  }
+  let wouldLoseInput = document.body.hasAttribute("data-posted");
+  document.addEventListener("input", () => (wouldLoseInput = true));
+  const check = async () => {
+    try {
+      const answer = document.hidden || document.querySelector("form[aria-busy]") ? null : await fetch("/instance", POLL);
+      const hasMoved = answer?.type === "opaqueredirect";
+      const instance = answer?.ok ? await answer.text() : null;
+      if (waiting && (hasMoved || (instance && instance !== waiting.getAttribute("data-instance")))) {
+        location.replace(waiting.getAttribute("data-next") ?? "/");
+        return;
+      }
+      if (hasMoved && wouldLoseInput) {
+        const warning = document.createElement("p");
+        warning.className = "notice bad";
+        warning.setAttribute("role", "alert");
+        warning.textContent = "p2p-sync has restarted, so the forms on this page no longer work. Copy what you need, and open it again.";
+        document.querySelector("main")?.prepend(warning);
+        return;
+      }
+      if (hasMoved) {
+        location.reload();
+        return;
+      }
+    } catch {
+      // It has not started again yet.
+    }
+    setTimeout(check, PAUSE);
+  };
+  setTimeout(check, PAUSE);
+})();
+
 // Keeps the element that has data-live up to date.
 (() => {
   const live = document.querySelector("[data-live]");
   if (!(live instanceof HTMLElement)) {
     return;
   }
-  const PAUSE = 2000;
   let shown = "";
   // Replacing a button between press and release would lose the click.
   let isPressed = false;
@@ -68,11 +109,17 @@
       try {
         // The server answers 204 while the content that has this state is current.
         const state = live.querySelector("[data-state]")?.getAttribute("data-state");
-        const answer = await fetch((live.dataset.live ?? "") + (state ? `?state=${state}` : ""), { cache: "no-store" });
+        const answer = await fetch((live.dataset.live ?? "") + (state ? `?state=${state}` : ""), POLL);
         const html = await answer.text();
         const layout = answer.headers.get("p2p-sync-layout");
         if (isLeaving()) {
           // The next page is on its way.
+        } else if (answer.type === "opaqueredirect") {
+          if (!live.hasAttribute("data-no-reload")) {
+            location.reload();
+            return;
+          }
+          warn("p2p-sync has restarted, so this page is no longer updated.");
         } else if (layout !== null && layout !== document.body.dataset.layout && !live.hasAttribute("data-no-reload")) {
           // A folder or an offer was added or removed.
           location.reload();
@@ -89,7 +136,7 @@
           warn("The folder is not available. This page may be out of date.");
         }
       } catch {
-        warn("p2p-sync is not responding, so this page may be out of date. After a restart, open p2p-sync again.");
+        warn("p2p-sync is not responding, so this page may be out of date. If it stays that way, open p2p-sync again.");
       }
     }
     setTimeout(renew, PAUSE);

@@ -83,6 +83,11 @@ impl Password {
         }
     }
 
+    /// Returns a text that changes whenever the password is set.
+    pub(super) fn salted_hash(&self) -> &str {
+        &self.0
+    }
+
     /// Blocks for tens of milliseconds, and needs 19 MiB meanwhile.
     pub(super) fn matches(&self, attempt: &[u8]) -> bool {
         let verify = |hash: PasswordHash| Argon2::default().verify_password(attempt, &hash).is_ok();

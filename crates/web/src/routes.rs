@@ -32,7 +32,7 @@ use super::server::Peer;
 use super::sessions::Visitor;
 use super::{
     Server, adding, bundle, device, help, new_device, offers, origin, other_device, pausing, sync_settings,
-    views,
+    temporary, views,
 };
 use crate::config::Origin;
 
@@ -97,6 +97,11 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         }
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),
         (&Method::GET, "/icon.svg") => return Ok(typed("image/svg+xml", ICON)),
+        _ if let Some(new) = server.moved_to => {
+            return temporary::redirect(server.address, new, &head, &origin, target);
+        }
+        // Pages poll this to notice a restart. It does not keep a session alive.
+        (&Method::GET, "/instance") => return Ok(typed("text/plain", server.instance.clone())),
         // The link works only once, so a link checker must not redeem it.
         (_, "/open") if is_head => return to("/"),
         (&Method::GET, "/open") => return open(server, peer, &origin, &head.headers, name, &query),
@@ -130,7 +135,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
             return login::signed_out(server, &head.headers, &origin);
         }
         (None, LOGIN, None) => return to("/"),
-        (None, device::DEVICE, Some(_)) => peer.signed_in.spare(),
+        (None, device::DEVICE | device::RESTART | device::STOP, Some(_)) => peer.signed_in.spare(),
         _ => {}
     }
     let list = server.folders.list().await?;
@@ -242,6 +247,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
             .first()
             .filter(|_| list.is_single() && call.path.starts_with(device::DEVICE)),
         visitor,
+        is_posted: call.form.is_some(),
     };
     respond(&frame, reply)
 }
@@ -261,7 +267,7 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         guard::check_folder(form, &visitor)?;
     }
     call.visitor = visitor.clone();
-    let site = server.folders.site(&folder.name);
+    let (site, is_posted) = (server.folders.site(&folder.name), call.form.is_some());
     let subject = Subject {
         folders: &server.folders,
         list,
@@ -285,6 +291,7 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         list,
         folder: Some(folder),
         visitor: &visitor,
+        is_posted,
     };
     respond(&frame, reply)
 }

@@ -47,18 +47,19 @@ pub(super) struct Peer {
     pub(super) signed_in: SignedIn,
 }
 
-/// Serves the web UI until `stopping` is set or, for a temporary server, until nobody can sign in or is signed in.
+/// Serves the web UI until `stopping` is set or, for a temporary server, until nobody can sign in or is signed in. Returns the
+/// spared connections.
 pub(super) async fn run(
     listener: TcpListener,
     server: Arc<Server>,
     web_ui: WebUi,
     mut stopping: watch::Receiver<bool>,
-) {
+) -> JoinSet<()> {
     let (mut tasks, mut connections) = (JoinSet::new(), Connections::default());
     let mut sweeps = tokio::time::interval(SWEEP);
-    loop {
+    let is_unused = loop {
         tokio::select! {
-            () = stopped(&mut stopping) => break,
+            () = stopped(&mut stopping) => break false,
             _ = sweeps.tick() => {}
             Some(_) = tasks.join_next() => {}
             accepted = listener.accept() => match accepted {
@@ -80,18 +81,26 @@ pub(super) async fn run(
             },
         }
         let mut servers = locked(&web_ui.0);
-        if server.sessions().is_over(Instant::now()) && server.fixed.is_none() {
+        if server.sessions().is_over(Instant::now()) && server.is_temporary() {
             servers.temporary = None;
-            break;
+            break true;
         }
-    }
-    if server.fixed.is_none() {
+    };
+    if is_unused {
         // The response to the last sign-out may still be on its way.
-        let drained = async { while tasks.join_next().await.is_some() {} };
-        let _late = timeout(Duration::from_secs(1), drained).await;
+        drain(&mut tasks).await;
     }
-    connections.close(tasks).await;
-    tracing::info!(address = %server.address, "Web UI stopped");
+    connections.close(&mut tasks).await;
+    if server.moved_to.is_none() {
+        tracing::info!(address = %server.address, "Web UI stopped");
+    }
+    tasks
+}
+
+/// Gives connections a moment to send their last response.
+pub(super) async fn drain(tasks: &mut JoinSet<()>) {
+    let drained = async { while tasks.join_next().await.is_some() {} };
+    let _late = timeout(Duration::from_secs(1), drained).await;
 }
 
 async fn stopped(stopping: &mut watch::Receiver<bool>) {

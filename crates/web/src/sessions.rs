@@ -1,11 +1,14 @@
 //! Web UI sessions. Secrets are stored as hashes and compared in constant time.
 
+pub(super) mod saved;
+
 use std::io;
 use std::time::{Duration, Instant};
 
 use blake3::Hash;
 use data_encoding::HEXLOWER;
 use p2p_sync_daemon_support::identity::random32;
+use serde::{Deserialize, Serialize};
 
 /// How long an address opens the page: enough to copy it into a browser by hand.
 pub(super) const TOKEN_LIFE: Duration = Duration::from_secs(300);
@@ -33,7 +36,8 @@ struct Token {
 }
 
 /// How a session was started.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(super) enum Kind {
     Link,
     Password,

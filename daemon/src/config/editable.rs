@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use p2p_sync_folder::free_space::Reserve;
+use p2p_sync_folder::lock_files::Conventions;
 
-use super::{ConfigError, MaxSize, Modes, Settings, monitoring, retention, scrub, values, web};
+use super::{ConfigError, MaxSize, Modes, Settings, ledger, monitoring, retention, scrub, values, web};
 use crate::network::with_port;
 use crate::support::address::{port_of, shortened};
+use crate::support::logging;
 
 pub(crate) const MODE: &str = "folder.mode";
 const KEEP: &str = "versions.keep";
@@ -27,6 +29,10 @@ const ABSENT_AFTER: &str = "notify.absent_after";
 const PERMISSIONS: &str = "folder.modes";
 const DELETE_GUARD: &str = "folder.delete_guard";
 const LAN_PAIRING: &str = "network.lan_pairing";
+const DEFAULT_IGNORES: &str = "folder.default_ignores";
+const LOCK_FILES: &str = "lock.files";
+const AUTHOR_QUOTA: &str = "ledger.author_quota";
+const LOG: &str = "daemon.log";
 const THEME: &str = "web.theme";
 const NAME: &str = "daemon.name";
 pub(crate) const PORT: &str = "network.port";
@@ -46,14 +52,7 @@ impl Settings {
         };
         let max_size = match self.max_versions {
             MaxSize::Percent(percent) => format!("{percent}%"),
-            MaxSize::Bytes(bytes) => {
-                let unit = (bytes.trailing_zeros() as usize / 10).min(4);
-                format!(
-                    "{}{}",
-                    bytes >> (10 * unit),
-                    ["B", "KiB", "MiB", "GiB", "TiB"][unit]
-                )
-            }
+            MaxSize::Bytes(bytes) => exact_size(bytes),
         };
         let peers: Vec<String> = self.peers.iter().map(|it| shortened(it)).collect();
         let all = [
@@ -80,6 +79,9 @@ impl Settings {
             (PERMISSIONS, self.modes.as_str().to_owned()),
             (DELETE_GUARD, self.delete_guard.to_string()),
             (LAN_PAIRING, self.lan_pairing.to_string()),
+            (DEFAULT_IGNORES, self.default_ignores.to_string()),
+            (LOCK_FILES, self.folders.lock_files.join("\n")),
+            (AUTHOR_QUOTA, exact_size(self.author_quota)),
             (MAX_SIZE, max_size),
             (PEERS, peers.join("\n")),
             (RELAYS, self.relays.join("\n")),
@@ -106,6 +108,7 @@ impl Settings {
         [
             (PORT, port.map(|port| port.to_string()).unwrap_or_default()),
             (NAME, self.name.clone()),
+            (LOG, self.log.clone()),
             (THEME, self.folders.theme.clone()),
             (MDNS, self.mdns.to_string()),
             (MAP_PORT, self.map_port.to_string()),
@@ -201,6 +204,15 @@ impl Settings {
             DOCUMENT_LOCKS => self.document_locks = flag()?,
             DESKTOP => self.folders.notifies_desktop = flag()?,
             ABSENT_AFTER => self.absent_after = monitoring::absent_after(Some(text)).map_err(explain)?,
+            DEFAULT_IGNORES => self.default_ignores = flag()?,
+            LOCK_FILES => {
+                let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+                let lines: Vec<String> = lines.map(str::to_owned).collect();
+                Conventions::with(&lines)?;
+                self.folders.lock_files = lines;
+            }
+            AUTHOR_QUOTA => self.author_quota = ledger::author_quota(Some(text)).or(Err("Enter a size"))?,
+            LOG => self.log = logging::check(text).map(|()| text.to_owned())?,
             THEME if matches!(text, "" | "light" | "dark") => text.clone_into(&mut self.folders.theme),
             THEME => return Err(format!("{text:?} is not a theme")),
             NAME => self.name = values::checked_name(text).map_err(explain)?,
@@ -213,6 +225,16 @@ impl Settings {
         }
         Ok(())
     }
+}
+
+/// Uses the largest unit that divides the size.
+fn exact_size(bytes: u64) -> String {
+    let unit = (bytes.trailing_zeros() as usize / 10).min(4);
+    format!(
+        "{}{}",
+        bytes >> (10 * unit),
+        ["B", "KiB", "MiB", "GiB", "TiB"][unit]
+    )
 }
 
 fn list(text: &str) -> Vec<String> {

@@ -26,6 +26,9 @@ const ACTIVATION_NAME: &str = "control";
 /// Connections that may wait to be accepted.
 const BACKLOG: i32 = 64;
 
+/// The socket that systemd passed. It can be taken only once, but every run of the folder asks for it.
+static PASSED: OnceLock<io::Result<Option<LocalListener>>> = OnceLock::new();
+
 /// The error because of which there is no control socket.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -92,13 +95,19 @@ impl ControlSocket {
     /// # Errors
     /// [`SocketError::Activation`].
     pub fn from_systemd() -> Result<Option<Self>, SocketError> {
-        // The descriptor can be taken only once, but every run of the folder asks for it.
-        static PASSED: OnceLock<io::Result<Option<LocalListener>>> = OnceLock::new();
         let socket = match PASSED.get_or_init(|| net::take_passed_listener(ACTIVATION_NAME)) {
             Ok(passed) => passed.as_ref().map(Self::duplicate).transpose(),
             Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
         };
         socket.map_err(SocketError::Activation)
+    }
+
+    /// Lets the program that replaces this process take systemd's socket again.
+    pub(crate) fn keep_passed_across_exec() -> io::Result<()> {
+        match PASSED.get() {
+            Some(Ok(Some(passed))) => net::keep_across_exec(passed),
+            _ => Ok(()),
+        }
     }
 
     fn duplicate(passed: &LocalListener) -> io::Result<Self> {

@@ -415,7 +415,7 @@ impl Device {
         if let Some(metrics) = &self.metrics {
             metrics.detach(folder.plan.path());
         }
-        if self.is_service {
+        if self.is_service() {
             systemd::folder_status(&folder.plan.name, None);
             last_failure::clear(folder.plan.path());
         }

@@ -105,7 +105,7 @@ fn starting(plan: &Plan) -> Arc<StatusSnapshot> {
 
 impl Folder {
     pub(super) fn new(plan: Plan, device: &Device) -> Self {
-        if device.is_service {
+        if device.is_service() {
             crate::support::user_program::distrust(plan.path());
         }
         if let (Some(metrics), Ok(options)) = (

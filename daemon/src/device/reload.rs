@@ -61,7 +61,7 @@ impl Device {
         self.limiter.configure(next.speed_limits.clone());
         self.hosts.configure(&network);
         self.web_access.configure(overridden.web.clone()).await;
-        *locked(&self.overridden) = overridden;
+        self.set_overridden(overridden);
         *locked(&self.settings) = next;
         let mut problems = Vec::new();
         for folder in ended {

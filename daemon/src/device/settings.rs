@@ -1,4 +1,4 @@
-//! The device's settings that the web UI can change: its name, port, local discovery, port mapping and remote access.
+//! The device's settings that the web UI can change: its name, port, local discovery, port mapping, log level and remote access.
 //!
 //! They are [`Overrides`] in a file beside the list of folders, and apply without a restart.
 
@@ -63,7 +63,7 @@ impl Device {
             .map_err(|source| DaemonError::Overrides { path, source })?;
         self.hosts.configure(&options);
         self.web_access.configure(edited.web.clone()).await;
-        *locked(&self.overridden) = edited;
+        self.set_overridden(edited);
         Ok(())
     }
 }

@@ -36,7 +36,9 @@ impl Device {
             device: Arc::downgrade(self),
             bound: None,
         };
-        self.web_access.start(web, Arc::new(folders)).await;
+        self.web_access
+            .start(web, Arc::new(folders), self.stopping.subscribe())
+            .await;
     }
 
     pub(super) fn serve_sockets(self: &Arc<Self>) -> Result<(), DaemonError> {
@@ -61,7 +63,7 @@ impl Device {
 
     pub(super) fn serve_folder_socket(self: &Arc<Self>, folder: &Folder) -> Result<(), DaemonError> {
         let place = locked(&self.settings).socket.clone();
-        if let (SocketPlace::Own { dir, .. }, true) = (place, self.is_service) {
+        if let (SocketPlace::Own { dir, .. }, true) = (place, self.is_service()) {
             let name = folder_socket_name(folder.plan.path());
             let socket = ControlSocket::bind_as(&SocketPlace::Own { dir, name }, &self.access(), false)?;
             let server = self.serve(
@@ -77,7 +79,7 @@ impl Device {
     /// Records the socket in a running folder, so that `syncctl` finds it from any environment.
     pub(super) fn record_socket(&self, folder: &std::path::Path) {
         let socket = match locked(&self.settings).socket.clone() {
-            _ if !self.is_service => return,
+            _ if !self.is_service() => return,
             SocketPlace::Own { dir, .. } => dir.join(folder_socket_name(folder)),
             SocketPlace::Named(path) => path,
         };

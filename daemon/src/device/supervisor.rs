@@ -325,7 +325,7 @@ impl Supervisor {
         if let Some(metrics) = &self.device.metrics {
             metrics.attach(self.folder.plan.path(), run.status.clone(), health);
         }
-        if self.device.is_service {
+        if self.device.is_service() {
             tokio::spawn(report_to_systemd(name.clone(), run.status.clone()));
         }
         let label = move || (folders.borrow().len() > 1).then(|| name.clone());
@@ -391,20 +391,20 @@ impl Supervisor {
     /// Feeds the watchdog while no event loop does, until the result is dropped.
     fn keep_alive(&self) -> tokio::task::JoinSet<()> {
         let mut task = tokio::task::JoinSet::new();
-        if self.device.is_service {
+        if self.device.is_service() {
             task.spawn(systemd::keep_alive());
         }
         task
     }
 
     fn record(&self, error: &DaemonError) {
-        if self.device.is_service {
+        if self.device.is_service() {
             last_failure::record(Some(&self.options.folder), error);
         }
     }
 
     fn clear_record(&self) {
-        if self.device.is_service {
+        if self.device.is_service() {
             last_failure::clear(&self.options.folder);
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-use p2p_sync_daemon_web::{DeviceInfo, FolderSource, OfferInfo, Resumed, Site};
+use p2p_sync_daemon_web::{DeviceInfo, Ending, FolderSource, OfferInfo, Resumed, Site};
 use p2p_sync_proto::v1;
 
 use super::rpc::{FolderRpcs, MODES, addition};
@@ -48,6 +48,17 @@ impl FolderSource for FolderRpcs {
         )?;
         let device = self.device()?;
         super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
+    }
+
+    fn configuration(&self, request: tonic::Request<()>) -> Result<String, tonic::Status> {
+        // Hooks may contain secrets.
+        crate::control::require_own_user(&request, "read the configuration")?;
+        Ok(self.device()?.configuration())
+    }
+
+    async fn end(&self, request: tonic::Request<Ending>) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&request, "restart or stop p2p-sync")?;
+        Ok(self.device()?.end(request.into_inner()).await?)
     }
 
     fn defaults(&self) -> Result<BTreeMap<String, String>, tonic::Status> {

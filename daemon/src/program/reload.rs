@@ -88,9 +88,9 @@ impl Reloader {
                 if !changer.change(changeable(&self.started.reloaded(&next))?).await {
                     return Err("sync has stopped; see the daemon's log".to_owned());
                 }
+                self.log.show(&next.log);
             }
         }
-        self.log.show(&next.log);
         let mut changed = next.differences(&self.now);
         changed.retain(|key| CHANGEABLE.contains(key));
         info!(changed = changed.join(" "), "The configuration was reloaded");

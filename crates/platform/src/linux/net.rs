@@ -100,6 +100,11 @@ pub fn take_passed_listener(name: &str) -> io::Result<Option<LocalListener>> {
     index.map_or(Ok(None), |index| ListenFd::from_env().take_unix_listener(index))
 }
 
+/// Keeps a listener open for the program that replaces this process.
+pub fn keep_across_exec(listener: &LocalListener) -> io::Result<()> {
+    Ok(rustix::io::fcntl_setfd(listener, rustix::io::FdFlags::empty())?)
+}
+
 fn unix_socket() -> Result<OwnedFd, Errno> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)

@@ -1,0 +1,147 @@
+//! Restarts and stops the daemon, and shows its configuration.
+
+use maud::{Markup, html};
+use p2p_sync_daemon_api::caller::require_own_user;
+use tonic::Status;
+
+use super::DEVICE;
+use crate::folders::Ending;
+use crate::form_errors::beside;
+use crate::frame::{self, Reply};
+use crate::guard::Refusal;
+use crate::query::Query;
+use crate::routes::Call;
+use crate::sessions::Visitor;
+use crate::sync_settings::{Values, remembered};
+use crate::{Server, adding, help, ui};
+
+pub(crate) const RESTART: &str = "/this-device/restart";
+pub(crate) const STOP: &str = "/this-device/stop";
+const RESTARTED: &str = "/this-device/restarted";
+const CONFIGURATION: &str = "/this-device/configuration";
+pub(super) const LOG: &str = "daemon.log";
+
+const LEVELS: [(&str, &str); 5] = [
+    ("error", "Errors only"),
+    ("warn", "Errors and warnings"),
+    ("info", "Normal"),
+    ("debug", "Detailed, with file names"),
+    ("trace", "Everything"),
+];
+
+pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
+    let (level, hidden) = remembered(LOG, values.get(LOG).map_or("", String::as_str), entered);
+    html! {
+        div.acts {
+            a.button.quiet href=(RESTART) { "Restart\u{2026}" }
+            a.button.quiet href=(STOP) { "Stop\u{2026}" }
+            a.button.quiet href=(CONFIGURATION) { "Show the configuration" }
+        }
+        (hidden)
+        label for=(LOG) { "Diagnostic messages" }
+        select id=(LOG) name=(LOG) {
+            @for (value, name) in LEVELS { option value=(value) selected[value == level] { (name) } }
+            @if LEVELS.iter().all(|(value, _)| *value != level) { option value=(level) selected { (level) } }
+        }
+        (beside(LOG, entered))
+        p.hint { "What p2p-sync writes to the system log. A folder's Log page is not affected." }
+    }
+}
+
+pub(super) async fn answer(server: &Server, call: &Call) -> Result<Reply, Refusal> {
+    let (device, visitor) = (server.folders.service()?, &call.visitor);
+    let ending = match (&*call.path, &call.form) {
+        (RESTART, _) => Ending::Restart,
+        (STOP, _) => Ending::Stop,
+        (RESTARTED, None) => {
+            return Ok(Reply::Done {
+                back: DEVICE.to_owned(),
+                notice: "p2p-sync has restarted.".to_owned(),
+            });
+        }
+        (CONFIGURATION, None) => {
+            let text = device.configuration(adding::as_user(visitor, ()))?;
+            return Ok(configuration(visitor, &text));
+        }
+        _ => return Err(Refusal::not_found()),
+    };
+    if call.form.is_none() {
+        require_own_user(&adding::as_user(visitor, ()), "restart or stop p2p-sync")?;
+        return Ok(question(visitor, ending, None));
+    }
+    Ok(match device.end(adding::as_user(visitor, ending)).await {
+        Ok(()) => last_page(server, ending),
+        Err(error) => question(visitor, ending, Some(&error)),
+    })
+}
+
+fn question(visitor: &Visitor, ending: Ending, error: Option<&Status>) -> Reply {
+    let (title, action, fields) = match ending {
+        Ending::Restart => (
+            "Restart p2p-sync",
+            RESTART,
+            html! {
+                p { "A restart applies an upgrade, or an edited configuration file. The settings on these pages do not need one." }
+                ul.effects {
+                    li { "All folders send their last changes, and continue where they stopped." }
+                    li { "You keep your locks, and stay signed in." }
+                }
+                (ui::submit("Restart", DEVICE))
+            },
+        ),
+        Ending::Stop => (
+            "Stop p2p-sync",
+            STOP,
+            html! {
+                ul.effects {
+                    li { "All folders send their last changes, and then stop syncing. Your files stay." }
+                    li { "Files that you locked stay locked." }
+                    li { strong { "These pages stop too, and cannot start it again. " } "To take a break, pause the folders instead." }
+                }
+                (ui::confirm("Stop", DEVICE))
+            },
+        ),
+    };
+    Reply::view(
+        title,
+        DEVICE,
+        ui::dialog(title, error, &visitor.form(action, &fields)),
+    )
+}
+
+/// The script leaves this page as soon as another instance of the server answers.
+fn last_page(server: &Server, ending: Ending) -> Reply {
+    let (title, next, text) = match ending {
+        Ending::Restart => (
+            "Restarting\u{2026}",
+            RESTARTED,
+            "This usually takes a few seconds.",
+        ),
+        Ending::Stop => (
+            "p2p-sync is stopping",
+            "/",
+            "To start it again, choose p2p-sync in the application menu, or start its service.",
+        ),
+    };
+    let content = html! {
+        p role="status" data-instance=(server.instance) data-next=(next) { (text) " This page continues when it is back." }
+        noscript { p { a href=(DEVICE) { "Continue" } } }
+    };
+    Reply::Raw(frame::plain(title, &content))
+}
+
+fn configuration(visitor: &Visitor, text: &str) -> Reply {
+    const TITLE: &str = "Configuration";
+    let reference = help::link(visitor, "configuration-reference.md");
+    let view = html! {
+        (ui::heading(TITLE, "Every setting that this device runs with.", &html! { a.button.quiet href=(reference) { "What each key means" } }))
+        section {
+            p.faint {
+                "Settings that run programs, skip an approval or widen access can be changed only in the configuration file. "
+                "After editing it, " a href=(RESTART) { "restart p2p-sync" } "."
+            }
+            pre { (text) }
+        }
+    };
+    Reply::view(TITLE, DEVICE, view)
+}

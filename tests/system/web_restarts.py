@@ -1,0 +1,49 @@
+"""Open pages across a restart of the daemon, for suite-web."""
+
+from programs_group import expect
+from twohosts import say
+from web_browser import Browser
+from web_devices import Device
+
+
+def restart(device: Device) -> None:
+    device.host.stop()
+    device.start()
+
+
+def follow_restarts(web: Browser, device: Device) -> None:
+    def origin() -> str:
+        return str(web.script("return location.origin"))
+
+    device.start()
+    device.write("plan.txt", "plan")
+    web.open(device.ctl("open", "--print").strip())
+    # A page with live updates, and one without.
+    for path, text in ("/", "Overview"), ("/settings#tab-ignore", "New rule"):
+        before = origin()
+        web.open(before + path)
+        restart(device)
+        web.until(f"{path} to follow", "return location.origin !== arguments[0]", before)
+        web.see(text)
+        expect(web.script("return location.pathname + location.hash"), path, "the page after the restart")
+
+    web.fill("New rule", "*.iso")
+    restart(device)
+    web.see("Copy what you need")
+    expect(web.value("New rule"), "*.iso", "the unsaved rule")
+    web.click("Add rule")
+    web.see("Nothing was changed")
+    web.click("Go back and try again")
+
+    web.click("Device settings")
+    web.click("Show the configuration")
+    web.see("merge_texts = true")
+    web.audit("configuration")
+    web.click("restart p2p-sync")
+    web.audit("restart")
+    web.toggle("Restart")
+    web.see("p2p-sync has restarted.")
+    web.click("Stop…")
+    web.audit("stop")
+    device.host.stop()
+    say("follow restarts: ok")
