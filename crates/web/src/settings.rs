@@ -149,6 +149,8 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
     html! {
         ul.rows {
             (action("Location", &path, html! { a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" } }))
+            (action("Download order", "Small files never wait for large ones. For any other file or directory, choose Download first in its menu.",
+                html! { a.button.quiet href=(visitor.at("/files")) { "Open Files" } }))
             (action("Stop syncing for now", "No files are deleted. Add the folder again to continue.",
                 html! { a.button.quiet href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" } }))
             @if status.peers.is_some_and(|peers| peers.total > 0) {

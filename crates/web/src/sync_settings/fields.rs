@@ -39,7 +39,7 @@ const MODES: [(&str, &str, &str); 3] = [
 ];
 
 /// Each group's title, summary and fields.
-pub(super) const GROUPS: [(&str, &str, &[Field]); 6] = [
+pub(super) const GROUPS: [(&str, &str, &[Field]); 7] = [
     ("General", "", GENERAL),
     (
         "Old versions",
@@ -58,6 +58,11 @@ pub(super) const GROUPS: [(&str, &str, &[Field]); 6] = [
     ),
     ("Disk", "Permissions, free space and scans", DISK),
     ("Connections", "Addresses, join requests and relays", CONNECTIONS),
+    (
+        "Advanced",
+        "Temporary files, lock files and the log's size",
+        ADVANCED,
+    ),
 ];
 
 const GENERAL: &[Field] = &[
@@ -208,6 +213,27 @@ const CONNECTIONS: &[Field] = &[
         label: "Relays",
         hint: "One per line, as the relay prints it.",
         input: Input::Lines,
+    },
+];
+
+const ADVANCED: &[Field] = &[
+    Field {
+        key: "folder.default_ignores",
+        label: "Ignore temporary files",
+        hint: "Those of common editors, browsers, office programs and git. If you untick this, they are synced like other files.",
+        input: Input::Switch,
+    },
+    Field {
+        key: "lock.files",
+        label: "Lock files of other programs",
+        hint: "A document is locked while its lock file exists. One per line, such as: {name}.lock for psd psb",
+        input: Input::Lines,
+    },
+    Field {
+        key: "ledger.author_quota",
+        label: "Warn when one device's changes fill the log with",
+        hint: "Finds a program that changes files all the time. 0 turns the warning off.",
+        input: Input::Quantity(Quantity::of(&["GiB", "MiB", "TiB"])),
     },
 ];
 
