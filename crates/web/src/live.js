@@ -8,10 +8,28 @@ const PAUSE = 2000;
 
 // Follows a restart on the pages that have no live updates.
 (() => {
-  const waiting = document.querySelector("[data-instance]");
-  if (!waiting && (!document.body.classList.contains("app") || document.querySelector("[data-live]"))) {
+  if (!document.querySelector("body.app, [data-instance]") || document.querySelector("[data-live]")) {
     return;
   }
+  // The answer to Restart or Stop is shown in place, because a new page could no longer load the script and the style.
+  document.querySelector("[data-ends] form")?.addEventListener("submit", async (event) => {
+    const form = /** @type {HTMLFormElement} */ (event.target);
+    event.preventDefault();
+    form.setAttribute("aria-busy", "true");
+    const body = new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, String(value)]));
+    try {
+      const page = new DOMParser().parseFromString(await (await fetch(form.action, { method: "POST", body })).text(), "text/html");
+      if (!page.querySelector("[data-instance]")) {
+        // It was refused. Sending it as a form shows why.
+        form.submit();
+        return;
+      }
+      document.title = page.title;
+      document.body.replaceWith(page.body);
+    } catch {
+      form.submit();
+    }
+  });
   let wouldLoseInput = document.body.hasAttribute("data-posted");
   document.addEventListener("input", () => (wouldLoseInput = true));
   const check = async () => {
@@ -19,6 +37,7 @@ const PAUSE = 2000;
       const answer = document.hidden || document.querySelector("form[aria-busy]") ? null : await fetch("/instance", POLL);
       const hasMoved = answer?.type === "opaqueredirect";
       const instance = answer?.ok ? await answer.text() : null;
+      const waiting = document.querySelector("[data-instance]");
       if (waiting && (hasMoved || (instance && instance !== waiting.getAttribute("data-instance")))) {
         location.replace(waiting.getAttribute("data-next") ?? "/");
         return;

@@ -105,7 +105,11 @@ fn question(visitor: &Visitor, ending: Ending, error: Option<&Status>) -> Reply 
     Reply::view(
         title,
         DEVICE,
-        ui::dialog(title, error, &visitor.form(action, &fields)),
+        ui::dialog(
+            title,
+            error,
+            &html! { div data-ends { (visitor.form(action, &fields)) } },
+        ),
     )
 }
 
