@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io;
 use std::time::SystemTime;
 
+use icu_normalizer::DecomposingNormalizerBorrowed;
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
@@ -141,7 +142,7 @@ pub struct OpenVersion {
     pub guard: Box<dyn Any + Send + Sync>,
 }
 
-/// Words that a file name must all contain, ignoring case.
+/// Words that a file name must all contain, ignoring case and accents.
 #[derive(Debug, Clone, Default)]
 pub struct NameFilter(Vec<String>);
 
@@ -150,7 +151,7 @@ impl NameFilter {
 
     pub fn new(text: &str) -> Self {
         let words = text.split_whitespace().take(Self::MAX_WORDS);
-        Self(words.map(str::to_lowercase).collect())
+        Self(words.map(fold).collect())
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -161,15 +162,22 @@ impl NameFilter {
         if self.is_empty() {
             return true;
         }
-        let name = String::from_utf8_lossy(path.file_name()).to_lowercase();
+        let name = fold(&String::from_utf8_lossy(path.file_name()));
         self.0.iter().all(|word| name.contains(word.as_str()))
     }
 
-    /// Returns ASCII text that every match contains.
+    /// Returns ASCII text that every match contains, unless its path has other characters than ASCII.
     pub fn ascii_part(&self) -> &str {
         let parts = self.0.iter().flat_map(|word| word.split(|c: char| !c.is_ascii()));
         parts.max_by_key(|part| part.len()).unwrap_or_default()
     }
+}
+
+/// Returns lower-case text without accents. Names from macOS store them as separate characters, and others do not.
+fn fold(text: &str) -> String {
+    let lower = text.to_lowercase();
+    let decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(&lower);
+    decomposed.replace(|c| matches!(c, '\u{300}'..='\u{36f}'), "")
 }
 
 #[derive(Debug, Clone)]
@@ -203,13 +211,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_matches_all_words_in_the_name_in_any_case() {
+    fn a_filter_matches_all_words_in_the_name_in_any_case_and_with_any_accents() {
         let filter = NameFilter::new(" \u{dc}BERsicht 24 ");
-        assert_eq!(filter.ascii_part(), "bersicht");
+        assert_eq!(filter.ascii_part(), "ubersicht");
         for (path, matches) in [
             ("a/2024 \u{fc}bersicht.txt", true),
             ("24/\u{dc}bersicht.txt", false),
-            ("24 ubersicht", false),
+            ("24 ubersicht", true),
+            ("24 U\u{308}bersicht", true),
+            ("24 obersicht", false),
         ] {
             assert_eq!(filter.matches(&RelPath::parse(path).unwrap()), matches, "{path}");
         }

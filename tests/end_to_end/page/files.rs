@@ -193,6 +193,8 @@ fn a_directory_is_sorted_naturally_and_searched_below() -> Result<()> {
         ("sort=size", &["img10", "img1", "IMG2"]),
         ("q=iMg", &["img1", "IMG2", "img10", deep]),
         ("q=%C3%A4+3", &[deep]),
+        ("q=a", &[deep]),
+        ("q=%C3%ADmg1", &["img1", "img10"]),
         ("path=sub&q=img", &[deep]),
         ("q=%25", &[]),
     ] {

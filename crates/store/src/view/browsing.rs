@@ -63,8 +63,8 @@ impl StoreView {
         })
     }
 
-    /// Passes the live paths and conflict copies below a directory that contain `part`, which is lowercase ASCII, until `each`
-    /// returns `false`. Paths that are not installed come with their entry.
+    /// Passes the live paths and conflict copies below a directory that contain `part`, which is lowercase ASCII, or have
+    /// multi-byte characters, until `each` returns `false`. Paths that are not installed come with their entry.
     #[doc(hidden)] // Internal.
     pub fn for_each_containing(
         &self,
@@ -77,9 +77,11 @@ impl StoreView {
                 "SELECT path, CASE WHEN NOT EXISTS (SELECT 1 FROM installed WHERE path = p.path)
                      THEN (SELECT state FROM paths WHERE path = p.path) END
                  FROM paths p INDEXED BY paths_live
-                 WHERE live = 1 AND path > ?1 AND path < ?2 AND instr(lower(CAST(path AS TEXT)), ?3)
+                 WHERE live = 1 AND path > ?1 AND path < ?2
+                     AND (instr(lower(CAST(path AS TEXT)), ?3) OR length(CAST(path AS TEXT)) < length(path))
                  UNION ALL SELECT path, NULL FROM installed INDEXED BY installed_copies
-                 WHERE copy = 1 AND path > ?1 AND path < ?2 AND instr(lower(CAST(path AS TEXT)), ?3)",
+                 WHERE copy = 1 AND path > ?1 AND path < ?2
+                     AND (instr(lower(CAST(path AS TEXT)), ?3) OR length(CAST(path AS TEXT)) < length(path))",
             )?;
             let (start, end) = range_below(dir);
             let mut rows = statement.query((start, end, part))?;
