@@ -141,11 +141,11 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
                 (section("This device", "members.md", status.map(|status| about(&status, &info, entered))))
                 (section("Service", "web-ui.md#restarting-and-stopping", program))
                 (section("Network", "network.md", network))
-                (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }
             div {
                 (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
                 (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(&access, entered))))
+                (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }
         }
         div.sticky { (ui::submit("Save", DEVICE)) }

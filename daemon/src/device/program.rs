@@ -54,12 +54,22 @@ impl Device {
         *locked(&self.overridden) = settings;
     }
 
-    /// Returns the settings in effect as a configuration file, followed by each folder's settings from the web UI.
+    /// Returns the settings in effect as a configuration file, followed by the overrides of the limits and of each folder.
     pub(super) fn configuration(&self) -> String {
         let settings = locked(&self.overridden).clone();
         let file = settings.file.as_ref().map(|path| path.display().to_string());
         let file = file.unwrap_or_else(|| "none".to_owned());
         let mut text = format!("# Configuration file: {file}\n\n{}", settings.to_file());
+        // The first line names the format.
+        let limits = block_in_place(|| std::fs::read_to_string(self.limiter.path())).unwrap_or_default();
+        for (index, limit) in limits.lines().skip(1).enumerate() {
+            let heading = if index == 0 {
+                "\n# Bandwidth limits that override [limit]:\n"
+            } else {
+                ""
+            };
+            let _ = writeln!(text, "{heading}# {limit}");
+        }
         for folder in self.folders() {
             let own = folder.plan.overrides.clone().unwrap_or_default();
             if !own.is_empty() {

@@ -74,9 +74,9 @@ fn a_session_that_was_signed_out_never_returns() -> Result<()> {
         let browser = browser.follow()?;
         browser.send("/leave", "")?;
         if crashes {
-            anna.kill()?
+            anna.kill()?;
         } else {
-            anna.stop()?
+            anna.stop()?;
         }
         anna.start()?;
         let host = Browser::open(&anna)?.host;
@@ -170,6 +170,23 @@ fn a_restart_keeps_the_umask_for_hooks_and_does_not_repeat_rebind() -> Result<()
     ben.join(&anna.invite()?)?;
     ben.write("new", "text")?;
     wait_for(&["0027"], || Ok(fs::read_to_string(&seen).unwrap_or_default()))?;
+    Ok(())
+}
+
+#[test]
+fn the_configuration_includes_what_the_web_ui_has_changed() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let browser = Browser::open(&anna)?;
+    browser.answer("/this-device", "upload=3MB/s&daemon.log=warn")?;
+    browser.answer("/settings/sync", "lock.automatic=false")?;
+    let page = browser.get("/this-device/configuration")?;
+    for line in [
+        "# all upload 3MB/s",
+        "log = &quot;warn",
+        "# lock.automatic = &quot;false",
+    ] {
+        ensure!(page.contains(line), "{line}: {page}");
+    }
     Ok(())
 }
 
