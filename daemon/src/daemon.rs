@@ -44,7 +44,9 @@ use crate::support::identity;
 use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
 pub use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::health::Health;
-pub(crate) use binding::{has_synced_files, is_present, make_folder_dir, make_private_dir};
+pub(crate) use binding::{
+    check_not_vanished, has_synced_files, is_present, make_folder_dir, make_private_dir,
+};
 pub(crate) use grace::Grace;
 pub(crate) use repair::repair;
 pub(crate) use socket::bind_place as bind_socket;

@@ -244,6 +244,25 @@ fn a_device_that_lost_its_state_joins_as_a_new_one_and_brings_nothing_back() -> 
 }
 
 #[test]
+fn one_of_several_folders_is_not_recreated_if_it_had_files_although_it_was_never_shared() -> Result<()> {
+    let mut device = Device::started("anna")?;
+    let [photos, away] = ["photos", "away"].map(|name| device.folder().with_file_name(name));
+    device.ctl_ok(["folder", "add", &photos.to_string_lossy()])?;
+    fs::write(photos.join("one.jpg"), "photo")?;
+    crate::monitoring::wait_for(&["one.jpg"], || device.ctl_ok(["--folder", "photos", "log"]))?;
+    device.stop()?;
+    fs::rename(&photos, &away)?;
+    fs::remove_dir_all(device.folder())?;
+    device.start()?;
+    let status = |name| Ok(device.ctl(["--folder", name, "status"])?.stdout);
+    crate::monitoring::wait_for(&["is missing or was replaced"], || status("photos"))?;
+    ensure!(!photos.exists() && device.folder().exists());
+    fs::rename(&away, &photos)?;
+    crate::monitoring::wait_for(&["not shared yet", "1 item"], || status("photos"))?;
+    Ok(())
+}
+
+#[test]
 fn a_device_that_was_always_alone_takes_another_folder_without_a_word() -> Result<()> {
     let mut device = Device::started("anna")?;
     SourceTree { seed: 23, files: 150 }.write_to(&device.folder())?;

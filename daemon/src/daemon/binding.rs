@@ -7,7 +7,7 @@
 //! crash during a rebind leaves the old id in the state directory, so the next start refuses again.
 //!
 //! A device that has never shared a group accepts any folder, because no other device has files that this
-//! could delete.
+//! could delete. Only a daemon that can keep running without the folder waits for it if it [has vanished](check_not_vanished).
 //!
 //! A folder restored from a backup or snapshot has the right id. The state records the journal's newest stamp
 //! ([`FolderStamp`]); a folder without that stamp is rebound automatically.
@@ -35,10 +35,30 @@ use tracing::warn;
 use super::{DaemonError, Options, STORE};
 use crate::config::paths::states;
 use crate::store::{Compare, Store};
+use crate::sync::missing::has_entries;
 
 /// Refuses a folder that is not the one the state was made with, before anything is written to it.
 pub(super) fn check(options: &Options) -> Result<(), DaemonError> {
     if known(options)?.is_none() || options.rebind || is_present(options) || never_synced(options)? {
+        return Ok(());
+    }
+    Err(DaemonError::OtherFolder {
+        folder: options.folder.clone(),
+        state_dir: options.state_dir.clone(),
+    })
+}
+
+/// Refuses a missing or empty directory in place of a folder that had files, even one that was never shared.
+pub(crate) fn check_not_vanished(options: &Options) -> Result<(), DaemonError> {
+    let path = options.state_dir.join(STORE);
+    let had_files = || {
+        Store::open(&path)?
+            .view()
+            .map(|view| !view.installed_after(None, 1).is_empty())
+    };
+    let is_there = options.rebind || has_entries(&options.folder) || is_present(options);
+    // The start reports a database that cannot be read.
+    if is_there || known(options)?.is_none() || !path.exists() || !had_files().unwrap_or(false) {
         return Ok(());
     }
     Err(DaemonError::OtherFolder {

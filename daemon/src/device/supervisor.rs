@@ -200,6 +200,11 @@ impl Supervisor {
             Ok(redirect) => self.redirect = redirect,
             Err(error) => return self.start_failed(error),
         }
+        if !self.must_start
+            && let Err(error) = block_in_place(|| crate::daemon::check_not_vanished(&self.options))
+        {
+            return self.start_failed(error);
+        }
         let (options, is_suspect) = (self.options.clone(), self.is_suspect);
         let repaired = tokio::select! {
             () = stopped(&self.folder) => return Ok(Next::Exit),
