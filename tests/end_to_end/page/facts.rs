@@ -202,6 +202,27 @@ pub(super) fn incompressible(size: usize) -> Vec<u8> {
 }
 
 #[test]
+fn files_that_only_the_built_in_rules_of_a_device_ignore_count_as_left_out() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let browser = Browser::open(&group[0])?;
+    browser.answer("/settings/sync", "folder.default_ignores=false")?;
+    for name in ["film.crdownload", "plan.txt"] {
+        group[0].write(name, "text")?;
+    }
+    for _ in 0..2 {
+        wait_for(&["Up to date, except 1 file", "1 of 2 files (50%)"], || {
+            browser.get("/folders")
+        })?;
+        group[1].restart()?;
+    }
+    fs::remove_file(group[0].path("film.crdownload"))?;
+    wait_for(&["Everything is up to date", "1 of 1 file (100%)"], || {
+        browser.get("/folders")
+    })?;
+    Ok(())
+}
+
+#[test]
 fn a_device_is_shown_with_the_files_that_it_leaves_out() -> Result<()> {
     let mut group = Group::of(2)?;
     for name in ["a.iso", "dir/b", "dir/c", "d"] {

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use p2p_sync_core::engine::{BatchNo, FolderState, Status};
 use p2p_sync_core::ignore::{IgnoreRules as _, OwnVerdict};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::Place;
 use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
@@ -23,6 +24,8 @@ const REST: u32 = 100;
 pub(super) struct Omissions {
     /// The batch of the last count, and the receipts by which it covered undelivered files.
     counted_after: Option<(BatchNo, Vec<Arc<Receipt>>)>,
+    /// Whether anything but the built-in rules could leave a file out at the last check.
+    had_own_rules: bool,
     /// At most one count, with its pause.
     counting: JoinSet<()>,
     /// The number of ignored files that no other member has confirmed.
@@ -77,14 +80,16 @@ impl EventLoop {
         self.services.monitor.omissions = Omissions::default();
     }
 
-    /// Counts while the folder is in sync, when every missing file is missing on purpose.
+    /// Counts while the folder is in sync, when every missing file is missing on purpose. The built-in rules alone can leave
+    /// files out too, if another member has turned them off.
     pub(super) fn announce_omissions(&mut self, status: &Status) {
         let mut patterns = self.rules.iter().flat_map(|rules| rules.patterns());
-        let may_omit = patterns.any(|it| it.place != Place::BuiltIn)
+        let has_own_rules = patterns.any(|it| it.place != Place::BuiltIn)
             || !self.engine.excluded_dirs().is_empty()
             || self.engine.included_dirs().is_some()
             || self.engine.withheld().next().is_some();
         let markers = self.services.monitor.markers.clone();
+        let may_omit = has_own_rules || markers.borrow().omitted.is_some_and(|it| it.files > 0);
         let announce = move |omitted| {
             markers.send_if_modified(|it| std::mem::replace(&mut it.omitted, omitted) != omitted)
         };
@@ -94,14 +99,12 @@ impl EventLoop {
             own.undelivered.store(0, Ordering::Relaxed);
         }
         own.counting.try_join_next();
-        if !may_omit {
+        if std::mem::replace(&mut own.had_own_rules, has_own_rules) != has_own_rules {
             own.counting.abort_all();
             own.counted_after = None;
-            announce(Some(Omitted::default()));
-            return;
         }
         if own.counted_after.is_none() {
-            announce(None);
+            announce((!has_own_rules).then(Omitted::default));
         }
         let members = scope.iter().flat_map(|scope| scope.members.devices.values());
         let due = (
@@ -113,9 +116,16 @@ impl EventLoop {
             && own.counted_after.replace(due.clone()) != Some(due)
         {
             let (history, undelivered) = (self.services.history.clone(), Arc::clone(&own.undelivered));
+            let built_in = self.rules.clone().filter(|_| !has_own_rules);
+            let may_be_omitted = move |path: &RelPath| {
+                has_own_rules
+                    || built_in
+                        .as_ref()
+                        .is_some_and(|rules| rules.is_ignored(path, false))
+            };
             own.counting.spawn(async move {
                 let start = Instant::now();
-                announce(history.count_omitted(|_| true).await.ok());
+                announce(history.count_omitted(may_be_omitted).await.ok());
                 if let Some(scope) = scope {
                     let rules = Arc::clone(&scope.rules);
                     let mut found = history.withdrawable(scope).await.unwrap_or_default();

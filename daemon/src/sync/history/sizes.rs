@@ -38,9 +38,6 @@ impl History {
     /// Asks the rules, not the installed rows, which learn of a new rule only gradually.
     pub(super) async fn ignored_but_recorded(self: &Arc<Self>) -> Result<(Vec<RelPath>, u64), ControlError> {
         let rules = self.ignore_rules().await?;
-        if rules.patterns().iter().all(|it| it.place == Place::BuiltIn) {
-            return Ok(Default::default());
-        }
         self.fold_live((Vec::new(), 0), move |(named, total), view, path| {
             if rules.is_ignored(path, false) && file_size(view, path).is_some() {
                 named.extend((named.len() < MAX_NAMED).then(|| path.clone()));
@@ -55,8 +52,8 @@ impl History {
         filter: impl Fn(&RelPath) -> bool + Clone + Send + 'static,
     ) -> Result<Omitted, ControlError> {
         self.fold_live(Omitted::default(), move |sum, view, path| {
-            if view.installed(path).is_none_or(|row| row.is_set_aside())
-                && filter(path)
+            if filter(path)
+                && view.installed(path).is_none_or(|row| row.is_set_aside())
                 && let Some(size) = file_size(view, path)
             {
                 sum.files += 1;
