@@ -177,7 +177,24 @@ impl NameFilter {
 fn fold(text: &str) -> String {
     let lower = text.to_lowercase();
     let decomposed = DecomposingNormalizerBorrowed::new_nfd().normalize(&lower);
-    decomposed.replace(|c| matches!(c, '\u{300}'..='\u{36f}'), "")
+    let mut folded = String::with_capacity(decomposed.len());
+    for c in decomposed.chars() {
+        match c {
+            '\u{300}'..='\u{36f}' => {}
+            // Unicode does not decompose these.
+            '\u{df}' => folded.push_str("ss"),
+            '\u{e6}' => folded.push_str("ae"),
+            '\u{153}' => folded.push_str("oe"),
+            '\u{fe}' => folded.push_str("th"),
+            '\u{f0}' | '\u{111}' => folded.push('d'),
+            '\u{127}' => folded.push('h'),
+            '\u{131}' => folded.push('i'),
+            '\u{142}' => folded.push('l'),
+            '\u{f8}' => folded.push('o'),
+            c => folded.push(c),
+        }
+    }
+    folded
 }
 
 #[derive(Debug, Clone)]
@@ -213,6 +230,10 @@ mod tests {
     #[test]
     fn a_filter_matches_all_words_in_the_name_in_any_case_and_with_any_accents() {
         let filter = NameFilter::new(" \u{dc}BERsicht 24 ");
+        assert_eq!(
+            fold("\u{141}\u{f3}d\u{17a} Stra\u{df}e \u{152}uf"),
+            "lodz strasse oeuf"
+        );
         assert_eq!(filter.ascii_part(), "ubersicht");
         for (path, matches) in [
             ("a/2024 \u{fc}bersicht.txt", true),
