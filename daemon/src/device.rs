@@ -147,9 +147,10 @@ impl Device {
         // All get their place at the port before the first one runs.
         let folders: Vec<_> = plans.into_iter().map(|plan| device.register(plan)).collect();
         let is_alone = folders.len() == 1;
+        let is_restarted = device.program.as_ref().is_some_and(|it| it.is_restarted);
         for folder in folders {
             let rebind = rebind && (is_alone || folder.plan.is_primary);
-            folder.start(&device, rebind, is_alone)?;
+            folder.start(&device, rebind, is_alone && !is_restarted)?;
         }
         tokio::spawn(sharing::keep_offers(Arc::downgrade(&device), received));
         tokio::spawn(sharing::accepted::run(Arc::downgrade(&device)));

@@ -46,6 +46,7 @@ impl Service {
             cli: cli.clone(),
             log: log.clone(),
             ending: sender,
+            is_restarted: restart::is_restarted(),
         };
         let device = Device::launch(settings.clone(), cli.rebind, Some(program))?;
         let reloader = Reloader::of_device(cli.clone(), settings, log, Arc::clone(&device));

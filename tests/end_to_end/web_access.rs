@@ -279,6 +279,7 @@ fn a_password_session_outlasts_a_restart_unless_the_settings_or_the_password_cha
         );
     }
     client.expect(403, "GET /this-device/configuration", "")?;
+    client.expect(403, "GET /this-device/messages", "")?;
 
     device.stop()?;
     fs::remove_file(device.state().join("web/password"))?;

@@ -22,7 +22,9 @@ def follow_restarts(web: Browser, device: Device) -> None:
     for path, text in ("/", "Overview"), ("/settings#tab-ignore", "New rule"):
         before = origin()
         web.open(before + path)
-        restart(device)
+        device.host.stop()
+        web.see("is not responding")
+        device.start()
         web.until(f"{path} to follow", "return location.origin !== arguments[0]", before)
         web.see(text)
         expect(web.script("return location.pathname + location.hash"), path, "the page after the restart")
@@ -35,6 +37,10 @@ def follow_restarts(web: Browser, device: Device) -> None:
     web.see("Nothing was changed")
     web.click("Go back and try again")
 
+    web.click("Device settings")
+    web.click("Show recent messages")
+    web.see("Web UI started")
+    web.audit("messages")
     web.click("Device settings")
     web.click("Show the configuration")
     web.see("merge_texts = true")

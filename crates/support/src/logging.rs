@@ -4,18 +4,23 @@
 //! as in `p2p_sync_daemon=info,libp2p_swarm=debug`, sets a level per module. If standard error is the systemd
 //! journal, each line starts with its priority and omits the timestamp, which the journal adds.
 
+mod recent;
 mod renamed;
 
 use std::io::{self, IsTerminal as _, Write};
+use std::sync::Arc;
 
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::Registry;
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::PrettyFields;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt as _;
+
+use self::recent::Recent;
 
 /// The log's priorities, as syslog counts them.
 const ERROR: u8 = 3;
@@ -27,14 +32,22 @@ const DEBUG: u8 = 7;
 #[derive(Debug, Clone)]
 pub struct Log {
     filter: reload::Handle<EnvFilter, Registry>,
+    recent: Arc<Recent>,
 }
 
 /// Starts the log with a filter that [`check`] accepts.
 #[must_use]
 pub fn start(filter: &str) -> Log {
     let (layer, handle) = reload::Layer::new(read(filter).unwrap_or_default());
+    let recent = Arc::<Recent>::default();
+    // Layers with the same field formatter share the text of a span, including its colours.
+    let kept = tracing_subscriber::fmt::layer().fmt_fields(PrettyFields::new());
+    let kept = kept
+        .with_target(false)
+        .with_ansi(false)
+        .with_writer(Arc::clone(&recent));
+    let registry = tracing_subscriber::registry().with(layer).with(kept);
     let lines = tracing_subscriber::fmt::layer().with_target(false);
-    let registry = tracing_subscriber::registry().with(layer);
     if is_journal() {
         let lines = lines.with_ansi(false).without_time();
         registry.with(lines.with_writer(Journal)).init();
@@ -43,10 +56,20 @@ pub fn start(filter: &str) -> Log {
         let lines = lines.with_ansi(has_colours());
         registry.with(lines.with_writer(io::stderr)).init();
     }
-    Log { filter: handle }
+    Log {
+        filter: handle,
+        recent,
+    }
 }
 
 impl Log {
+    /// Returns the last messages, oldest first.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn recent(&self) -> Vec<String> {
+        self.recent.messages()
+    }
+
     /// Replaces the filter by one that [`check`] accepts.
     pub fn show(&self, filter: &str) {
         if let Ok(filter) = read(filter) {

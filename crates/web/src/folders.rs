@@ -42,8 +42,11 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         password: Option<String>,
     ) -> Result<(), Status>;
 
-    /// Returns all settings in effect, in the syntax of the configuration file.
-    fn configuration(&self, request: Request<()>) -> Result<String, Status>;
+    /// Returns each folder's name and all its settings in effect, in the syntax of the configuration file.
+    fn configuration(&self, request: Request<()>) -> Result<Vec<(String, String)>, Status>;
+
+    /// Returns the daemon's last log messages, oldest first.
+    fn messages(&self, request: Request<()>) -> Result<Vec<String>, Status>;
 
     /// Asks the daemon to end, and returns at once.
     async fn end(&self, request: Request<Ending>) -> Result<(), Status>;

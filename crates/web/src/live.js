@@ -5,6 +5,22 @@
 /** @type {RequestInit} */
 const POLL = { cache: "no-store", redirect: "manual" };
 const PAUSE = 2000;
+const NOT_RESPONDING = "p2p-sync is not responding, so this page may be out of date. If it stays that way, open p2p-sync again.";
+
+/**
+ * Says why the page is out of date, and greys it out. An empty text undoes that.
+ * @param {string} text
+ */
+const warn = (text) => {
+  const shown = document.querySelector(".outdated");
+  if ((shown?.textContent ?? "") !== text) {
+    shown?.remove();
+    if (text) {
+      const warning = Object.assign(document.createElement("p"), { className: "notice bad outdated", role: "alert", textContent: text });
+      document.querySelector("body.app main")?.prepend(warning);
+    }
+  }
+};
 
 // Follows a restart on the pages that have no live updates.
 (() => {
@@ -43,19 +59,18 @@ const PAUSE = 2000;
         return;
       }
       if (hasMoved && wouldLoseInput) {
-        const warning = document.createElement("p");
-        warning.className = "notice bad";
-        warning.setAttribute("role", "alert");
-        warning.textContent = "p2p-sync has restarted, so the forms on this page no longer work. Copy what you need, and open it again.";
-        document.querySelector("main")?.prepend(warning);
+        warn("p2p-sync has restarted, so the forms on this page no longer work. Copy what you need, and open it again.");
         return;
       }
       if (hasMoved) {
         location.reload();
         return;
       }
+      if (instance) {
+        warn("");
+      }
     } catch {
-      // It has not started again yet.
+      warn(NOT_RESPONDING);
     }
     setTimeout(check, PAUSE);
   };
@@ -107,20 +122,6 @@ const PAUSE = 2000;
     }
   };
 
-  const warning = document.createElement("p");
-  warning.className = "notice bad";
-  warning.setAttribute("role", "alert");
-  warning.hidden = true;
-  document.querySelector("main")?.prepend(warning);
-
-  /** @param {string} text */
-  const warn = (text) => {
-    if (warning.textContent !== text) {
-      warning.textContent = text;
-      warning.hidden = text === "";
-    }
-  };
-
   const renew = async () => {
     // A reload would cancel the navigation of a form that was sent.
     const isLeaving = () => document.querySelector("form[aria-busy]") !== null;
@@ -155,7 +156,7 @@ const PAUSE = 2000;
           warn("The folder is not available. This page may be out of date.");
         }
       } catch {
-        warn("p2p-sync is not responding, so this page may be out of date. If it stays that way, open p2p-sync again.");
+        warn(NOT_RESPONDING);
       }
     }
     setTimeout(renew, PAUSE);

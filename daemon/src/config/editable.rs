@@ -211,7 +211,9 @@ impl Settings {
                 Conventions::with(&lines)?;
                 self.folders.lock_files = lines;
             }
-            AUTHOR_QUOTA => self.author_quota = ledger::author_quota(Some(text)).or(Err("Enter a size"))?,
+            AUTHOR_QUOTA => {
+                self.author_quota = ledger::author_quota(Some(text)).or(Err("That size is too large"))?
+            }
             LOG => self.log = logging::check(text).map(|()| text.to_owned())?,
             THEME if matches!(text, "" | "light" | "dark") => text.clone_into(&mut self.folders.theme),
             THEME => return Err(format!("{text:?} is not a theme")),

@@ -233,7 +233,7 @@ impl Device {
     }
 
     /// Returns a folder's plan by the current configuration, without overrides.
-    fn configured_plan(&self, name: &str) -> Result<Plan, FolderError> {
+    pub(super) fn configured_plan(&self, name: &str) -> Result<Plan, FolderError> {
         let (folder, settings) = (self.folder(name)?, locked(&self.settings).clone());
         let plans = Plan::all(&settings, &locked(&self.registry))?;
         let plan = plans.into_iter().find(|plan| plan.path() == folder.plan.path());

@@ -1,6 +1,6 @@
-//! What the web UI can do to the daemon program: restart it, stop it, and change its log level.
+//! What the web UI can do to the daemon program: restart it, stop it, and inspect its log and settings.
 
-use std::fmt::Write as _;
+use std::sync::Arc;
 
 use p2p_sync_daemon_web::Ending;
 use p2p_sync_folder::error_chain;
@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::task::block_in_place;
 
 use super::plan::Plan;
-use super::{Device, FolderError, locked, settings};
+use super::{Device, Folder, FolderError, locked, overrides, settings};
 use crate::config::{Cli, Settings};
 use crate::daemon::settings::options;
 use crate::support::logging::Log;
@@ -19,6 +19,8 @@ pub(crate) struct Program {
     pub(crate) cli: Cli,
     pub(crate) log: Log,
     pub(crate) ending: watch::Sender<Option<Ending>>,
+    /// After a restart from the web UI, the daemon keeps running even if its only folder cannot start, so that the user can fix that.
+    pub(crate) is_restarted: bool,
 }
 
 impl Device {
@@ -54,35 +56,27 @@ impl Device {
         *locked(&self.overridden) = settings;
     }
 
-    /// Returns the settings in effect as a configuration file, followed by the overrides of the limits and of each folder.
-    pub(super) fn configuration(&self) -> String {
-        let settings = locked(&self.overridden).clone();
-        let file = settings.file.as_ref().map(|path| path.display().to_string());
-        let file = file.unwrap_or_else(|| "none".to_owned());
-        let mut text = format!("# Configuration file: {file}\n\n{}", settings.to_file());
-        // The first line names the format.
-        let limits = block_in_place(|| std::fs::read_to_string(self.limiter.path())).unwrap_or_default();
-        for (index, limit) in limits.lines().skip(1).enumerate() {
-            let heading = if index == 0 {
-                "\n# Bandwidth limits that override [limit]:\n"
-            } else {
-                ""
-            };
-            let _ = writeln!(text, "{heading}# {limit}");
+    /// Returns each folder's name and its settings in effect, as a configuration file. Without folders, the name is empty.
+    pub(super) fn configuration(&self) -> Vec<(String, String)> {
+        let own = locked(&self.overridden).clone();
+        let describe = |mut settings: Settings| {
+            // These were valid when they were saved.
+            overrides::edit_each(&mut settings, &own.editable_of_device());
+            settings.speed_limits = self.limiter.in_effect();
+            settings.folders.declared.clear();
+            let file = own.file.as_ref().map(|path| path.display().to_string());
+            let file = file.unwrap_or_else(|| "none yet; create ~/.config/p2p-sync/config.toml".to_owned());
+            format!("# Configuration file: {file}\n\n{}", settings.to_file())
+        };
+        let of_folder = |folder: &Arc<Folder>| {
+            let started = &folder.plan.settings;
+            let latest = self.configured_plan(&folder.plan.name).map(Plan::with_overrides);
+            let now = latest.map_or_else(|_| started.clone(), |plan| started.reloaded(&plan.settings));
+            (folder.plan.name.clone(), describe(now))
+        };
+        match &self.folders()[..] {
+            [] => vec![(String::new(), describe(own.clone()))],
+            folders => block_in_place(|| folders.iter().map(of_folder).collect()),
         }
-        for folder in self.folders() {
-            let own = folder.plan.overrides.clone().unwrap_or_default();
-            if !own.is_empty() {
-                let _ = writeln!(
-                    text,
-                    "\n# Changed in the settings of the folder {}:",
-                    folder.plan.name
-                );
-            }
-            for (key, value) in own.over(std::collections::BTreeMap::new()) {
-                let _ = writeln!(text, "# {key} = {value:?}");
-            }
-        }
-        text
     }
 }

@@ -50,10 +50,20 @@ impl FolderSource for FolderRpcs {
         super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
     }
 
-    fn configuration(&self, request: tonic::Request<()>) -> Result<String, tonic::Status> {
+    fn configuration(&self, request: tonic::Request<()>) -> Result<Vec<(String, String)>, tonic::Status> {
         // Hooks may contain secrets.
         crate::control::require_own_user(&request, "read the configuration")?;
         Ok(self.device()?.configuration())
+    }
+
+    fn messages(&self, request: tonic::Request<()>) -> Result<Vec<String>, tonic::Status> {
+        crate::control::require_own_user(&request, "read the diagnostic messages")?;
+        Ok(self
+            .device()?
+            .program
+            .as_ref()
+            .map(|it| it.log.recent())
+            .unwrap_or_default())
     }
 
     async fn end(&self, request: tonic::Request<Ending>) -> Result<(), tonic::Status> {

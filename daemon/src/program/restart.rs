@@ -11,6 +11,13 @@ use p2p_sync_platform::ext::CommandExt as _;
 use crate::control::ControlSocket;
 use crate::support::user_program;
 
+/// Holds the id of the process that restarted itself. Children inherit the variable, but not the id.
+const RESTARTED: &str = "P2P_SYNC_RESTARTED";
+
+pub(super) fn is_restarted() -> bool {
+    env::var(RESTARTED).is_ok_and(|id| id == std::process::id().to_string())
+}
+
 /// How this process was started.
 #[derive(Debug)]
 pub(super) struct Invocation {
@@ -36,6 +43,7 @@ impl Invocation {
         // That consent is for one start: the next one could find another disk at the folder's path.
         command.args(arguments.filter(|argument| argument != "--rebind"));
         command.env_clear().envs(self.environment);
+        command.env(RESTARTED, std::process::id().to_string());
         user_program::reset_umask();
         match ControlSocket::keep_passed_across_exec() {
             Ok(()) => command.exec(),

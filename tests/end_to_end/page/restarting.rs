@@ -173,6 +173,32 @@ fn a_restart_keeps_the_umask_for_hooks_and_does_not_repeat_rebind() -> Result<()
     Ok(())
 }
 
+/// A first start exits in this case, but then nobody could use the web UI to locate the folder.
+#[test]
+fn a_restart_waits_for_a_missing_folder_whether_or_not_it_is_shared() -> Result<()> {
+    for size in [1, 2] {
+        let group = Group::of(size)?;
+        let anna = &group[0];
+        anna.write("plan.txt", "plan")?;
+        wait_for(&["plan.txt"], || anna.ctl_ok(["log"]))?;
+        let (browser, away) = (Browser::open(anna)?, anna.folder().with_file_name("away"));
+        fs::rename(anna.folder(), &away)?;
+        browser.send(RESTART, "")?;
+        let browser = browser.follow()?;
+        wait_for(&["is missing or was replaced"], || browser.get("/"))?;
+        ensure!(!anna.folder().exists());
+        fs::rename(&away, anna.folder())?;
+        wait_for(&[", 1 item"], || Ok(anna.ctl(["status"])?.stdout))?;
+        anna.wait_in_sync()?;
+        let log = anna.ctl_ok(["log"])?;
+        ensure!(
+            anna.path("plan.txt").exists() && !log.contains("deleted"),
+            "{log}"
+        );
+    }
+    Ok(())
+}
+
 #[test]
 fn the_configuration_includes_what_the_web_ui_has_changed() -> Result<()> {
     let anna = Device::started("anna")?;
@@ -181,9 +207,9 @@ fn the_configuration_includes_what_the_web_ui_has_changed() -> Result<()> {
     browser.answer("/settings/sync", "lock.automatic=false")?;
     let page = browser.get("/this-device/configuration")?;
     for line in [
-        "# all upload 3MB/s",
+        "\nupload = &quot;3MB/s",
         "log = &quot;warn",
-        "# lock.automatic = &quot;false",
+        "\nautomatic = false",
     ] {
         ensure!(page.contains(line), "{line}: {page}");
     }
@@ -215,5 +241,10 @@ fn the_log_level_applies_at_once_and_outlasts_a_reload_and_a_restart() -> Result
     ensure!(requests(&anna)? == 0);
     Browser::open(&anna)?.answer("/this-device", "daemon.log=info")?;
     ensure!(requests(&anna)? == 1);
+    let page = Browser::open(&anna)?.get("/this-device/messages")?;
+    ensure!(
+        page.matches("/rescan").count() == 1 && !page.contains('\x1b'),
+        "{page}"
+    );
     Ok(())
 }

@@ -130,6 +130,12 @@ impl Limiter {
         Ok(())
     }
 
+    /// Returns the configured limits with their overrides.
+    #[doc(hidden)] // Internal.
+    pub fn in_effect(&self) -> Limits {
+        self.lock().sources.merged()
+    }
+
     /// Returns the file in which choices are kept.
     pub fn path(&self) -> &Path {
         &self.file

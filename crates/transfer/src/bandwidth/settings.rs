@@ -213,6 +213,22 @@ impl Sources {
         [&self.chosen, &self.configured]
     }
 
+    pub(super) fn merged(&self) -> Limits {
+        let (chosen, mut merged) = (&self.chosen, self.configured.clone());
+        let apply = |rules: &mut Rules, chosen: &Rules| {
+            for direction in Direction::BOTH.into_iter().filter(|it| chosen[*it].is_some()) {
+                rules[direction].clone_from(&chosen[direction]);
+            }
+        };
+        apply(&mut merged.all, &chosen.all);
+        apply(&mut merged.each, &chosen.each);
+        for (device, rules) in &chosen.devices {
+            apply(merged.devices.entry(device.clone()).or_default(), rules);
+        }
+        merged.exempt_lan = chosen.exempt_lan.or(merged.exempt_lan);
+        merged
+    }
+
     /// Returns the rule that holds for all together.
     pub(super) fn of_all(&self, direction: Direction) -> Option<&Rule> {
         self.both()

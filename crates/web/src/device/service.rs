@@ -1,4 +1,4 @@
-//! Restarts and stops the daemon, and shows its configuration.
+//! Restarts and stops the daemon, and shows its configuration and its last messages.
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::require_own_user;
@@ -19,14 +19,15 @@ pub(crate) const RESTART: &str = "/this-device/restart";
 pub(crate) const STOP: &str = "/this-device/stop";
 const RESTARTED: &str = "/this-device/restarted";
 const CONFIGURATION: &str = "/this-device/configuration";
+const MESSAGES: &str = "/this-device/messages";
 pub(super) const LOG: &str = "daemon.log";
 
 const LEVELS: [(&str, &str); 5] = [
     ("error", "Errors only"),
     ("warn", "Errors and warnings"),
     ("info", "Normal"),
-    ("debug", "Detailed, with file names"),
-    ("trace", "Everything"),
+    ("debug", "Detailed"),
+    ("trace", "Everything, with file names"),
 ];
 
 pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
@@ -45,6 +46,7 @@ pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
         }
         (beside(LOG, entered))
         p.hint { "What p2p-sync writes to the system log. A folder's Log page is not affected." }
+        div.acts { a.button.quiet href=(MESSAGES) { "Show recent messages" } }
     }
 }
 
@@ -60,9 +62,10 @@ pub(super) async fn answer(server: &Server, call: &Call) -> Result<Reply, Refusa
             });
         }
         (CONFIGURATION, None) => {
-            let text = device.configuration(adding::as_user(visitor, ()))?;
-            return Ok(configuration(visitor, &text));
+            let folders = device.configuration(adding::as_user(visitor, ()))?;
+            return Ok(configuration(visitor, &folders));
         }
+        (MESSAGES, None) => return Ok(messages(&device.messages(adding::as_user(visitor, ()))?)),
         _ => return Err(Refusal::not_found()),
     };
     if call.form.is_none() {
@@ -129,22 +132,44 @@ fn last_page(server: &Server, ending: Ending) -> Reply {
     };
     let content = html! {
         p role="status" data-instance=(server.instance) data-next=(next) { (text) " This page continues when it is back." }
+        @if ending == Ending::Restart {
+            p.faint { "If it is not back after a minute, choose p2p-sync in the application menu, or start its service." }
+        }
         noscript { p { a href=(DEVICE) { "Continue" } } }
     };
     Reply::Raw(frame::plain(title, &content))
 }
 
-fn configuration(visitor: &Visitor, text: &str) -> Reply {
+fn configuration(visitor: &Visitor, folders: &[(String, String)]) -> Reply {
     const TITLE: &str = "Configuration";
     let reference = help::link(visitor, "configuration-reference.md");
     let view = html! {
-        (ui::heading(TITLE, "Every setting that this device runs with.", &html! { a.button.quiet href=(reference) { "What each key means" } }))
+        (ui::heading(TITLE, "The values in effect, including those that you set on these pages.", &html! {
+            a.button.quiet href=(reference) { "What each key means" }
+        }))
         section {
             p.faint {
                 "Settings that run programs, skip an approval or widen access can be changed only in the configuration file. "
                 "After editing it, " a href=(RESTART) { "restart p2p-sync" } "."
             }
-            pre { (text) }
+            @for (name, text) in folders {
+                @if folders.len() == 1 { pre { (text) } }
+                @else { details.group { summary { (visitor.device.labels.get(name).unwrap_or(name)) } pre { (text) } } }
+            }
+        }
+    };
+    Reply::view(TITLE, DEVICE, view)
+}
+
+fn messages(messages: &[String]) -> Reply {
+    const TITLE: &str = "Diagnostic messages";
+    let about =
+        "The latest since p2p-sync started, newest first, with times in UTC. They can contain file names.";
+    let view = html! {
+        (ui::heading(TITLE, about, &html! { a.button.quiet href=(MESSAGES) { "Refresh" } }))
+        section {
+            @if messages.is_empty() { (ui::empty("log", "No messages", "Choose a more detailed level in the device settings.")) }
+            @else { pre { @for message in messages.iter().rev() { (message) "\n" } } }
         }
     };
     Reply::view(TITLE, DEVICE, view)

@@ -220,13 +220,13 @@ const ADVANCED: &[Field] = &[
     Field {
         key: "folder.default_ignores",
         label: "Ignore temporary files",
-        hint: "Those of common editors, browsers, office programs and git. If you untick this, they are synced like other files.",
+        hint: "Those of common editors, browsers, office programs and git. To sync them, untick this on every device.",
         input: Input::Switch,
     },
     Field {
         key: "lock.files",
         label: "Lock files of other programs",
-        hint: "A document is locked while its lock file exists. One per line, such as: {name}.lock for psd psb",
+        hint: "A document is locked while its lock file exists. One per line, such as \"{name}.lock for psd psb\". {name} is the document's name, and {stem} that name without its extension.",
         input: Input::Lines,
     },
     Field {
