@@ -150,7 +150,11 @@ impl NameFilter {
     const MAX_WORDS: usize = 8;
 
     pub fn new(text: &str) -> Self {
-        let words = text.split_whitespace().take(Self::MAX_WORDS);
+        // A wildcard separates words, so that `*.jpg` finds what users expect.
+        let words = text
+            .split(|c: char| c.is_whitespace() || c == '*')
+            .filter(|word| !word.is_empty());
+        let words = words.take(Self::MAX_WORDS);
         Self(words.map(fold).collect())
     }
 
@@ -229,7 +233,7 @@ mod tests {
 
     #[test]
     fn a_filter_matches_all_words_in_the_name_in_any_case_and_with_any_accents() {
-        let filter = NameFilter::new(" \u{dc}BERsicht 24 ");
+        let filter = NameFilter::new(" \u{dc}BERsicht *24* ");
         assert_eq!(
             fold("\u{141}\u{f3}d\u{17a} Stra\u{df}e \u{152}uf"),
             "lodz strasse oeuf"

@@ -1,5 +1,6 @@
 //! The settings of this device, which apply to all its folders.
 
+mod configuration;
 mod network;
 mod remote;
 mod service;

@@ -42,8 +42,8 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
         password: Option<String>,
     ) -> Result<(), Status>;
 
-    /// Returns each folder's name and all its settings in effect, in the syntax of the configuration file.
-    fn configuration(&self, request: Request<()>) -> Result<Vec<(String, String)>, Status>;
+    /// Returns all settings in effect.
+    fn configuration(&self, request: Request<()>) -> Result<Configuration, Status>;
 
     /// Returns the daemon's last log messages, oldest first.
     fn messages(&self, request: Request<()>) -> Result<Vec<String>, Status>;
@@ -88,6 +88,15 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
 
     /// Returns `None` while the folder is starting or between two runs. Never waits.
     fn site(&self, name: &str) -> Option<Arc<Site>>;
+}
+
+/// The settings in effect.
+#[derive(Debug)]
+pub struct Configuration {
+    /// The path of the configuration file, if there is one.
+    pub file: Option<String>,
+    /// Each folder's name, and its keys with their values. Without folders, there is one empty name.
+    pub folders: Vec<(String, Vec<(&'static str, String)>)>,
 }
 
 /// How the user wants the daemon's run to end.

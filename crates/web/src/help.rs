@@ -77,7 +77,7 @@ pub(super) fn topic(place: &str) -> &'static str {
     }
 }
 
-fn find(name: &str) -> Option<&'static str> {
+pub(super) fn find(name: &str) -> Option<&'static str> {
     PAGES
         .iter()
         .find_map(|(known, text)| (*known == name).then_some(*text))

@@ -100,7 +100,7 @@ pub use self::config::Web;
 pub use self::config::{Network, Origin};
 use self::folders::Folders;
 #[doc(hidden)] // Internal.
-pub use self::folders::{DeviceInfo, Ending, FolderSource, OfferInfo, Resumed};
+pub use self::folders::{Configuration, DeviceInfo, Ending, FolderSource, OfferInfo, Resumed};
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;

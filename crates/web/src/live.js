@@ -71,6 +71,11 @@ const warn = (text) => {
       }
     } catch {
       warn(NOT_RESPONDING);
+      const stopped = document.querySelector("[data-stopped]")?.getAttribute("data-stopped");
+      if (stopped) {
+        document.title = stopped;
+        document.querySelector("h1")?.replaceChildren(stopped);
+      }
     }
     setTimeout(check, PAUSE);
   };

@@ -75,6 +75,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
             div {
                 (transfers(now))
                 (members(now, visitor))
+                (facts::of_device(list, &[now]))
                 (merges::recent(visitor, &now.status.merges))
                 @if !advice.is_empty() && list.awaited_by(listed).is_none() {
                     section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } }
@@ -89,7 +90,6 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                         @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
                     }
                 }
-                (facts::of_device(list, &[now]))
                 @if let Some(graph) = &now.graph { (traffic(graph)) }
             }
         }

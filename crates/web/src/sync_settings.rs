@@ -26,6 +26,11 @@ pub(super) const DEFAULTS: &str = "/this-device/defaults";
 
 pub(super) type Values = BTreeMap<String, String>;
 
+/// Returns the label of a key that the form can edit.
+pub(super) fn label_of(key: &str) -> Option<&'static str> {
+    fields::all().find(|it| it.key == key).map(|it| it.label)
+}
+
 /// Returns the field that holds the value which the form first showed.
 pub(super) fn original(key: &str) -> String {
     format!("was.{key}")
@@ -286,14 +291,14 @@ impl Field {
             }
             Input::Switch => html! {
                 label.check {
-                    input type="checkbox" name=(key) value="true" checked[value == "true"];
+                    input id=(key) type="checkbox" name=(key) value="true" checked[value == "true"];
                     span { (label) " " span.hint { (hint) } }
                 }
                 // The first field of a name counts, and an unticked box sends none.
                 input type="hidden" name=(key) value="false";
             },
             Input::Choice(options) => html! {
-                fieldset {
+                fieldset id=(key) {
                     legend { (label) }
                     @for &(option, name, effect) in *options {
                         label.check {

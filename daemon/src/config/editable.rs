@@ -29,7 +29,6 @@ const ABSENT_AFTER: &str = "notify.absent_after";
 const PERMISSIONS: &str = "folder.modes";
 const DELETE_GUARD: &str = "folder.delete_guard";
 const LAN_PAIRING: &str = "network.lan_pairing";
-const DEFAULT_IGNORES: &str = "folder.default_ignores";
 const LOCK_FILES: &str = "lock.files";
 const AUTHOR_QUOTA: &str = "ledger.author_quota";
 const LOG: &str = "daemon.log";
@@ -79,7 +78,6 @@ impl Settings {
             (PERMISSIONS, self.modes.as_str().to_owned()),
             (DELETE_GUARD, self.delete_guard.to_string()),
             (LAN_PAIRING, self.lan_pairing.to_string()),
-            (DEFAULT_IGNORES, self.default_ignores.to_string()),
             (LOCK_FILES, self.folders.lock_files.join("\n")),
             (AUTHOR_QUOTA, exact_size(self.author_quota)),
             (MAX_SIZE, max_size),
@@ -204,15 +202,18 @@ impl Settings {
             DOCUMENT_LOCKS => self.document_locks = flag()?,
             DESKTOP => self.folders.notifies_desktop = flag()?,
             ABSENT_AFTER => self.absent_after = monitoring::absent_after(Some(text)).map_err(explain)?,
-            DEFAULT_IGNORES => self.default_ignores = flag()?,
             LOCK_FILES => {
-                let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+                // The manual shows them in quotes.
+                let lines = text
+                    .lines()
+                    .map(|line| line.trim_matches([' ', '\t', '"', '\'', ',']));
+                let lines = lines.filter(|line| !line.is_empty());
                 let lines: Vec<String> = lines.map(str::to_owned).collect();
                 Conventions::with(&lines)?;
                 self.folders.lock_files = lines;
             }
             AUTHOR_QUOTA => {
-                self.author_quota = ledger::author_quota(Some(text)).or(Err("That size is too large"))?
+                self.author_quota = ledger::author_quota(Some(text)).or(Err("That size is too large"))?;
             }
             LOG => self.log = logging::check(text).map(|()| text.to_owned())?,
             THEME if matches!(text, "" | "light" | "dark") => text.clone_into(&mut self.folders.theme),

@@ -78,6 +78,16 @@ impl Settings {
         text
     }
 
+    /// Returns every key with its value, in the web UI's units.
+    pub(crate) fn listing(&self) -> Vec<(&'static str, String)> {
+        let mut editable = self.editable();
+        let mut text = |entry: &Entry| editable.remove(entry.key).filter(|text| !text.is_empty());
+        let entries = self.entries().into_iter();
+        entries
+            .map(|it| (it.key, text(&it).unwrap_or_else(|| plain_text(&it.value))))
+            .collect()
+    }
+
     /// Returns the keys whose values are not those of `before`.
     pub(crate) fn differences(&self, before: &Self) -> Vec<&'static str> {
         let (now, before) = (self.entries(), before.entries());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use p2p_sync_daemon_web::Ending;
+use p2p_sync_daemon_web::{Configuration, Ending};
 use p2p_sync_folder::error_chain;
 use tokio::sync::watch;
 use tokio::task::block_in_place;
@@ -33,7 +33,7 @@ impl Device {
             block_in_place(|| self.check_start(&program.cli)).map_err(|error| {
                 let why = error_chain(&*error);
                 FolderError::Refused(format!(
-                    "p2p-sync keeps running, because it could not start again: {why}"
+                    "p2p-sync keeps running, because it cannot restart: {why}"
                 ))
             })?;
         }
@@ -43,6 +43,11 @@ impl Device {
 
     fn check_start(&self, cli: &Cli) -> Result<(), Box<dyn std::error::Error>> {
         let next = Settings::resolve(cli)?;
+        if next.folders.registry != locked(&self.settings).folders.registry {
+            return Err("the configuration names another state directory, so this would become another device. If you \
+                intend that, stop p2p-sync and start it again"
+                .into());
+        }
         options(&settings::overridden(&next)?, false)?;
         Plan::all(&next, &locked(&self.registry))?;
         Ok(())
@@ -56,17 +61,13 @@ impl Device {
         *locked(&self.overridden) = settings;
     }
 
-    /// Returns each folder's name and its settings in effect, as a configuration file. Without folders, the name is empty.
-    pub(super) fn configuration(&self) -> Vec<(String, String)> {
+    pub(super) fn configuration(&self) -> Configuration {
         let own = locked(&self.overridden).clone();
         let describe = |mut settings: Settings| {
             // These were valid when they were saved.
             overrides::edit_each(&mut settings, &own.editable_of_device());
             settings.speed_limits = self.limiter.in_effect();
-            settings.folders.declared.clear();
-            let file = own.file.as_ref().map(|path| path.display().to_string());
-            let file = file.unwrap_or_else(|| "none yet; create ~/.config/p2p-sync/config.toml".to_owned());
-            format!("# Configuration file: {file}\n\n{}", settings.to_file())
+            settings.listing()
         };
         let of_folder = |folder: &Arc<Folder>| {
             let started = &folder.plan.settings;
@@ -74,9 +75,11 @@ impl Device {
             let now = latest.map_or_else(|_| started.clone(), |plan| started.reloaded(&plan.settings));
             (folder.plan.name.clone(), describe(now))
         };
-        match &self.folders()[..] {
+        let folders = match &self.folders()[..] {
             [] => vec![(String::new(), describe(own.clone()))],
             folders => block_in_place(|| folders.iter().map(of_folder).collect()),
-        }
+        };
+        let file = own.file.as_ref().map(|path| path.display().to_string());
+        Configuration { file, folders }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-use p2p_sync_daemon_web::{DeviceInfo, Ending, FolderSource, OfferInfo, Resumed, Site};
+use p2p_sync_daemon_web::{Configuration, DeviceInfo, Ending, FolderSource, OfferInfo, Resumed, Site};
 use p2p_sync_proto::v1;
 
 use super::rpc::{FolderRpcs, MODES, addition};
@@ -50,7 +50,7 @@ impl FolderSource for FolderRpcs {
         super::rpc::detached(async move { device.edit_device(changes.into_inner(), password).await }).await
     }
 
-    fn configuration(&self, request: tonic::Request<()>) -> Result<Vec<(String, String)>, tonic::Status> {
+    fn configuration(&self, request: tonic::Request<()>) -> Result<Configuration, tonic::Status> {
         // Hooks may contain secrets.
         crate::control::require_own_user(&request, "read the configuration")?;
         Ok(self.device()?.configuration())

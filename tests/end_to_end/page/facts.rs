@@ -204,8 +204,9 @@ pub(super) fn incompressible(size: usize) -> Vec<u8> {
 #[test]
 fn files_that_only_the_built_in_rules_of_a_device_ignore_count_as_left_out() -> Result<()> {
     let mut group = Group::of(2)?;
+    group[0].configure("[folder]\ndefault_ignores = false\n")?;
+    group[0].restart()?;
     let browser = Browser::open(&group[0])?;
-    browser.answer("/settings/sync", "folder.default_ignores=false")?;
     for name in ["film.crdownload", "plan.txt"] {
         group[0].write(name, "text")?;
     }

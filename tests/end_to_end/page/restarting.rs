@@ -11,6 +11,11 @@ use crate::monitoring::wait_for;
 
 const RESTART: &str = "/this-device/restart";
 
+/// Returns a row of the configuration's page.
+fn shown(key: &str, value: &str) -> String {
+    format!(r#"<strong>{value}</strong> <span class="hint">{key}<"#)
+}
+
 impl Browser {
     /// Waits for the redirect of a restarted daemon, and follows it.
     fn follow(&self) -> Result<Self> {
@@ -116,7 +121,7 @@ fn restart_applies_a_valid_configuration_and_refuses_a_broken_one() -> Result<()
     ensure!(
         browser
             .get("/this-device/configuration")?
-            .contains("merge_texts = true")
+            .contains(&shown("folder.merge_texts", "On"))
     );
 
     group[0].configure("[folder]\nmerge_texts = false\n")?;
@@ -126,7 +131,7 @@ fn restart_applies_a_valid_configuration_and_refuses_a_broken_one() -> Result<()
     ensure!(
         browser
             .get("/this-device/configuration")?
-            .contains("merge_texts = false")
+            .contains(&shown("folder.merge_texts", "Off"))
     );
     group[0].check_running()?;
     group[0].wait_answering()?;
@@ -200,6 +205,33 @@ fn a_restart_waits_for_a_missing_folder_whether_or_not_it_is_shared() -> Result<
 }
 
 #[test]
+fn a_restart_into_another_state_is_refused() -> Result<()> {
+    // Drops the first four arguments, which name the folder and its state.
+    let wrapper = ["sh", "-c", r#"shift 4; exec "$0" "$@""#]
+        .map(Into::into)
+        .to_vec();
+    let mut anna = Device::with_options(
+        "anna",
+        DeviceOptions {
+            wrapper,
+            ..DeviceOptions::default()
+        },
+    )?;
+    let configure = |anna: &Device, state: &str| {
+        let (folder, state) = (anna.folder(), anna.state().with_file_name(state));
+        anna.configure(&format!(
+            "[daemon]\nstate_dir = {state:?}\n[folder]\npath = {folder:?}\n"
+        ))
+    };
+    configure(&anna, "state")?;
+    anna.start()?;
+    configure(&anna, "other")?;
+    let refused = Browser::open(&anna)?.send(RESTART, "")?;
+    ensure!(refused.contains("another state directory"), "{refused}");
+    Ok(())
+}
+
+#[test]
 fn the_configuration_includes_what_the_web_ui_has_changed() -> Result<()> {
     let anna = Device::started("anna")?;
     let browser = Browser::open(&anna)?;
@@ -207,12 +239,16 @@ fn the_configuration_includes_what_the_web_ui_has_changed() -> Result<()> {
     browser.answer("/settings/sync", "lock.automatic=false")?;
     let page = browser.get("/this-device/configuration")?;
     for line in [
-        "\nupload = &quot;3MB/s",
-        "log = &quot;warn",
-        "\nautomatic = false",
+        shown("limit.upload", "3MB/s"),
+        shown("daemon.log", "warn"),
+        shown("lock.automatic", "Off"),
     ] {
-        ensure!(page.contains(line), "{line}: {page}");
+        ensure!(page.contains(&line), "{line}: {page}");
     }
+    ensure!(
+        !page.contains("<div><p class=\"text\">"),
+        "A key has no label: {page}"
+    );
     Ok(())
 }
 
@@ -233,7 +269,7 @@ fn the_log_level_applies_at_once_and_outlasts_a_reload_and_a_restart() -> Result
     ensure!(requests(&anna)? == 0);
     anna.configure("[versions]\nkeep = '9d'\n")?;
     anna.reload()?;
-    wait_for(&["keep = &quot;216h"], || {
+    wait_for(&[&shown("versions.keep", "9d")], || {
         browser.get("/this-device/configuration")
     })?;
     ensure!(requests(&anna)? == 0);

@@ -94,13 +94,11 @@ fn the_advanced_options_take_effect() -> Result<()> {
     let quota = "ledger.author_quota=100&ledger.author_quota.unit=bytes";
     browser.answer(
         EDIT,
-        &format!("folder.default_ignores=false&lock.files=%7Bname%7D.busy+for+xyz%0D%0A&{quota}"),
+        &format!("lock.files=%22%7Bname%7D.busy+for+xyz%22%0D%0A&{quota}"),
     )?;
-    group[0].write("film.crdownload", "part")?;
     group[0].write("plan.xyz", "plan")?;
     group[0].wait_in_sync()?;
     group[0].write("plan.xyz.busy", "")?;
-    wait_for(&["film.crdownload"], || group[0].ctl_ok(["log"]))?;
     wait_for(&["plan.xyz"], || group[1].ctl_ok(["locks"]))?;
     wait_for(&["QUOTA"], || group[0].ctl_ok(["status", "--json"]))?;
     browser.answer(EDIT, "ledger.author_quota=0&ledger.author_quota.unit=GiB")?;

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::require_own_user;
 use tonic::Status;
 
-use super::DEVICE;
+use super::{DEVICE, configuration};
 use crate::folders::Ending;
 use crate::form_errors::beside;
 use crate::frame::{self, Reply};
@@ -13,7 +13,7 @@ use crate::query::Query;
 use crate::routes::Call;
 use crate::sessions::Visitor;
 use crate::sync_settings::{Values, remembered};
-use crate::{Server, adding, help, ui};
+use crate::{Server, adding, ui};
 
 pub(crate) const RESTART: &str = "/this-device/restart";
 pub(crate) const STOP: &str = "/this-device/stop";
@@ -62,8 +62,8 @@ pub(super) async fn answer(server: &Server, call: &Call) -> Result<Reply, Refusa
             });
         }
         (CONFIGURATION, None) => {
-            let folders = device.configuration(adding::as_user(visitor, ()))?;
-            return Ok(configuration(visitor, &folders));
+            let values = device.configuration(adding::as_user(visitor, ()))?;
+            return Ok(configuration::view(visitor, &values));
         }
         (MESSAGES, None) => return Ok(messages(&device.messages(adding::as_user(visitor, ()))?)),
         _ => return Err(Refusal::not_found()),
@@ -131,34 +131,13 @@ fn last_page(server: &Server, ending: Ending) -> Reply {
         ),
     };
     let content = html! {
-        p role="status" data-instance=(server.instance) data-next=(next) { (text) " This page continues when it is back." }
+        p role="status" data-instance=(server.instance) data-next=(next) data-stopped=[(ending == Ending::Stop).then_some("p2p-sync has stopped")] { (text) " This page continues when it is back." }
         @if ending == Ending::Restart {
             p.faint { "If it is not back after a minute, choose p2p-sync in the application menu, or start its service." }
         }
         noscript { p { a href=(DEVICE) { "Continue" } } }
     };
     Reply::Raw(frame::plain(title, &content))
-}
-
-fn configuration(visitor: &Visitor, folders: &[(String, String)]) -> Reply {
-    const TITLE: &str = "Configuration";
-    let reference = help::link(visitor, "configuration-reference.md");
-    let view = html! {
-        (ui::heading(TITLE, "The values in effect, including those that you set on these pages.", &html! {
-            a.button.quiet href=(reference) { "What each key means" }
-        }))
-        section {
-            p.faint {
-                "Settings that run programs, skip an approval or widen access can be changed only in the configuration file. "
-                "After editing it, " a href=(RESTART) { "restart p2p-sync" } "."
-            }
-            @for (name, text) in folders {
-                @if folders.len() == 1 { pre { (text) } }
-                @else { details.group { summary { (visitor.device.labels.get(name).unwrap_or(name)) } pre { (text) } } }
-            }
-        }
-    };
-    Reply::view(TITLE, DEVICE, view)
 }
 
 fn messages(messages: &[String]) -> Reply {

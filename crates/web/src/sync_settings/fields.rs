@@ -58,11 +58,7 @@ pub(super) const GROUPS: [(&str, &str, &[Field]); 7] = [
     ),
     ("Disk", "Permissions, free space and scans", DISK),
     ("Connections", "Addresses, join requests and relays", CONNECTIONS),
-    (
-        "Advanced",
-        "Temporary files, lock files and the log's size",
-        ADVANCED,
-    ),
+    ("Advanced", "Lock files and the log's size", ADVANCED),
 ];
 
 const GENERAL: &[Field] = &[
@@ -217,12 +213,6 @@ const CONNECTIONS: &[Field] = &[
 ];
 
 const ADVANCED: &[Field] = &[
-    Field {
-        key: "folder.default_ignores",
-        label: "Ignore temporary files",
-        hint: "Those of common editors, browsers, office programs and git. To sync them, untick this on every device.",
-        input: Input::Switch,
-    },
     Field {
         key: "lock.files",
         label: "Lock files of other programs",
