@@ -131,6 +131,13 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
         .clone()
         .map(|(values, _)| service::section(&values, entered));
     let info = server.folders.info();
+    let own = match status {
+        Ok(status) => about(&status, &info, entered),
+        Err(error) => html! {
+            dl.facts { dt { "ID" } dd { code { (info.id) } } }
+            p.faint { "Its name cannot be changed now. " (error.message()) }
+        },
+    };
     let defaults = html! {
         p.faint { "Old versions, locks, notifications and the other options that a new folder starts with." }
         div.acts { a.button.quiet href=(sync_settings::DEFAULTS) { "Edit defaults\u{2026}" } }
@@ -139,7 +146,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
     let fields = html! {
         div.columns.even {
             div {
-                (section("This device", "members.md", status.map(|status| about(&status, &info, entered))))
+                (section("This device", "members.md", Ok(own)))
                 (section("Service", "web-ui.md#restarting-and-stopping", program))
                 (section("Network", "network.md", network))
             }

@@ -147,7 +147,8 @@ pub(super) fn of_device(list: &List, folders: &[&Now]) -> Markup {
                 @if let Some(addresses) = listen_addresses(status) { dt { "Listening on" } dd { (addresses) } }
                 @if let Some(start) = list.device.started_at.map(Into::into).or(status.started_at) { dt { "Started" } dd { (time::recent(start)) } }
                 dt { "Version" } dd { "p2p-sync " (status.version) }
-                @if let Some(device) = &status.device { dt { "ID" } dd { (short(&device.id)) } }
+                @let own = status.device.as_ref().filter(|it| !it.id.is_empty());
+                dt { "ID" } dd { (short(own.map_or(&list.device.id, |it| &it.id))) }
             }
         }
     }

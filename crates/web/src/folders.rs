@@ -131,6 +131,8 @@ pub struct DeviceInfo {
     pub nicknames: BTreeMap<String, String>,
     /// `light`, `dark`, or empty to follow the browser.
     pub theme: String,
+    /// For the pages of a folder that cannot start, whose status lacks it.
+    pub id: String,
     pub started_at: Option<SystemTime>,
 }
 

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use libp2p::{Multiaddr, PeerId};
-use p2p_sync_core::ids::GroupId;
+use p2p_sync_core::ids::{DeviceId, GroupId};
+use p2p_sync_core::signature::key_pair;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -29,6 +30,8 @@ pub(super) struct Hosts {
     /// The device's own host.
     main: Mutex<HostConfig>,
     secret: Secret,
+    /// The public key of `secret`.
+    pub(super) id: DeviceId,
     /// The configured listen addresses.
     pub(super) addresses: watch::Sender<Vec<Multiaddr>>,
     hosts: Mutex<BTreeMap<Secret, Entry>>,
@@ -99,6 +102,7 @@ impl Hosts {
         };
         Ok(Self {
             secret: main.secret,
+            id: DeviceId::new(key_pair(&main.secret).verifying_key().to_bytes()),
             addresses: watch::Sender::new(main.listen.clone()),
             main: Mutex::new(main),
             hosts: Mutex::default(),

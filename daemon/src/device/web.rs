@@ -228,6 +228,7 @@ impl FolderSource for FolderRpcs {
                 .map(|it| (it.plan.name.clone(), it.plan.label().to_owned()))
                 .collect(),
             theme: locked(&device.overridden).folders.theme.clone(),
+            id: device.hosts.id.to_hex(),
             started_at: Some(device.started_at),
         })
     }

@@ -187,11 +187,15 @@ fn a_restart_waits_for_a_missing_folder_whether_or_not_it_is_shared() -> Result<
         anna.write("plan.txt", "plan")?;
         wait_for(&["plan.txt"], || anna.ctl_ok(["log"]))?;
         let (browser, away) = (Browser::open(anna)?, anna.folder().with_file_name("away"));
+        let id = anna.ctl_ok(["device", "id"])?[..8].to_owned();
         fs::rename(anna.folder(), &away)?;
         browser.send(RESTART, "")?;
         let browser = browser.follow()?;
         wait_for(&["is missing or was replaced"], || browser.get("/"))?;
         ensure!(!anna.folder().exists());
+        for path in ["/", "/this-device"] {
+            ensure!(browser.get(path)?.contains(&format!(">{id}")), "{path}");
+        }
         fs::rename(&away, anna.folder())?;
         wait_for(&[", 1 item"], || Ok(anna.ctl(["status"])?.stdout))?;
         anna.wait_in_sync()?;
