@@ -42,7 +42,7 @@ impl Browser {
     }
 }
 
-/// Whoever had the old port while the daemon was down may have left a script in that origin.
+/// Another local user could bind the old port while the daemon is stopped, and inject a script into that origin.
 #[test]
 fn a_session_continues_after_a_restart_but_never_on_its_old_port() -> Result<()> {
     let mut anna = Device::started("anna")?;
