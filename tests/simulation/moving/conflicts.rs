@@ -92,3 +92,30 @@ fn a_save_that_lost_to_a_lock_does_not_replace_the_moved_file() {
         "b/s/y=2 b/x=4 b/x~=3",
     );
 }
+
+/// Device 1 carries the `3` of device 0, while device 0 carries its next save.
+const CARRIED_APART: &str = "0 hold a/x & 1 mv a b; 1 hold a/x & 0 write a/x 3; 1 offline & 0 write a/x 4; \
+    1 release a/x & 0 release a/x; rest";
+
+#[test]
+fn successive_saves_that_two_devices_carry_are_no_conflict() {
+    converges(&format!("{CARRIED_APART}; 1 online"), "b/s/y=2 b/x=4");
+    converges(
+        &format!("{CARRIED_APART}; 0 write b/x 5; 1 online"),
+        "b/s/y=2 b/x=5",
+    );
+    converges(
+        &format!("{CARRIED_APART}; 0 offline; 1 online; rest; 0 online"),
+        "b/s/y=2 b/x=4",
+    );
+}
+
+#[test]
+fn an_outdated_carried_save_does_not_undo_a_deletion() {
+    converges(&format!("{CARRIED_APART}; 0 rm b/x; 1 online"), "b/s/y=2");
+}
+
+#[test]
+fn an_edit_of_an_outdated_carried_save_is_a_conflict() {
+    leaves_both(&format!("{CARRIED_APART}; 1 write b/x 5; 1 online"), [4, 5]);
+}

@@ -9,6 +9,7 @@ use p2p_sync_core::engine::{
     FoundBy, Input, InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, LocalChange,
     LookNo, OwnLogName, OwnLogSize, ScanNo,
 };
+use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::Sighting;
 use p2p_sync_core::rel_path::RelPath;
@@ -107,6 +108,31 @@ fn push(found: &Found, report: Report) {
     found.lock().unwrap_or_else(PoisonError::into_inner).push(report);
 }
 
+/// The files that a program has locked, as SQLite does. The installer cannot see such a lock on a simulated disk.
+#[derive(Debug, Clone, Default)]
+struct InUse(Arc<Mutex<BTreeSet<RelPath>>>);
+
+impl InUse {
+    fn paths(&self) -> MutexGuard<'_, BTreeSet<RelPath>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the result of a job that would replace, move or remove such a file.
+    fn refusal(&self, job: &InstallJob) -> Option<InstallResult> {
+        let is_taken = |path: &RelPath| match &job.action {
+            InstallAction::Move { from, .. } if path == from || path.is_below(from) => true,
+            InstallAction::SetMeta { .. } => false,
+            _ => *path == job.path,
+        };
+        self.paths().iter().any(is_taken).then(|| InstallResult {
+            path: job.path.clone(),
+            outcome: InstallOutcome::Failed(IN_USE.to_owned()),
+            made: Vec::new(),
+            date_ns: 0,
+        })
+    }
+}
+
 /// What the store says to stand in the folder.
 #[derive(Debug, Default)]
 struct Believes {
@@ -120,6 +146,7 @@ pub struct Services {
     mount: Arc<Mount>,
     believes: Arc<Believes>,
     found: Found,
+    in_use: InUse,
     /// The thread that changes the folder.
     pub installer: Thread<InstallTask, InstallDone>,
     /// The thread that looks at it.
@@ -216,7 +243,7 @@ impl Services {
         }
         mount.die_after(u64::MAX);
         let clock = folder()?;
-        let its = found.clone();
+        let (its, in_use) = (found.clone(), InUse::default());
         let has_kept_back = tables.settings.contains_key("kept_back") || !rules.patterns().is_empty();
         let mut scanner = Some(if has_kept_back {
             sighting(scanner, &found)
@@ -228,7 +255,8 @@ impl Services {
                 mount,
                 believes,
                 found,
-                installer: Thread::new(move |task| install(&installer, &clock, task)),
+                in_use: in_use.clone(),
+                installer: Thread::new(move |task| install(&installer, &clock, &in_use, task)),
                 scanner: Thread::new(move |task| {
                     if matches!(task, ScanTask::Rules(_)) {
                         scanner = scanner.take().map(|scanner| sighting(scanner, &its));
@@ -265,6 +293,13 @@ impl Services {
         std::mem::take(&mut self.found.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Sets whether a program has locked a file, until the end of this run.
+    pub(crate) fn set_in_use(&self, path: &RelPath, is_in_use: bool) {
+        let mut paths = self.in_use.paths();
+        paths.retain(|other| other != path);
+        paths.extend(is_in_use.then(|| path.clone()));
+    }
+
     /// The daemon dies after its installer has called the disk so many more times.
     pub fn die_installing(&mut self, calls: u64) {
         self.mount.die_after(calls.max(1));
@@ -288,9 +323,12 @@ fn sighting(scanner: Scanner, found: &Found) -> Scanner {
     scanner.with_sightings(move |sightings| push(&found, Report::Sightings(sightings)))
 }
 
-fn install(installer: &Installer, clock: &Root, task: InstallTask) -> InstallDone {
+fn install(installer: &Installer, clock: &Root, in_use: &InUse, task: InstallTask) -> InstallDone {
     match task {
-        InstallTask::Install(jobs, context) => {
+        InstallTask::Install(mut jobs, context) => {
+            let refusals: Vec<_> = jobs.iter().map(|job| in_use.refusal(job)).collect();
+            let mut each = refusals.iter();
+            jobs.retain(|_| each.next().is_some_and(Option::is_none));
             let batch = installer.install_with(&jobs, &context);
             let failed = |outcome: &InstallOutcome| {
                 matches!(
@@ -305,9 +343,14 @@ fn install(installer: &Installer, clock: &Root, task: InstallTask) -> InstallDon
                 InstallAction::Move { from, .. } => vec![from.clone(), job.path.clone()],
                 _ => vec![job.path.clone()],
             });
+            let touched = touched.collect();
+            let mut done = batch.results.into_iter();
+            let results = refusals
+                .into_iter()
+                .filter_map(|refusal| refusal.or_else(|| done.next()));
             InstallDone::Installed {
-                touched: touched.collect(),
-                results: batch.results,
+                touched,
+                results: results.collect(),
                 token: batch.token,
             }
         }

@@ -14,8 +14,9 @@ impl World {
     /// Plays steps that are separated by `;`. A step is `rest`, `wait MS`, or a device's number and one of: `write PATH
     /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
     /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`,
-    /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report). The group gets a
-    /// few seconds after each step, unless `&` joins the next one to it.
+    /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
+    /// `release PATH` (a program's lock, which keeps installs away). The group gets a few seconds after each step,
+    /// unless `&` joins the next one to it.
     ///
     /// # Errors
     /// A step is malformed, or an observer found a fault.
@@ -70,6 +71,13 @@ impl World {
             }
             ["mv-quiet", from, to] => drop(self.play_step(device, &["mv", from, to])?),
             ["lose", path] => self.devices[device].loses.push(resource(path)?.path().clone()),
+            [verb @ ("hold" | "release"), path] => {
+                let services = self.devices[device]
+                    .services
+                    .as_ref()
+                    .ok_or("The daemon is stopped")?;
+                services.set_in_use(resource(path)?.path(), verb == "hold");
+            }
             ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
             [verb @ ("lock" | "unlock" | "open" | "close"), text] => {
                 let resource = resource(text)?;

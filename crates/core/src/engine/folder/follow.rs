@@ -8,6 +8,7 @@
 
 mod carry;
 pub(super) mod deletions;
+mod outdated;
 pub(super) mod route;
 
 use std::collections::{BTreeMap, BTreeSet};

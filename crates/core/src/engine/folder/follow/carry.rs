@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::outdated::Outdated;
 use super::route::Route;
 use super::{FollowDeps, Followers};
 use crate::engine::context::{Context, Store};
@@ -32,6 +33,8 @@ pub(in crate::engine) struct Carry {
     /// Whether it also stays at its old path: a git object in a directory that holds a repository again. Which of the two
     /// repositories needs it depends on where each ref ends up.
     is_shared: bool,
+    /// Whether it is only discarded, because another device has carried a later save to the same path.
+    is_outdated: bool,
 }
 
 impl Followers {
@@ -52,6 +55,17 @@ impl Followers {
             .open_fences(path, store)
             .iter()
             .any(|(_, holder)| *holder == replica.me);
+        if let Some(Outdated { version, by }) = router.outdated(path, &state, store) {
+            let is_mine = is_holder || replica.is_own(version.dot.device) || replica.is_own(by);
+            return is_mine.then(|| Carry {
+                version: version.clone(),
+                route: Route::new(path.clone(), Vec::new(), (version.dot, version.hlc)),
+                has_lost: true,
+                is_fallback: false,
+                is_shared: false,
+                is_outdated: true,
+            });
+        }
         let is_author = state.standing().any(|version| replica.is_own(version.dot.device));
         state.copies().into_iter().chain(winner).find_map(|version| {
             let mut route = router.route(path, version, replica, store)?;
@@ -68,8 +82,9 @@ impl Followers {
             let is_beaten = Some(version) != winner
                 && (winner.is_none() || rival.is_some() || !deps.dir_moves.covers(path));
             // A save under a lock beats the mover's, even if that was published later because the lock held the move back.
-            let is_outdated = was_seen && route.base.is_empty() && version.standing.token == Token::default();
-            let has_lost = is_beaten || version.import || is_outdated;
+            let is_overruled =
+                was_seen && route.base.is_empty() && version.standing.token == Token::default();
+            let has_lost = is_beaten || version.import || is_overruled;
             if has_lost {
                 route.spare_current_file(rival.as_ref(), store);
             }
@@ -81,6 +96,7 @@ impl Followers {
                 has_lost,
                 is_fallback,
                 is_shared,
+                is_outdated: false,
             })
         })
     }
@@ -150,8 +166,12 @@ impl Followers {
                 is_held.then(|| "its change awaits confirmation; see syncctl status".to_owned())
             })
         {
-            self.blocked
-                .insert(path.clone(), format!("not moved to {to} yet: {why}"));
+            let why = if carry.is_outdated {
+                format!("an earlier save is not removed yet: {why}")
+            } else {
+                format!("not moved to {to} yet: {why}")
+            };
+            self.blocked.insert(path.clone(), why);
             return None;
         }
         self.ready.insert(path.clone(), since.unwrap_or(cx.now.boot));
@@ -246,7 +266,7 @@ impl Carry {
     /// Makes a draft name the version's author if it may become a conflict copy.
     /// Returns `false` if the draft names another device.
     fn credit_author(&self, replica: &Replica, draft: &mut Draft, store: Store<'_>) -> bool {
-        let may_conflict = self.has_lost || store.is_live(&self.route.to);
+        let may_conflict = !self.is_outdated && (self.has_lost || store.is_live(&self.route.to));
         let name = may_conflict.then(|| replica.author_name(self.version.dot, store));
         name.flatten()
             .is_none_or(|name| *draft.author.get_or_insert_with(|| name.clone()) == name)
@@ -274,6 +294,10 @@ impl Carry {
         let (is_dir, is_taken) = (entry.node.is_dir(), store.is_live(&to));
         let carried = state.heads_with(Some(&entry.node));
         draft.written.extend([path.clone(), to.clone()]);
+        if self.is_outdated {
+            let drop = vec![self.version.dot];
+            return draft.add(Item::Discard { path, drop });
+        }
         if to == path {
             base.extend(carried);
             base.sort();

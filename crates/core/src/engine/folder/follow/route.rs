@@ -25,7 +25,7 @@ const MAX_EVENTS_APART: u64 = 16;
 type Versions = BTreeMap<Dot, Version>;
 
 /// The versions of a path.
-struct History {
+pub(super) struct History {
     versions: Versions,
     /// The files of a new directory that took the place of a moved one before the move was published. Each is based on the
     /// file that was moved away, but is no edit of it: it ends that file at this path, and begins another.
@@ -50,7 +50,7 @@ impl History {
     }
 
     /// Returns a version and the earlier versions of its file.
-    fn lineage(&self, version: &Version) -> BTreeSet<Dot> {
+    pub(super) fn lineage(&self, version: &Version) -> BTreeSet<Dot> {
         let mut lineage = BTreeSet::from([version.dot]);
         if !self.successors.contains(&version.dot) {
             lineage.extend(self.replaced_by(version));
@@ -58,9 +58,24 @@ impl History {
         lineage
     }
 
+    pub(super) fn among<'d>(
+        &self,
+        dots: impl IntoIterator<Item = &'d Dot>,
+    ) -> impl Iterator<Item = &Version> {
+        dots.into_iter().filter_map(|dot| self.versions.get(dot))
+    }
+
+    pub(super) fn with_node<'d>(
+        &self,
+        dots: impl IntoIterator<Item = &'d Dot>,
+        node: &Node,
+    ) -> impl Iterator<Item = &Version> {
+        self.among(dots)
+            .filter(move |version| version.node() == Some(node))
+    }
+
     fn has_node<'d>(&self, dots: impl IntoIterator<Item = &'d Dot>, node: &Node) -> bool {
-        dots.into_iter()
-            .any(|dot| self.versions.get(dot).and_then(Version::node) == Some(node))
+        self.with_node(dots, node).next().is_some()
     }
 
     /// Returns the newest deletion or successor that satisfies `is_meant`. If concurrent moves disagree, each device follows
@@ -145,7 +160,7 @@ pub(in crate::engine) struct Route {
 }
 
 impl Route {
-    const fn new(to: RelPath, base: Vec<Dot>, moved: At) -> Self {
+    pub(super) const fn new(to: RelPath, base: Vec<Dot>, moved: At) -> Self {
         Self {
             to,
             base,
@@ -196,7 +211,7 @@ impl Followers {
 }
 
 impl Router<'_> {
-    fn history(&self, path: &RelPath, store: Store<'_>) -> History {
+    pub(super) fn history(&self, path: &RelPath, store: Store<'_>) -> History {
         let versions = store.versions_of(path);
         let is_successor = |version: &&Version| {
             version.node().is_some_and(|node| !node.is_dir())
@@ -462,7 +477,8 @@ impl Router<'_> {
         self.dir_moves.covers(dir) && store.live_within(dir).into_iter().any(has_one)
     }
 
-    /// Returns whether a version of a moved file is still at its old path. It may replace one of the versions that came first.
+    /// Returns whether a version of a moved file is still at its old path, or an outdated one at its new path. Either may end
+    /// a conflict there.
     pub(in crate::engine::folder) fn awaits_carry(
         &self,
         path: &RelPath,
@@ -474,11 +490,12 @@ impl Router<'_> {
             Item::Put(put) => put.moved_from.filter(|from| from != path),
             _ => None,
         };
-        state.standing().filter_map(source).any(|from| {
-            let old = store.path_state(&from).unwrap_or_default();
-            let files = old.standing().filter(|version| version.entry.is_some());
-            let mut routes = files.filter_map(|version| self.route(&from, version, replica, store));
-            routes.any(|route| route.to == *path)
-        })
+        self.outdated(path, state, store).is_some()
+            || state.standing().filter_map(source).any(|from| {
+                let old = store.path_state(&from).unwrap_or_default();
+                let files = old.standing().filter(|version| version.entry.is_some());
+                let mut routes = files.filter_map(|version| self.route(&from, version, replica, store));
+                routes.any(|route| route.to == *path)
+            })
     }
 }
