@@ -195,6 +195,10 @@ fn fold(text: &str) -> String {
             '\u{131}' => folded.push('i'),
             '\u{142}' => folded.push('l'),
             '\u{f8}' => folded.push('o'),
+            // Phones and office programs substitute these as the user types.
+            '\u{2018}' | '\u{2019}' => folded.push('\''),
+            '\u{201c}'..='\u{201e}' => folded.push('"'),
+            '\u{2013}' | '\u{2014}' => folded.push('-'),
             c => folded.push(c),
         }
     }
@@ -238,6 +242,7 @@ mod tests {
             fold("\u{141}\u{f3}d\u{17a} Stra\u{df}e \u{152}uf"),
             "lodz strasse oeuf"
         );
+        assert_eq!(fold("Anna\u{2019}s \u{201e}A\u{2013}Z\u{201c}"), "anna's \"a-z\"");
         assert_eq!(filter.ascii_part(), "ubersicht");
         for (path, matches) in [
             ("a/2024 \u{fc}bersicht.txt", true),
