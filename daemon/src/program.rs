@@ -47,6 +47,7 @@ impl Service {
             log: log.clone(),
             ending: sender,
             is_restarted: restart::is_restarted(),
+            waits_for_folder: std::env::var_os("P2P_SYNC_WAIT_FOR_FOLDER").is_some_and(|value| value == "1"),
         };
         let device = Device::launch(settings.clone(), cli.rebind, Some(program))?;
         let reloader = Reloader::of_device(cli.clone(), settings, log, Arc::clone(&device));

@@ -1,6 +1,7 @@
 //! The web UI (`syncctl open`).
 
 mod admin;
+mod all_settings;
 mod device;
 mod facts;
 mod files;

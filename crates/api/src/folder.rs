@@ -75,7 +75,7 @@ pub trait FolderApi:
 }
 
 /// What is synced on this device, without conflict copies.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LocalSize {
     pub files: u64,
     pub directories: u64,

@@ -240,6 +240,11 @@ impl Row<'_> {
                     }
                     dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::of_folder(&self.visitor, list, self.folder, now)) }
                 }
+            } @else if let Some(known) = list.device.last_known.get(&self.folder.name) {
+                details {
+                    summary id={ "facts-" (self.folder.name) } { "Last synced: " (facts::amount(known.size.files, known.size.bytes)) }
+                    dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::last_known(&self.visitor, list, self.folder)) }
+                }
             } @else { p { (escape(&self.folder.path)) } }
             @if let Some(offer) = awaited { (offers::waiting(offer)) }
             @if is_paused { div.acts { (buttons) } }

@@ -15,6 +15,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::Status;
 
+pub(super) use self::configuration::search_box;
 pub(super) use self::service::{RESTART, STOP};
 use super::folders::{DeviceInfo, List};
 use super::form_errors::{self, beside, both, invalid};
@@ -42,7 +43,7 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
         (sync_settings::DEFAULTS, form) => {
             return Ok(sync_settings::defaults(server.folders.service()?, visitor, form.as_ref()).await?);
         }
-        _ => return service::answer(server, call).await,
+        _ => return service::answer(server, list, call).await,
     };
     let (entered, notice) = refused.unzip();
     let page = html! { (notice.unwrap_or_default()) (view(server, &sites, visitor, entered.as_ref()).await) };
@@ -159,7 +160,10 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
         div.sticky { (ui::submit("Save", DEVICE)) }
     };
     html! {
-        (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {}))
+        (ui::heading("Device settings", "These apply to all folders, without a restart.", &html! {
+            a.button.quiet href=(configuration::CONFIGURATION) { "All settings" }
+        }))
+        (search_box(visitor))
         @if let Err(refusal) = require_own_user(&adding::as_user(visitor, ()), "change anything here but the limits") {
             (ui::notice(&ui::warning(refusal.message())))
         }

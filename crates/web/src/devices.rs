@@ -326,6 +326,7 @@ impl Standing {
         html! {
             dl.facts {
                 dt { "Connection" } dd { (self.connection()) }
+                @if self.is_connected() { dt { "Transport" } dd { "TCP, encrypted end to end" } }
                 @if let Some(holdings) = self.holdings() { dt { "Synced files" } dd { (holdings) } }
                 @if let Some((files, bytes)) = self.omitted { dt { "Ignored or excluded" } dd { (facts::amount(files, bytes)) } }
                 @if !self.is_connected() || self.details.folder_paused || self.state == PARTLY_CONNECTED { dt { "Changes to send" } dd { (self.unconfirmed()) } }

@@ -31,11 +31,13 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         .any(|it| it.check == "watches" && it.severity() == v1::Severity::Ok);
     html! {
         @if let Some(facts) = &now.facts {
-            dt { "All files" } dd { (amount(facts.files, facts.bytes)) }
+            @let has_all = (facts.local.files, facts.local.bytes) == (facts.files, facts.bytes);
+            @if !has_all { dt { "All files" } dd { (amount(facts.files, facts.bytes)) } }
             dt { "Synced here" }
             dd {
                 (amount(facts.local.files, facts.local.bytes))
                 @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "item is", "items are")) " missing" }
+                @else if has_all && facts.files > 0 && now.is_settled() && folder.files_needed == 0 { " (100%)" }
             }
             @let is_counted = facts.local.files < facts.files && now.is_settled() && folder.files_needed == 0;
             @if is_counted || left_out(now).is_some() {
@@ -62,7 +64,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             dt { "Conflicts" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
         }
         @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (ui::message(&escape(now.progress.local_only.as_bytes()))) } }
-        dt { "To download" } dd { (size(now.bytes_to_download())) }
+        @if let bytes @ 1.. = now.bytes_to_download() { dt { "To download" } dd { (size(bytes)) } }
         @if let Some(unsent) = unsent(now) { dt { "Not sent yet" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }
         @if let Some((_, mode, _)) = mode.filter(|_| !is_removed) { dt { "Direction" } dd { (mode) @if now.status.role() == v1::Role::Viewer { "; a viewer sends no changes" } } }
@@ -76,6 +78,27 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         }
         @if let Some(at) = now.overview.last_scan {
             dt { "Last scan" } dd { (time::recent(at)) @if is_watched { ", watching for changes" } }
+        }
+    }
+}
+
+/// Like [`of_folder`], for a folder that has not started.
+pub(super) fn last_known(visitor: &Visitor, list: &List, listed: &v1::Folder) -> Markup {
+    let mode = MODES.iter().find(|(mode, ..)| *mode == listed.mode());
+    let known = list.device.last_known.get(&listed.name);
+    html! {
+        @if let Some(known) = known {
+            dt { "Last synced here" } dd { (amount(known.size.files, known.size.bytes)) }
+            dt { "Directories" } dd { (number(known.size.directories)) }
+        }
+        @if let Some((_, mode, _)) = mode { dt { "Direction" } dd { (mode) } }
+        @if let Some(kept) = list.device.retention.get(&listed.name) {
+            dt { "Old versions" } dd { "Kept for up to " (storage::period(kept.as_secs())) }
+        }
+        @if let Some(known) = known {
+            @if let Some(role) = known.role { dt { "Your role" } dd { (role) } }
+            @let names = known.members.iter().map(|(device, role)| format!("{} ({role})", visitor.name_of(device)));
+            dt { "Shared with" } dd { (abridged(names).unwrap_or_else(|| "No other devices".to_owned())) }
         }
     }
 }

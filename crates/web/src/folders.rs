@@ -5,6 +5,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_core::access::Role;
+use p2p_sync_daemon_api::folder::LocalSize;
 use p2p_sync_daemon_api::status::with_reason;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::device_pause_service_server::DevicePauseService;
@@ -134,6 +136,17 @@ pub struct DeviceInfo {
     /// For the pages of a folder that cannot start, whose status lacks it.
     pub id: String,
     pub started_at: Option<SystemTime>,
+    /// By the name of a folder whose directory was missing when it was to start.
+    pub last_known: BTreeMap<String, LastKnown>,
+}
+
+/// What a folder had when it last ran.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastKnown {
+    pub size: LocalSize,
+    pub role: Option<Role>,
+    /// All but this device.
+    pub members: Vec<(v1::Device, Role)>,
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -23,7 +23,7 @@ use super::ui::{self, icon};
 use super::{Server, help, new_device, questions};
 
 /// The navigation of a folder: each view's path, name and icon.
-const VIEWS: &[(&str, &str, &str)] = &[
+pub(super) const VIEWS: &[(&str, &str, &str)] = &[
     ("/", "Overview", "dashboard"),
     ("/files", "Files", "folder"),
     (QUESTIONS, "Pending", "inbox"),

@@ -5,6 +5,7 @@ mod search;
 use maud::{PreEscaped, html};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
 
+pub(super) use self::search::has_all_words;
 use super::frame::Reply;
 use super::query::Query;
 use super::sessions::Visitor;

@@ -71,6 +71,7 @@ mod server;
 mod sessions;
 mod settings;
 mod site;
+mod stopped;
 mod storage;
 mod sync_settings;
 mod temporary;
@@ -100,7 +101,7 @@ pub use self::config::Web;
 pub use self::config::{Network, Origin};
 use self::folders::Folders;
 #[doc(hidden)] // Internal.
-pub use self::folders::{Configuration, DeviceInfo, Ending, FolderSource, OfferInfo, Resumed};
+pub use self::folders::{Configuration, DeviceInfo, Ending, FolderSource, LastKnown, OfferInfo, Resumed};
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;

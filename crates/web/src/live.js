@@ -206,12 +206,12 @@ const warn = (text) => {
   show(location.hash.slice(1) || (sessionStorage.getItem(KEY) ?? ""));
 })();
 
-// Asks before saving one section discards what was entered in another.
+// Asks before settings that were entered are discarded, by saving another section or by leaving the page.
 (() => {
   /** @type {Set<HTMLFormElement>} */
   const edited = new Set();
   document.addEventListener("input", ({ target }) => {
-    const form = target instanceof Element && target.closest(".columns.even form, .tab form");
+    const form = target instanceof Element && target.closest(".columns.even form, .tab form, form:has(.sticky)");
     if (form instanceof HTMLFormElement) {
       edited.add(form);
     }
@@ -220,6 +220,13 @@ const warn = (text) => {
     const other = [...edited].find((form) => form !== event.target);
     const title = other?.closest("section")?.querySelector("h2")?.textContent;
     if (title && !confirm(`Your changes under "${title}" are not saved. Discard them and continue?`)) {
+      event.preventDefault();
+    } else if (title || !other) {
+      edited.clear();
+    }
+  });
+  window.addEventListener("beforeunload", (event) => {
+    if ([...edited].some((form) => form.querySelector(".sticky"))) {
       event.preventDefault();
     }
   });

@@ -14,7 +14,7 @@ use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
 use super::site::Report;
 use super::ui::{self, Mood, icon};
-use super::{adding, attention, controls, facts, merges, offers};
+use super::{adding, attention, controls, facts, merges, offers, stopped};
 
 /// Rows of one kind that are shown; the rest is counted.
 const MAX_ROWS: usize = 20;
@@ -49,10 +49,8 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
-            @if !folder.failure.contains(RESTORED) {
-                @if folder.failure.contains("syncctl folder move") { a.button href=(visitor.at(MOVE)) { "Locate folder" } }
-                (controls::buttons(visitor, folder.state(), None))
-            }
+            @if stopped::is_missing(&folder.failure) { a.button href=(visitor.at(MOVE)) { "Locate folder" } }
+            @if !folder.failure.contains(RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
         }))
         (attention::section(&rows, is_urgent))
         (attention::reverted(visitor, None, now))
@@ -87,6 +85,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                     dl.facts {
                         dt { "Path" } dd { (escape(&folder.path)) }
                         @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
+                        @else { (facts::last_known(visitor, list, listed)) }
                         @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
                     }
                 }

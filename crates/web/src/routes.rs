@@ -284,7 +284,12 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     };
     let reply = match reply.or_else(|| help::page(&call.path, &call.query)) {
         Some(reply) => reply,
-        None => views::answer(site, folder, list, call).await?,
+        None => {
+            let (path, viewed) = (call.path.clone(), site.clone().filter(|_| !is_posted));
+            let stand_in = || super::stopped::view(&*viewed?, folder, &visitor, &path);
+            let answer = views::answer(site, folder, list, call).await;
+            answer.or_else(|refusal| stand_in().ok_or(refusal))?
+        }
     };
     let frame = Frame {
         server,

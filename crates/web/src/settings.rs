@@ -87,6 +87,7 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         (ui::heading("Settings", "These apply to this folder.", &html! {
             a.button.quiet href=(DEVICE) { "Network, bandwidth and remote access" }
         }))
+        (super::device::search_box(visitor))
         // The script shows one tab at a time.
         nav.file-tabs data-tabs aria-label="Sections" {
             @for (id, title, _) in &tabs { a href={ "#" (id) } { (title) } }

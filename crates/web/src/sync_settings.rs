@@ -26,9 +26,25 @@ pub(super) const DEFAULTS: &str = "/this-device/defaults";
 
 pub(super) type Values = BTreeMap<String, String>;
 
-/// Returns the label of a key that the form can edit.
-pub(super) fn label_of(key: &str) -> Option<&'static str> {
-    fields::all().find(|it| it.key == key).map(|it| it.label)
+/// A setting in the words of the form.
+pub(super) struct Described {
+    pub(super) label: &'static str,
+    pub(super) hint: &'static str,
+    pub(super) value: String,
+}
+
+/// Returns `None` if the form cannot edit the key.
+pub(super) fn describe(key: &str, value: &str) -> Option<Described> {
+    let Field {
+        label, hint, input, ..
+    } = fields::all().find(|it| it.key == key)?;
+    let worded = match input {
+        Input::Choice(options) => options.iter().find(|it| it.0 == value).map(|it| it.1.to_owned()),
+        Input::Quantity(quantity) => quantity.words(value),
+        Input::Text | Input::Lines | Input::Switch => None,
+    };
+    let value = worded.unwrap_or_else(|| value.to_owned());
+    Some(Described { label, hint, value })
 }
 
 /// Returns the field that holds the value which the form first showed.

@@ -331,7 +331,8 @@ impl Device {
         }
         if !is_at(plan.path()) {
             return refused(format!(
-                "The folder {name} is neither at {from} nor at {place}; is its disk mounted?"
+                "The folder {name} is neither at {from} nor at {place}. Choose the directory that it was moved to, or mount \
+                 its disk"
             ));
         }
         if has_entries(&to) {

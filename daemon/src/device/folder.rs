@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_daemon_web::LastKnown;
 use p2p_sync_platform::process::open_file_below;
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -60,6 +61,8 @@ pub(crate) struct Folder {
     pub(super) place: Mutex<Option<FolderEndpoint>>,
     /// The settings of the last reload.
     pub(super) reloaded: Mutex<Option<Changeable>>,
+    /// Set while its directory is missing.
+    pub(super) last_known: Mutex<Option<LastKnown>>,
     /// Why the supervisor ended.
     pub(super) error: Mutex<Option<DaemonError>>,
     /// The socket named after the folder.
@@ -122,6 +125,7 @@ impl Folder {
             ejecting: watch::Sender::new(false),
             notifications: broadcast::channel(crate::sync::api::NOTIFICATION_QUEUE).0,
             reloaded: Mutex::default(),
+            last_known: Mutex::default(),
             error: Mutex::default(),
             server: Mutex::default(),
         }

@@ -21,6 +21,8 @@ pub(crate) struct Program {
     pub(crate) ending: watch::Sender<Option<Ending>>,
     /// After a restart from the web UI, the daemon keeps running even if its only folder cannot start, so that the user can fix that.
     pub(crate) is_restarted: bool,
+    /// Whether it also keeps running if its only folder is missing at the first start.
+    pub(crate) waits_for_folder: bool,
 }
 
 impl Device {

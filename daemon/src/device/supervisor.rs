@@ -200,7 +200,7 @@ impl Supervisor {
             Ok(redirect) => self.redirect = redirect,
             Err(error) => return self.start_failed(error),
         }
-        if !self.must_start
+        if self.waits_for_folder()
             && let Err(error) = block_in_place(|| crate::daemon::check_not_vanished(&self.options))
         {
             return self.start_failed(error);
@@ -219,6 +219,7 @@ impl Supervisor {
         self.announce(&daemon);
         drop(keep_alive);
         self.logged = None;
+        *locked(&self.folder.last_known) = None;
         let (began, failed, status) = (Instant::now(), daemon.storage_failed(), daemon.status());
         let remounted = remount::wait(self.options.clone(), daemon.status());
         let recovered = async {
@@ -338,11 +339,19 @@ impl Supervisor {
         self.folder.stage.send_replace(Stage::Running(run));
     }
 
+    fn waits_for_folder(&self) -> bool {
+        !self.must_start || self.device.program.as_ref().is_some_and(|it| it.waits_for_folder)
+    }
+
     fn start_failed(&mut self, error: DaemonError) -> Result<Next, DaemonError> {
         if error.is_damage() && !self.is_suspect && matches!(error, DaemonError::Store(_)) {
             self.is_suspect = true;
             Ok(Next::Run)
-        } else if !self.must_start || error.is_damage() || error.is_disk_full() {
+        } else if !self.must_start
+            || error.is_damage()
+            || error.is_disk_full()
+            || (matches!(error, DaemonError::OtherFolder { .. }) && self.waits_for_folder())
+        {
             Ok(Next::StandBy(error))
         } else {
             Err(error)
@@ -356,6 +365,10 @@ impl Supervisor {
             DaemonError::PrivateTmp { .. } => (chain.clone(), None),
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
+                if locked(&self.folder.last_known).is_none() {
+                    let known = block_in_place(|| crate::daemon::last_known(&self.options));
+                    *locked(&self.folder.last_known) = known;
+                }
                 let advice = crate::sync::missing::advice(folder, name);
                 let why = format!("{} is missing or was replaced. {advice}", folder.display());
                 (why, None)

@@ -224,6 +224,10 @@ impl FolderSource for FolderRpcs {
                     )
                 })
                 .collect(),
+            last_known: folders
+                .clone()
+                .filter_map(|it| Some((it.plan.name.clone(), locked(&it.last_known).clone()?)))
+                .collect(),
             labels: folders
                 .map(|it| (it.plan.name.clone(), it.plan.label().to_owned()))
                 .collect(),

@@ -54,6 +54,7 @@ pub(crate) use self::ancestors::AncestorCache;
 use self::choice::SelectionAsk;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
+pub(crate) use self::sizes::installed_size;
 use crate::store::{StoreView, StoreWriter};
 use crate::sync::api::history::{HistoryPage, PathVersion, Pick, VersionPart};
 use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, WhyAnswer};

@@ -6,15 +6,11 @@ use std::net::TcpListener;
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE, wait_until};
 
+use super::all_settings::shown;
 use super::{Browser, field};
 use crate::monitoring::wait_for;
 
 const RESTART: &str = "/this-device/restart";
-
-/// Returns a row of the configuration's page.
-fn shown(key: &str, value: &str) -> String {
-    format!(r#"<strong>{value}</strong> <span class="hint">{key}<"#)
-}
 
 impl Browser {
     /// Waits for the redirect of a restarted daemon, and follows it.
@@ -193,6 +189,11 @@ fn a_restart_waits_for_a_missing_folder_whether_or_not_it_is_shared() -> Result<
         let browser = browser.follow()?;
         wait_for(&["is missing or was replaced"], || browser.get("/"))?;
         ensure!(!anna.folder().exists());
+        let back = browser.get("/this-device/restarted")?;
+        ensure!(
+            back.contains("location: /\r") || back.contains("location: /?"),
+            "{back}"
+        );
         for path in ["/", "/this-device"] {
             ensure!(browser.get(path)?.contains(&format!(">{id}")), "{path}");
         }
@@ -204,6 +205,47 @@ fn a_restart_waits_for_a_missing_folder_whether_or_not_it_is_shared() -> Result<
             anna.path("plan.txt").exists() && !log.contains("deleted"),
             "{log}"
         );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_daemon_that_waits_for_its_missing_folder_shows_what_it_had() -> Result<()> {
+    let options = DeviceOptions {
+        wrapper: ["env", "P2P_SYNC_WAIT_FOR_FOLDER=1"].map(Into::into).to_vec(),
+        ..DeviceOptions::default()
+    };
+    for size in [1, 2] {
+        let mut group = Group::with_options(size, &options)?;
+        group[0].write("notes/plan.txt", "plan")?;
+        wait_for(&["plan.txt"], || group[size - 1].ctl_ok(["log"]))?;
+        let members = match size {
+            1 => "No other devices".to_owned(),
+            _ => format!("{} (editor)", group[1].name),
+        };
+        let anna = &mut group[0];
+        anna.stop()?;
+        let away = anna.folder().with_file_name("away");
+        fs::rename(anna.folder(), &away)?;
+        anna.launch()?;
+        wait_for(&["is missing or was replaced"], || {
+            Ok(anna.ctl(["status"])?.stdout)
+        })?;
+        let browser = Browser::open(anna)?;
+        wait_for(
+            &["Last synced here</dt><dd>1 file, 4 B", "<dd>owner", &members],
+            || browser.get("/"),
+        )?;
+        for path in ["/files", "/members", "/locks"] {
+            wait_for(&["Sync stopped", "Locate folder", "Device settings"], || {
+                browser.get(path)
+            })?;
+        }
+        ensure!(browser.get("/members")?.contains("<dd>editor") == (size == 2));
+        ensure!(!anna.folder().exists());
+        fs::rename(&away, anna.folder())?;
+        wait_for(&["Synced here</dt><dd>1 file, 4 B"], || browser.get("/"))?;
+        ensure!(!anna.ctl_ok(["log"])?.contains("deleted"));
     }
     Ok(())
 }
@@ -236,27 +278,6 @@ fn a_restart_into_another_state_is_refused() -> Result<()> {
 }
 
 #[test]
-fn the_configuration_includes_what_the_web_ui_has_changed() -> Result<()> {
-    let anna = Device::started("anna")?;
-    let browser = Browser::open(&anna)?;
-    browser.answer("/this-device", "upload=3MB/s&daemon.log=warn")?;
-    browser.answer("/settings/sync", "lock.automatic=false")?;
-    let page = browser.get("/this-device/configuration")?;
-    for line in [
-        shown("limit.upload", "3MB/s"),
-        shown("daemon.log", "warn"),
-        shown("lock.automatic", "Off"),
-    ] {
-        ensure!(page.contains(&line), "{line}: {page}");
-    }
-    ensure!(
-        !page.contains("<div><p class=\"text\">"),
-        "A key has no label: {page}"
-    );
-    Ok(())
-}
-
-#[test]
 fn the_log_level_applies_at_once_and_outlasts_a_reload_and_a_restart() -> Result<()> {
     let mut anna = Device::started("anna")?;
     let browser = Browser::open(&anna)?;
@@ -273,7 +294,7 @@ fn the_log_level_applies_at_once_and_outlasts_a_reload_and_a_restart() -> Result
     ensure!(requests(&anna)? == 0);
     anna.configure("[versions]\nkeep = '9d'\n")?;
     anna.reload()?;
-    wait_for(&[&shown("versions.keep", "9d")], || {
+    wait_for(&[&shown("versions.keep", "9 days")], || {
         browser.get("/this-device/configuration")
     })?;
     ensure!(requests(&anna)? == 0);

@@ -1,98 +1,123 @@
-//! Lists every setting in effect, with its meaning and the place where it is changed.
+//! Lists and searches every setting, with its value and the place where it is changed.
+
+mod catalogue;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::caller::require_own_user;
 
+use self::catalogue::{Entry, Place, TOPICS};
 use super::{DEVICE, RESTART};
-use crate::admin::SETTINGS;
-use crate::folders::{Configuration, base_of};
+use crate::folders::Configuration;
 use crate::frame::Reply;
+use crate::query::Query;
 use crate::sessions::Visitor;
-use crate::{help, sync_settings, ui};
+use crate::{adding, help, ui};
 
+pub(super) const CONFIGURATION: &str = "/this-device/configuration";
 const REFERENCE: &str = "configuration-reference.md";
-/// The keys on the page of the device's settings, besides the limits.
-const OF_DEVICE: [&str; 6] = [
-    "daemon.name",
-    "daemon.log",
-    "network.listen",
-    "network.mdns",
-    "network.map_port",
-    "web.listen",
-];
+const WORDS: &str = "q";
+const FOLDER: &str = "of";
 
-pub(super) fn view(visitor: &Visitor, configuration: &Configuration) -> Reply {
-    const TITLE: &str = "Configuration";
+/// Returns the search box of a settings page. It searches the settings of the device and of the visitor's folder.
+pub(crate) fn search_box(visitor: &Visitor) -> Markup {
+    let folder = crate::folders::split(&visitor.base).0;
+    html! {
+        @if require_own_user(&adding::as_user(visitor, ()), "").is_ok() {
+            (search_form("", &html! {
+                @if let Some(name) = folder { input type="hidden" name=(FOLDER) value=(name); }
+            }))
+        }
+    }
+}
+
+fn search_form(words: &str, folder: &Markup) -> Markup {
+    html! {
+        form.acts.filter role="search" method="get" action=(CONFIGURATION) {
+            input type="search" name=(WORDS) value=(words) aria-label="Find a setting" placeholder="Find a setting";
+            (folder)
+            button.quiet { "Search" }
+        }
+    }
+}
+
+pub(super) fn view(visitor: &Visitor, configuration: &Configuration, query: &Query) -> Reply {
+    const TITLE: &str = "All settings";
+    let (words, folders) = (query.text(WORDS), &configuration.folders);
+    let named = folders.iter().find(|(name, _)| *name == query.text(FOLDER));
+    let (chosen, values) = named
+        .or(folders.first())
+        .map_or(("", &[][..]), |(name, values)| (name, values));
+    let mut entries = catalogue::entries(chosen, values);
+    entries.retain(|entry| help::has_all_words(&entry.search_text(), &words));
+    let label = |name: &str| {
+        visitor
+            .device
+            .labels
+            .get(name)
+            .map_or(name, String::as_str)
+            .to_owned()
+    };
     let file = configuration.file.as_deref();
     let view = html! {
-        (ui::heading(TITLE, "The values in effect, including those that you set on these pages.", &html! {
+        (ui::heading(TITLE, "The values in effect, and where to change them.", &html! {
             a.button.quiet href=(help::link(visitor, REFERENCE)) { "Reference" }
         }))
-        section {
+        (search_form(&words, &html! {
+            @if folders.len() > 1 {
+                select name=(FOLDER) aria-label="Folder" {
+                    @for (name, _) in folders { option value=(name) selected[name == chosen] { (label(name)) } }
+                }
+            }
+        }))
+        @if entries.is_empty() {
+            section {
+                (ui::empty("settings", "No setting has these words", "Try fewer or other words."))
+                p { a href=(crate::query::link(&help::link(visitor, "web-tasks.md"), WORDS, words.as_bytes())) { "Search the manual instead" } }
+            }
+        } @else {
+            section {
+                @for topic in &TOPICS {
+                    @let found: Vec<_> = entries.iter().filter(|entry| entry.topic.title == topic.title).collect();
+                    @if !found.is_empty() {
+                        details.group.topic open[!words.is_empty()] {
+                            summary {
+                                (topic.title) @if topic.is_of_folder && folders.len() > 1 { " in " (label(chosen)) }
+                                " " span.hint { (topic.about) }
+                            }
+                            ul.rows { @for entry in found { (row(entry)) } }
+                        }
+                    }
+                }
+            }
+        }
+        @if entries.iter().any(|entry| matches!(entry.place, Place::File(_))) {
             p.faint {
                 "Settings that run programs, skip an approval or could expose files are changed only in "
                 code { (file.unwrap_or("~/.config/p2p-sync/config.toml")) } @if file.is_none() { ", which you can create" }
                 ". After editing it, " a href=(RESTART) { "restart p2p-sync" } "."
-            }
-            @for (name, values) in &configuration.folders {
-                @let rows = html! { ul.rows { @for (key, value) in values { (row(name, key, value)) } } };
-                @if configuration.folders.len() == 1 { (rows) }
-                @else { details.group { summary { (visitor.device.labels.get(name).unwrap_or(name)) } (rows) } }
             }
         }
     };
     Reply::view(TITLE, DEVICE, view)
 }
 
-fn row(folder: &str, key: &str, value: &str) -> Markup {
-    let (label, settings) = (sync_settings::label_of(key), base_of(folder) + SETTINGS);
-    let place = match key {
-        _ if OF_DEVICE.contains(&key) || key.starts_with("limit.") => Some(DEVICE.to_owned()),
-        _ if folder.is_empty() => None,
-        "folder.path" => Some(settings + "#tab-general"),
-        _ => label.map(|_| format!("{settings}#{key}")),
-    };
-    let value = match value {
-        "true" => "On",
-        "false" => "Off",
-        "" | "{}" => "Not set",
-        value => value,
-    };
-    let label = label.map_or_else(|| meaning(key).unwrap_or_default(), str::to_owned);
+fn row(entry: &Entry) -> Markup {
+    let name = entry.setting.as_ref().map_or(&*entry.label, |(key, _)| key);
     html! {
         li {
             div.row {
-                div { (label) p.text { strong { (value) } " " span.hint { (key) } } }
-                div.acts {
-                    @if let Some(place) = place { a.button.quiet href=(place) aria-label={ "Change " (key) } { "Change" } }
-                    @else { span.hint { "In the file" } }
+                div {
+                    (entry.label)
+                    @if let Some((key, value)) = &entry.setting { p.text { strong { (value) } " " span.hint { (key) } } }
+                    @if let Place::File(example) = &entry.place {
+                        details { summary { "Change it in the configuration file" } p { (entry.about) } pre { (example) } }
+                    }
+                }
+                @if let Place::Page(url) = &entry.place {
+                    @let verb = if entry.setting.is_some() { "Change" } else { "Open" };
+                    div.acts { a.button.quiet href=(url) aria-label={ (verb) " " (name) } { (verb) } }
                 }
             }
         }
-    }
-}
-
-/// Returns the first clause of a key's description in the reference.
-fn meaning(key: &str) -> Option<String> {
-    let (section, name) = key.split_once('.')?;
-    let (_, table) = help::find(REFERENCE)?.split_once(&format!("## `[{section}]`"))?;
-    let (_, row) = table.split_once(&format!("\n| `{name} = "))?;
-    let description = row.split(" | ").nth(1)?;
-    let ends = [". ", ": ", "; ", " ("].map(|end| description.find(end));
-    let end = ends.into_iter().flatten().min().unwrap_or(description.len());
-    Some(description[..end].trim_end_matches('.').replace(['`', '\\'], ""))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_key_is_described_by_its_own_section() {
-        assert_eq!(meaning("network.listen").unwrap(), "Multiaddresses to listen on");
-        assert_eq!(
-            meaning("web.listen").unwrap(),
-            "Fixed IP address and port of the web UI"
-        );
-        assert_eq!(meaning("web.unknown"), None);
     }
 }

@@ -1,11 +1,14 @@
 //! Restarts and stops the daemon, and shows its configuration and its last messages.
 
+use std::sync::Arc;
+
 use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::require_own_user;
 use tonic::Status;
 
-use super::{DEVICE, configuration};
-use crate::folders::Ending;
+use super::DEVICE;
+use super::configuration::{self, CONFIGURATION};
+use crate::folders::{Ending, List};
 use crate::form_errors::beside;
 use crate::frame::{self, Reply};
 use crate::guard::Refusal;
@@ -13,12 +16,11 @@ use crate::query::Query;
 use crate::routes::Call;
 use crate::sessions::Visitor;
 use crate::sync_settings::{Values, remembered};
-use crate::{Server, adding, ui};
+use crate::{Server, Site, adding, ui};
 
 pub(crate) const RESTART: &str = "/this-device/restart";
 pub(crate) const STOP: &str = "/this-device/stop";
 const RESTARTED: &str = "/this-device/restarted";
-const CONFIGURATION: &str = "/this-device/configuration";
 const MESSAGES: &str = "/this-device/messages";
 pub(super) const LOG: &str = "daemon.log";
 
@@ -36,7 +38,6 @@ pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
         div.acts {
             a.button.quiet href=(RESTART) { "Restart\u{2026}" }
             a.button.quiet href=(STOP) { "Stop\u{2026}" }
-            a.button.quiet href=(CONFIGURATION) { "Show the configuration" }
         }
         (hidden)
         label for=(LOG) { "Diagnostic messages" }
@@ -50,20 +51,15 @@ pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
     }
 }
 
-pub(super) async fn answer(server: &Server, call: &Call) -> Result<Reply, Refusal> {
+pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
     let (device, visitor) = (server.folders.service()?, &call.visitor);
     let ending = match (&*call.path, &call.form) {
         (RESTART, _) => Ending::Restart,
         (STOP, _) => Ending::Stop,
-        (RESTARTED, None) => {
-            return Ok(Reply::Done {
-                back: DEVICE.to_owned(),
-                notice: "p2p-sync has restarted.".to_owned(),
-            });
-        }
+        (RESTARTED, None) => return Ok(restarted(server, list)),
         (CONFIGURATION, None) => {
             let values = device.configuration(adding::as_user(visitor, ()))?;
-            return Ok(configuration::view(visitor, &values));
+            return Ok(configuration::view(visitor, &values, &call.query));
         }
         (MESSAGES, None) => return Ok(messages(&device.messages(adding::as_user(visitor, ()))?)),
         _ => return Err(Refusal::not_found()),
@@ -76,6 +72,26 @@ pub(super) async fn answer(server: &Server, call: &Call) -> Result<Reply, Refusa
         Ok(()) => last_page(server, ending),
         Err(error) => question(visitor, ending, Some(&error)),
     })
+}
+
+fn restarted(server: &Server, list: &List) -> Reply {
+    let is_failed = |site: Arc<Site>| {
+        let folder = site.rpcs.last_status().folder;
+        folder.is_some_and(|folder| !folder.failure.is_empty())
+    };
+    let mut sites = list.folders.iter().filter_map(|it| server.folders.site(&it.name));
+    let (back, notice) = if sites.any(is_failed) {
+        (
+            "/",
+            ui::warning("p2p-sync has restarted, but a folder cannot sync."),
+        )
+    } else {
+        (DEVICE, "p2p-sync has restarted.".to_owned())
+    };
+    Reply::Done {
+        back: back.to_owned(),
+        notice,
+    }
 }
 
 fn question(visitor: &Visitor, ending: Ending, error: Option<&Status>) -> Reply {

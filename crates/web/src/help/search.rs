@@ -39,6 +39,12 @@ pub(super) fn results(query: &str) -> Markup {
     }
 }
 
+/// Returns whether a text has every word of a query, in any form.
+pub(crate) fn has_all_words(text: &str, query: &str) -> bool {
+    let stems = stems(query);
+    hits(text, &stems) == stems.len()
+}
+
 /// Drops common endings, so that "pausing" finds "paused".
 fn stems(query: &str) -> Vec<String> {
     let query = query.to_lowercase();

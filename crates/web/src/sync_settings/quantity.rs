@@ -53,6 +53,14 @@ impl Quantity {
             .unwrap_or_else(|| (value.to_owned(), self.units[0]))
     }
 
+    /// Returns `30 days` for `30d`; `None` if the value has no unit.
+    pub(super) fn words(&self, value: &str) -> Option<String> {
+        let (number, unit) =
+            Some(self.split(value)).filter(|(number, _)| number != value && Some(value) != self.zero)?;
+        let unit = unit.strip_suffix('s').filter(|_| number == "1").unwrap_or(unit);
+        Some(format!("{number} {unit}").replace(" %", "%"))
+    }
+
     /// The inverse of [`Self::split`].
     pub(super) fn join(&self, number: &str, unit: &str) -> Option<String> {
         if number.is_empty() {

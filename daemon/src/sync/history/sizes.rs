@@ -95,7 +95,7 @@ fn file_size(view: &StoreView, path: &RelPath) -> Option<u64> {
     (!node.is_dir()).then(|| node.size())
 }
 
-fn installed_size(view: &StoreView) -> LocalSize {
+pub(crate) fn installed_size(view: &StoreView) -> LocalSize {
     let (mut size, mut after) = (LocalSize::default(), None);
     loop {
         let page = view.installed_after(after.as_ref(), PAGE);
