@@ -10,7 +10,6 @@
 mod binding;
 mod error;
 mod grace;
-mod last_known;
 mod monitoring;
 mod network;
 mod opened;
@@ -49,13 +48,12 @@ pub(crate) use binding::{
     check_not_vanished, has_synced_files, is_present, make_folder_dir, make_private_dir,
 };
 pub(crate) use grace::Grace;
-pub(crate) use last_known::last_known;
 pub(crate) use repair::repair;
 pub(crate) use socket::bind_place as bind_socket;
 pub use socket::refuse_callers;
 
 /// Name of the database in the state directory.
-const STORE: &str = "store.sqlite";
+pub(crate) const STORE: &str = "store.sqlite";
 /// Name of the directory with the merge ancestors.
 const TEXTS: &str = "texts";
 

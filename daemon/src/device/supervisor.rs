@@ -4,6 +4,7 @@
 //! from the disk as after a crash.
 
 mod ejected;
+mod last_known;
 mod remount;
 
 use std::io;
@@ -366,7 +367,7 @@ impl Supervisor {
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
                 if locked(&self.folder.last_known).is_none() {
-                    let known = block_in_place(|| crate::daemon::last_known(&self.options));
+                    let known = block_in_place(|| last_known::read(&self.options));
                     *locked(&self.folder.last_known) = known;
                 }
                 let advice = crate::sync::missing::advice(folder, name);

@@ -1,17 +1,17 @@
 //! Reads what the database says about a folder whose directory is missing.
 
-use p2p_sync_core::engine::{EngineConfig, Recovered, SyncEngine};
+use p2p_sync_core::engine::{EngineConfig, PeerStatus, Recovered, SyncEngine};
 use p2p_sync_daemon_web::LastKnown;
 use p2p_sync_proto::v1;
 
-use super::{Options, STORE};
+use crate::daemon::{Options, STORE};
 use crate::store::Store;
 use crate::support::identity;
 use crate::sync::api::other_members;
 use crate::sync::history::installed_size;
 
 /// Blocks. The folder must not be running.
-pub(crate) fn last_known(options: &Options) -> Option<LastKnown> {
+pub(super) fn read(options: &Options) -> Option<LastKnown> {
     let path = Some(options.state_dir.join(STORE)).filter(|path| path.exists())?;
     let store = Store::open(&path).ok()?;
     // This engine gets no input, so only its key matters.
@@ -26,7 +26,7 @@ pub(crate) fn last_known(options: &Options) -> Option<LastKnown> {
         keeps_modes: true,
     };
     let status = SyncEngine::new(config, store.load().ok().filter(Recovered::is_readable)?).status();
-    let member = |peer: &p2p_sync_core::engine::PeerStatus| {
+    let member = |peer: &PeerStatus| {
         let device = v1::Device {
             id: peer.device.to_hex(),
             name: peer.name.clone(),
