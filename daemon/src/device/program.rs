@@ -9,7 +9,9 @@ use tokio::task::block_in_place;
 
 use super::plan::Plan;
 use super::{Device, Folder, FolderError, locked, overrides, settings};
+use crate::config::paths::SocketPlace;
 use crate::config::{Cli, Settings};
+use crate::control::ControlSocket;
 use crate::daemon::settings::options;
 use crate::support::logging::Log;
 
@@ -52,6 +54,10 @@ impl Device {
         }
         options(&settings::overridden(&next)?, false)?;
         Plan::all(&next, &locked(&self.registry))?;
+        if matches!(next.socket, SocketPlace::Named(_)) && next.socket != locked(&self.settings).socket {
+            // Dropping the socket removes it.
+            ControlSocket::bind(&next.socket, &self.access())?;
+        }
         Ok(())
     }
 

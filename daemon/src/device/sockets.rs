@@ -24,7 +24,7 @@ use crate::daemon::{DaemonError, bind_socket};
 use crate::sync::api::ControlError;
 
 impl Device {
-    fn access(&self) -> Access {
+    pub(super) fn access(&self) -> Access {
         let settings = locked(&self.settings);
         Access::current(settings.group.clone(), settings.read_only_group.clone())
     }

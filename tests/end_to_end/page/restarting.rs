@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE, wait_until};
@@ -251,9 +252,9 @@ fn a_daemon_that_waits_for_its_missing_folder_shows_what_it_had() -> Result<()> 
 }
 
 #[test]
-fn a_restart_into_another_state_is_refused() -> Result<()> {
-    // Drops the first four arguments, which name the folder and its state.
-    let wrapper = ["sh", "-c", r#"shift 4; exec "$0" "$@""#]
+fn a_restart_into_another_state_or_onto_an_unusable_socket_is_refused() -> Result<()> {
+    // Drops the first six arguments, which name the folder, its state and the socket.
+    let wrapper = ["sh", "-c", r#"shift 6; exec "$0" "$@""#]
         .map(Into::into)
         .to_vec();
     let mut anna = Device::with_options(
@@ -263,17 +264,26 @@ fn a_restart_into_another_state_is_refused() -> Result<()> {
             ..DeviceOptions::default()
         },
     )?;
-    let configure = |anna: &Device, state: &str| {
+    let configure = |anna: &Device, state: &str, socket: &Path| {
         let (folder, state) = (anna.folder(), anna.state().with_file_name(state));
         anna.configure(&format!(
-            "[daemon]\nstate_dir = {state:?}\n[folder]\npath = {folder:?}\n"
+            "[daemon]\nstate_dir = {state:?}\n[folder]\npath = {folder:?}\n[control]\nsocket = {socket:?}\n"
         ))
     };
-    configure(&anna, "state")?;
+    let socket = anna.socket();
+    configure(&anna, "state", &socket)?;
     anna.start()?;
-    configure(&anna, "other")?;
+    configure(&anna, "other", &socket)?;
     let refused = Browser::open(&anna)?.send(RESTART, "")?;
     ensure!(refused.contains("another state directory"), "{refused}");
+    configure(&anna, "state", &socket.join("below-a-file"))?;
+    let browser = Browser::open(&anna)?;
+    let refused = browser.send(RESTART, "")?;
+    ensure!(refused.contains("keeps running"), "{refused}");
+    let other = socket.with_file_name("other.sock");
+    configure(&anna, "state", &other)?;
+    browser.send(RESTART, "")?;
+    ensure!(browser.follow()?.is_signed_in()? && other.exists());
     Ok(())
 }
 
