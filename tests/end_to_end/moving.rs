@@ -3,9 +3,11 @@
 mod attributes;
 
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 
 use anyhow::{Context as _, Result, ensure};
+use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, wait_until};
 
 use crate::locks::locks;
@@ -246,4 +248,33 @@ fn a_move_that_fills_several_events_is_one_rename() -> Result<()> {
     }
     ben.write("earlier/3/3", "still watched")?;
     settle_as_left(&group, 1).map(drop)
+}
+
+#[test]
+fn a_program_that_keeps_writing_to_an_open_file_loses_nothing_to_a_rename() -> Result<()> {
+    let group = group_with_draft()?;
+    let (anna, ben) = (&group[0], &group[1]);
+    ben.ctl_ok(["pause"])?;
+    let mut log = fs::File::options().append(true).open(ben.path("draft/notes"))?;
+    log.write_all(b" 1")?;
+    rename(anna, "draft", "final")?;
+    crate::monitoring::wait_for(&["final"], || anna.ctl_ok(["log"]))?;
+    ben.ctl_ok(["resume"])?;
+    let has = |device: &Device, text: &str| {
+        fs::read(device.path("final/notes")).is_ok_and(|it| it == text.as_bytes())
+    };
+    eventually("the first write", || {
+        Ok(has(anna, "notes 1") && has(ben, "notes 1"))
+    })?;
+    eventually("the old name to go, or to be reported", || {
+        Ok(!ben.path("draft/notes").exists() || ben.ctl(["status"])?.stdout.contains(IN_USE))
+    })?;
+    log.write_all(b" 2")?;
+    drop(log);
+    eventually("the last write", || {
+        Ok(has(anna, "notes 1 2") && has(ben, "notes 1 2"))
+    })?;
+    settle_without_conflict(&group)?;
+    ensure!(!anna.path("draft").exists() && !ben.path("draft").exists());
+    Ok(())
 }

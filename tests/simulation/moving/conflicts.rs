@@ -1,6 +1,8 @@
 //! A conflict in a renamed directory keeps the last save of each side, and no earlier one.
 
-use super::{converges, each_timing};
+use p2p_sync_core::rel_path::RelPath;
+
+use super::{Group, converges, each_timing};
 
 /// Device 2 moves the `4` of device 1. Device 0 has not seen that save, and neither has seen the move.
 const MOVED_APART: &str = "0 offline; 1 write a/x 4; rest; 1 offline; 2 offline; 2 mv a b";
@@ -118,4 +120,24 @@ fn an_outdated_carried_save_does_not_undo_a_deletion() {
 #[test]
 fn an_edit_of_an_outdated_carried_save_is_a_conflict() {
     leaves_both(&format!("{CARRIED_APART}; 1 write b/x 5; 1 online"), [4, 5]);
+}
+
+/// While the empty directory remains, a program can create the file there again, and that conflicts with the moved one.
+#[test]
+fn the_old_directory_goes_with_its_last_file() {
+    each_timing(|group| {
+        group.play("0 hold a/x & 1 mv a b; 0 write a/x 3");
+        let has = |group: &Group, path: &str| {
+            let path = RelPath::parse(path).unwrap();
+            group.0.devices[0].disk.lstat(&path).is_some()
+        };
+        let services = group.0.devices[0].services.as_ref().unwrap();
+        services.set_in_use(&RelPath::parse("a/x").unwrap(), false);
+        let is_removed = (0..1_000).any(|_| {
+            group.0.pass(10).unwrap();
+            !has(group, "a/x")
+        });
+        group.0.pass(100).unwrap();
+        assert!(is_removed && !has(group, "a"), "seed {}", group.0.plan.seed);
+    });
 }

@@ -294,7 +294,7 @@ impl Services {
     }
 
     /// Sets whether a program has locked a file, until the end of this run.
-    pub(crate) fn set_in_use(&self, path: &RelPath, is_in_use: bool) {
+    pub fn set_in_use(&self, path: &RelPath, is_in_use: bool) {
         let mut paths = self.in_use.paths();
         paths.retain(|other| other != path);
         paths.extend(is_in_use.then(|| path.clone()));

@@ -71,7 +71,7 @@ fn existing_spot<'p>(path: &'p RelPath, session: &mut Session<'_>) -> Result<Spo
 impl Installer {
     /// Executes an intent. The intent and its slot must be durable.
     pub(super) fn change(&self, intent: &Intent, session: &mut Session<'_>) -> Effect {
-        let guards = match self.guard(intent, &mut session.served) {
+        let guards = match self.guard(intent, session) {
             Ok(guards) => guards,
             Err(outcome) => {
                 return Effect {

@@ -11,7 +11,6 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::fs::{FileType, OFlags};
 
 use super::change::Spot;
-use super::served::Served;
 use super::session::{Missing, Session};
 use super::versions::Keep;
 use super::{Effect, Installer};
@@ -127,17 +126,24 @@ impl Installer {
     }
 
     /// Claims the files that an intent takes from their paths. The error is the outcome of an intent that must not go on.
-    pub(super) fn guard(&self, intent: &Intent, served: &mut Served) -> Result<Vec<Guard>, InstallOutcome> {
+    pub(super) fn guard(
+        &self,
+        intent: &Intent,
+        session: &mut Session<'_>,
+    ) -> Result<Vec<Guard>, InstallOutcome> {
         let mut guards = Vec::new();
         if intent.action == IntentAction::SetMeta {
             return Ok(guards);
         }
         // A client that saves by renaming leaves its path empty for a moment.
-        if self.has_git_lock(&intent.path) || self.is_open_by_client(&intent.path) {
+        if self.has_git_lock(&intent.path)
+            || self.is_open_by_client(&intent.path)
+            || session.has_writer(&intent.path)
+        {
             return Err(in_use());
         }
         for (path, expect) in taken_by(intent) {
-            guards.extend(self.claim_with(path, expect, served.take(path)?)?);
+            guards.extend(self.claim_with(path, expect, session.served.take(path)?)?);
         }
         if intent
             .new

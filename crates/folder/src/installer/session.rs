@@ -1,7 +1,9 @@
 //! State shared by the installs of one group: open directories, and the entries to make durable at the end.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::LazyLock;
 
@@ -10,6 +12,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::Mode;
+use p2p_sync_platform::process::open_for_writing;
 
 use super::served::Served;
 use super::{Installer, meta, slots};
@@ -35,6 +38,8 @@ pub(super) struct Session<'a> {
     touched_dirs: BTreeSet<Option<RelPath>>,
     touched_files: BTreeSet<RelPath>,
     made: Vec<(RelPath, Fingerprint)>,
+    /// The entries that other programs have open for writing, once that was needed.
+    written: OnceCell<Vec<PathBuf>>,
 }
 
 /// Whether to create missing directories.
@@ -65,7 +70,16 @@ impl<'a> Session<'a> {
             touched_dirs: BTreeSet::new(),
             touched_files: BTreeSet::new(),
             made: Vec::new(),
+            written: OnceCell::new(),
         }
+    }
+
+    /// Returns whether a path is one of [`InstallContext::moved_saves`], and its program is not done with it.
+    pub(super) fn has_writer(&self, path: &RelPath) -> bool {
+        let written = || self.written.get_or_init(|| open_for_writing(self.root.path()));
+        self.context.moved_saves.contains(path)
+            && self.root.dir().kernel().is_some()
+            && (written().iter()).any(|open| open.as_os_str().as_encoded_bytes() == path.as_bytes())
     }
 
     /// Returns the directories that were created since the last call.

@@ -187,7 +187,8 @@ impl EventLoop {
         self.displaced.iter().filter(exists).map(|path| Warning {
             code: "FILE_DISPLACED",
             message: format!(
-                "A program kept writing to a replaced file; its data is in {path}. Rename or delete that file"
+                "A program kept writing to a replaced file; its data is in {path}. Compare the two, then rename \
+                 or delete that file"
             ),
         })
     }

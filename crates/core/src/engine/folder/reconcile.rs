@@ -3,6 +3,7 @@
 mod fetch;
 pub(super) mod incoming_moves;
 mod install;
+mod old_ends;
 mod untracked;
 
 use self::incoming_moves::recover_incoming_moves;

@@ -22,6 +22,9 @@ pub struct InstallContext {
     /// Files with the group's bytes whose local date or mode is reverted. A file with several hard links cannot have those of all
     /// its names, so it only loses permissions.
     pub reverted: BTreeSet<RelPath>,
+    /// Files that were last saved here and are removed because they have moved. One that is open for writing must stay, so that its
+    /// later saves follow too.
+    pub moved_saves: BTreeSet<RelPath>,
     /// The inodes of the recorded directories above the jobs' paths; 0 matches any. If one is missing or has another inode, a user
     /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].
     pub dirs: BTreeMap<RelPath, u64>,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::old_ends::{moved_saves, resume_emptied};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::work::dates::with_date_in_time;
@@ -41,6 +42,7 @@ impl Folder {
             self.renames.note_install_dirs(&jobs, cx.store());
             self.work.context = self.install_context(&jobs, cx.store());
             self.work.context.locked = global.locked_among(&jobs, cx.store());
+            self.work.context.moved_saves = moved_saves(&jobs, global, cx.store());
             // A file that was found at a join has no version either.
             self.work
                 .context
@@ -330,6 +332,10 @@ impl Folder {
         if !matches!(outcome, InstallOutcome::Done(_)) {
             self.work.failed.extend(content_of(&want));
         }
+        let left = move_from.as_ref().or(want.is_none().then_some(&path));
+        let left = left
+            .filter(|_| matches!(outcome, InstallOutcome::Done(_)))
+            .cloned();
         let mut blocked = false;
         let reason = match outcome {
             InstallOutcome::Done(fingerprint) => {
@@ -378,6 +384,9 @@ impl Folder {
                 Some(_) if blocked => self.work.give_up_for_now(&path, BLOCKED),
                 Some(reason) => self.work.park(&path, reason.clone(), cx.now),
             }
+        }
+        if let Some(left) = left {
+            resume_emptied(&mut self.work, &left);
         }
     }
 
