@@ -16,6 +16,7 @@ pub(crate) mod owner;
 mod pauses;
 mod plan;
 mod program;
+mod refill;
 mod registry;
 mod reload;
 mod rpc;

@@ -5,6 +5,8 @@ from twohosts import say
 from web_browser import Browser
 from web_devices import Device
 
+ASKS_BEFORE_LEAVING = "return !window.dispatchEvent(new Event('beforeunload', {cancelable: true}))"
+
 
 def restart(device: Device) -> None:
     device.host.stop()
@@ -38,6 +40,13 @@ def follow_restarts(web: Browser, device: Device) -> None:
     web.click("Go back and try again")
 
     web.click("Device settings")
+    web.fill("Upload", "fast")
+    expect(web.script(ASKS_BEFORE_LEAVING), True, "the question about an edit")
+    web.click("Save")
+    web.see("Nothing was saved")
+    expect(web.script(ASKS_BEFORE_LEAVING), True, "the question about a refused edit")
+    web.click("Cancel")
+    expect(web.script(ASKS_BEFORE_LEAVING), False, "the question without an edit")
     web.click("Show recent messages")
     web.see("Web UI started")
     web.audit("messages")

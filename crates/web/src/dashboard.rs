@@ -237,8 +237,9 @@ impl Row<'_> {
                     summary id={ "facts-" (self.folder.name) } {
                         @if let Some((mood, activity)) = activity { @if mood == Mood::Well { "Otherwise up to date" } @else { (activity) } " \u{b7} " }
                         (facts::brief(&self.visitor, self.folder, now))
+                        span.path { (escape(&self.folder.path)) }
                     }
-                    dl.facts { dt { "Path" } dd { (escape(&self.folder.path)) } (facts::of_folder(&self.visitor, list, self.folder, now)) }
+                    dl.facts { (facts::of_folder(&self.visitor, list, self.folder, now)) }
                 }
             } @else if let Some(known) = list.device.last_known.get(&self.folder.name) {
                 details {

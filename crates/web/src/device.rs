@@ -54,7 +54,9 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
 async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
     let (device, sites) = (server.folders.service()?, server.folders.running(list));
     let (limits, (listen, password)) = both(limits::edited(device, form), remote::edited(form))?;
-    let replaces_server = listen.is_some() || password.is_some();
+    let proxy_keys = remote::PROXY.into_iter().map(|(key, ..)| key);
+    let proxy_keys: Vec<_> = proxy_keys.filter(|key| is_edited(form, key)).collect();
+    let replaces_server = listen.is_some() || password.is_some() || !proxy_keys.is_empty();
     let mut changes = network::edited(form);
     let mut results = Vec::new();
     for (is_changed, subject) in [
@@ -68,7 +70,8 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
     changes.extend(listen.map(|address| (remote::LISTEN.to_owned(), address)));
     let own = [NAME, theme::KEY, service::LOG]
         .into_iter()
-        .filter(|key| is_edited(form, key));
+        .filter(|key| is_edited(form, key))
+        .chain(proxy_keys);
     changes.extend(own.map(|key| (key.to_owned(), form.text(key))));
     if changes.get(NAME).is_some_and(String::is_empty) {
         return Err(invalid(NAME, "Enter a name."));
@@ -79,9 +82,12 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
             .edit_device(adding::as_user(visitor, changes), password)
             .await?;
     }
-    if let Some(request) = limits {
-        results.push(ask(sites.first().map(|site| limits::set(site, request))).await);
+    let mut limited = None;
+    for request in limits {
+        let result = ask(sites.first().map(|site| limits::set(site, request))).await;
+        limited = limited.filter(Result::is_err).or(Some(result));
     }
+    results.extend(limited);
     if is_edited(form, NAME) {
         results.push(rename(&sites, list, &form.text(NAME)).await);
     }
@@ -153,7 +159,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
             }
             div {
                 (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
-                (section("Remote access", "remote-access.md", current.map(|(_, access)| remote::section(&access, entered))))
+                (section("Remote access", "remote-access.md", current.map(|(values, access)| remote::section(&values, &access, entered))))
                 (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }
         }

@@ -53,6 +53,9 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Asks the daemon to end, and returns at once.
     async fn end(&self, request: Request<Ending>) -> Result<(), Status>;
 
+    /// Downloads the folder with this name again, if its directory is missing or empty.
+    async fn refill(&self, name: Request<String>) -> Result<(), Status>;
+
     /// Returns the settings that new folders get.
     fn defaults(&self) -> Result<BTreeMap<String, String>, Status>;
 

@@ -19,6 +19,7 @@ pub(super) const SHARE: &str = "/share";
 /// Part of the failure of a folder that awaits the end of a restore.
 pub(super) const RESTORED: &str = "A backup was restored into the folder";
 pub(super) const MOVE: &str = "/move";
+const REFILL: &str = "/download-again";
 pub(super) const REMOVE: &str = "/remove";
 
 /// One folder among those of the device.
@@ -54,7 +55,7 @@ impl Subject<'_> {
             }
             (SHARE, Some(form)) => Some(self.share(form).await),
             (MOVE, Some(form)) => Some(self.relocate(form).await),
-
+            (REFILL, Some(_)) => Some(self.refill().await),
             (REMOVE, Some(_)) => Some(self.remove().await),
             _ => None,
         };
@@ -77,6 +78,7 @@ impl Subject<'_> {
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
+            REFILL => ("Recreate", SETTINGS, self.refill_fields()),
             REMOVE => ("Remove", SETTINGS, self.removal_fields()),
             _ => return None,
         };
@@ -159,6 +161,7 @@ impl Subject<'_> {
                 p { "The folder was last at " strong { (escape(&self.folder.path)) } "." }
                 (adding::path_field("Where it is now", entered, "Keep this path if you restored a copy here. Its outdated files are updated, and additional ones are shared."))
                 (ui::submit("Use this directory", &self.visitor.at("/")))
+                @if self.is_shared() { p.faint { "If it was deleted, " a href=(self.visitor.at(REFILL)) { "download it again" } " from the other devices." } }
             };
         }
         let hint = "A new or empty directory on the same disk. If you have already moved the folder, enter where it is now.";
@@ -203,20 +206,50 @@ impl Subject<'_> {
         })
     }
 
+    fn is_shared(&self) -> bool {
+        let known = self.list.device.last_known.get(&self.folder.name);
+        known.is_some_and(|it| !it.members.is_empty()) || !members(self.folders, self.folder).is_empty()
+    }
+
+    fn refill_fields(&self) -> Markup {
+        html! {
+            ul.effects {
+                li { strong { (escape(&self.folder.path)) } " is created again, and its files are downloaded from the other devices." }
+                li { "Nothing is deleted there. What only this device had does not come back: ignored files, old versions and unsent changes." }
+                li { strong { "If its disk is only unplugged, connect that instead. " } "Afterwards, the original directory no longer counts as this folder." }
+            }
+            (ui::submit("Download again", &self.visitor.at("/")))
+        }
+    }
+
+    async fn refill(&self) -> Result<Reply, Status> {
+        let name = adding::as_user(self.visitor, self.folder.name.clone());
+        self.folders.service()?.refill(name).await?;
+        Ok(Reply::Done {
+            back: self.visitor.at("/"),
+            notice: "The files come back as the folder syncs.".to_owned(),
+        })
+    }
+
     fn removal_fields(&self) -> Markup {
-        let is_shared = !members(self.folders, self.folder).is_empty();
+        let (is_shared, has_failed) = (self.is_shared(), self.failure().is_some());
         html! {
             ul.effects {
                 li { "This device stops syncing " strong { (escape(&self.folder.path)) } "." }
                 li { "No files are deleted, here or on other devices." }
                 @if is_shared {
                     li {
-                        "Changes that have not synced yet stay on this device. It remains a member and keeps its locks; "
-                        "to end that, " a href=(self.visitor.at("/leave-group")) { "leave the folder" } " first."
+                        "Changes that have not synced yet stay on this device. It remains a member and keeps its locks"
+                        @if has_failed { "." }
+                        @else { "; to end that, " a href=(self.visitor.at("/leave-group")) { "leave the folder" } " first." }
                     }
                 }
                 li { "Its open offers are withdrawn." }
-                li { "If you add the directory again, it resumes where it stopped." }
+                li {
+                    "If you add the directory again, it resumes where it stopped."
+                    @if has_failed { " An empty directory in its place would become a new folder." }
+                }
+                @if has_failed && is_shared { li { "To get a deleted folder back, " a href=(self.visitor.at(REFILL)) { "download it again" } " instead." } }
             }
             (ui::confirm("Remove folder", &self.visitor.at(SETTINGS)))
         }

@@ -14,6 +14,9 @@ use super::{Site, other_device};
 
 /// The rule for no limit, which the form shows as an empty field.
 const NONE: &str = "none";
+/// The fields for downloads and uploads: of all devices together, and of each one.
+const TOTAL: [&str; 2] = ["download", "upload"];
+const EACH: [&str; 2] = ["download_each", "upload_each"];
 
 pub(super) async fn current(site: &Site) -> Result<v1::Limits, Status> {
     let listed = site
@@ -30,7 +33,20 @@ fn rule(limit: Option<&v1::SpeedLimit>) -> &str {
 /// `limits` are those of downloads and uploads.
 fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered: Option<&Query>) -> Markup {
     html! {
-        @for ((name, label), limit) in ["download", "upload"].into_iter().zip(labels).zip(limits) {
+        (rate_inputs(TOTAL, labels, limits, entered))
+        datalist #rates { @for rate in ["100kB/s", "500kB/s", "1MB/s", "5MB/s", "20MB/s"] { option value=(rate) {} } }
+        p.hint id="limit-hint" { "A rate such as " code { "5MB/s" } ", or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
+    }
+}
+
+fn rate_inputs(
+    names: [&str; 2],
+    labels: [&str; 2],
+    limits: &[Option<v1::SpeedLimit>; 2],
+    entered: Option<&Query>,
+) -> Markup {
+    html! {
+        @for ((name, label), limit) in names.into_iter().zip(labels).zip(limits) {
             @let (value, hidden) = remembered(name, Some(rule(limit.as_ref())).filter(|it| *it != NONE).unwrap_or_default(), entered);
             (hidden)
             label for=(name) { (label) }
@@ -38,8 +54,6 @@ fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered:
                 placeholder="Unlimited" list="rates" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
             (beside(name, entered))
         }
-        datalist #rates { @for rate in ["100kB/s", "500kB/s", "1MB/s", "5MB/s", "20MB/s"] { option value=(rate) {} } }
-        p.hint id="limit-hint" { "A rate such as " code { "5MB/s" } ", or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
     }
 }
 
@@ -60,17 +74,24 @@ pub(super) async fn section(
             "Do not limit devices on the local network"
         }
     };
-    let others = limits.each.iter().chain(&limits.devices);
+    let each = limits.each.unwrap_or_default();
+    let each = [each.download, each.upload];
+    let is_open = each.iter().any(|limit| rule(limit.as_ref()) != NONE)
+        || entered.is_some_and(|form| EACH.iter().any(|name| is_edited(form, name)));
     let name =
         |device: &v1::Device| device_text(members.iter().find(|it| it.id == device.id).unwrap_or(device));
     Ok(html! {
         p.faint { "These apply to all folders of this device together." }
         (fields)
+        details open[is_open] {
+            summary { "Also limit each device" }
+            (rate_inputs(EACH, ["From each device", "To each device"], &each, entered))
+        }
         @if !members.is_empty() { p { "Limit one device:" @for device in members { " " a.together href=(other_device::url(device)) { (visitor.name_of(device)) } } }
         }
-        @for of in others.filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
+        @for of in limits.devices.iter().filter(|of| rule(of.upload.as_ref()) != NONE || rule(of.download.as_ref()) != NONE) {
             p.hint {
-                "Limit for " (of.device.as_ref().map_or_else(|| "each device".to_owned(), name))
+                "Limit for " (of.device.as_ref().map(name).unwrap_or_default())
                 ": download " (rule(of.download.as_ref())) ", upload " (rule(of.upload.as_ref()))
             }
         }
@@ -93,24 +114,27 @@ fn changed(form: &Query, name: &str, limit: Option<&v1::SpeedLimit>) -> Result<O
     Ok(Some(entered_rule(form, name)?).filter(|text| text != rule(limit)))
 }
 
-/// Checks the edited limits, and returns their request; `None` if there are none.
-pub(super) fn edited(
-    device: &dyn FolderSource,
-    form: &Query,
-) -> Result<Option<v1::SetLimitsRequest>, Status> {
+/// Checks the edited limits, and returns their requests.
+pub(super) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::SetLimitsRequest>, Status> {
     let checked = |name| {
         let text = entered_rule(form, name)?;
         device.check_limit(&text).map_err(|why| invalid(name, why))?;
         Ok::<_, Status>(is_edited(form, name).then_some(text))
     };
-    let (download, upload) = both(checked("download"), checked("upload"))?;
-    let request = v1::SetLimitsRequest {
-        download,
-        upload,
-        exempt_lan: is_edited(form, "exempt").then(|| form.get("exempt").is_some()),
-        ..Default::default()
+    let request = |[download, upload]: [&'static str; 2], each| {
+        let (download, upload) = both(checked(download), checked(upload))?;
+        Ok(v1::SetLimitsRequest {
+            each,
+            upload,
+            download,
+            ..Default::default()
+        })
     };
-    Ok(Some(request).filter(|it| *it != v1::SetLimitsRequest::default()))
+    let (mut total, each) = both(request(TOTAL, false), request(EACH, true))?;
+    total.exempt_lan = is_edited(form, "exempt").then(|| form.get("exempt").is_some());
+    let changes =
+        |it: &v1::SetLimitsRequest| it.download.is_some() || it.upload.is_some() || it.exempt_lan.is_some();
+    Ok([total, each].into_iter().filter(changes).collect())
 }
 
 /// Serves `/limits` of earlier releases, whose form has no original values.

@@ -208,14 +208,23 @@ const warn = (text) => {
 
 // Asks before settings that were entered are discarded, by saving another section or by leaving the page.
 (() => {
-  /** @type {Set<HTMLFormElement>} */
-  const edited = new Set();
-  document.addEventListener("input", ({ target }) => {
-    const form = target instanceof Element && target.closest(".columns.even form, .tab form, form:has(.sticky)");
-    if (form instanceof HTMLFormElement) {
-      edited.add(form);
-    }
-  });
+  const SETTINGS = ".tab form, form:has(.sticky), form:has(#rules)";
+  /** @param {HTMLFormElement} form */
+  const contents = (form) => JSON.stringify([...new FormData(form)]);
+  const forms = [...document.forms].filter((form) => form.method === "post" && form.matches(`${SETTINGS}, .columns.even form`));
+  const saved = new Map(forms.map((form) => [form, contents(form)]));
+  // A form that was refused or previewed comes back with what was entered.
+  const isPosted = document.body.hasAttribute("data-posted");
+  const edited = new Set(forms.filter((form) => isPosted && form.getAttribute("action") === location.pathname));
+  edited.forEach((form) => saved.delete(form));
+  for (const form of forms) {
+    form.addEventListener("input", () => (saved.get(form) === contents(form) ? edited.delete(form) : edited.add(form)));
+    form.addEventListener("click", ({ target }) => {
+      if (target instanceof HTMLAnchorElement && target.textContent === "Cancel") {
+        edited.delete(form);
+      }
+    });
+  }
   document.addEventListener("submit", (event) => {
     const other = [...edited].find((form) => form !== event.target);
     const title = other?.closest("section")?.querySelector("h2")?.textContent;
@@ -226,11 +235,14 @@ const warn = (text) => {
     }
   });
   window.addEventListener("beforeunload", (event) => {
-    if ([...edited].some((form) => form.querySelector(".sticky"))) {
+    if ([...edited].some((form) => form.isConnected && form.matches(SETTINGS))) {
       event.preventDefault();
     }
   });
 })();
+
+// Opens the collapsed group of the field that the address points to.
+document.getElementById(location.hash.slice(1))?.closest("form details")?.setAttribute("open", "");
 
 // Marks the fields that the server has refused, and goes to the first.
 for (const error of [...document.querySelectorAll(".error[data-field]")].reverse()) {

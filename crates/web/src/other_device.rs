@@ -151,7 +151,7 @@ impl<'a> Page<'a> {
         let texts = both(nickname::edited(form), addresses::edited(self, form));
         let ((nickname, addresses), limits) = both(texts, limits::edited(self.folders.service()?, form))?;
         let mut results = roles::save(self, form).await;
-        if let Some(mut request) = limits {
+        for mut request in limits {
             request.device.clone_from(&self.device.id);
             results.push(ask(self.site().map(|site| limits::set(site, request))).await);
         }

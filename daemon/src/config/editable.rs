@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use p2p_sync_daemon_web::{Network, Origin};
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::lock_files::Conventions;
 
@@ -38,6 +39,8 @@ pub(crate) const PORT: &str = "network.port";
 const MDNS: &str = "network.mdns";
 const MAP_PORT: &str = "network.map_port";
 const WEB_LISTEN: &str = "web.listen";
+const PUBLIC_URLS: &str = "web.public_urls";
+const TRUSTED_PROXIES: &str = "web.trusted_proxies";
 const DAY: u64 = 24 * 3_600;
 /// The maximum length of a label in characters.
 pub(crate) const MAX_LABEL: usize = 64;
@@ -110,6 +113,8 @@ impl Settings {
             (THEME, self.folders.theme.clone()),
             (MDNS, self.mdns.to_string()),
             (MAP_PORT, self.map_port.to_string()),
+            (PUBLIC_URLS, joined(&self.web.public_urls)),
+            (TRUSTED_PROXIES, joined(&self.web.trusted_proxies)),
             (
                 WEB_LISTEN,
                 self.web
@@ -224,6 +229,8 @@ impl Settings {
             MDNS => self.mdns = flag()?,
             MAP_PORT => self.map_port = flag()?,
             WEB_LISTEN => self.web.listen = web::listen(Some(text)).map_err(explain)?,
+            PUBLIC_URLS => self.web.public_urls = parsed(text, Origin::parse)?,
+            TRUSTED_PROXIES => self.web.trusted_proxies = parsed(text, Network::parse)?,
             _ => return Err(format!("{key:?} is not a setting of this release")),
         }
         Ok(())
@@ -238,6 +245,14 @@ fn exact_size(bytes: u64) -> String {
         bytes >> (10 * unit),
         ["B", "KiB", "MiB", "GiB", "TiB"][unit]
     )
+}
+
+fn joined<T: ToString>(values: &[T]) -> String {
+    values.iter().map(T::to_string).collect::<Vec<_>>().join(", ")
+}
+
+fn parsed<T>(text: &str, parse: fn(&str) -> Result<T, String>) -> Result<Vec<T>, String> {
+    list(text).iter().map(|item| parse(item)).collect()
 }
 
 fn list(text: &str) -> Vec<String> {

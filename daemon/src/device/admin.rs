@@ -399,7 +399,11 @@ impl Device {
         self.start_listed(plan, false)
     }
 
-    fn start_listed(self: &Arc<Self>, plan: Plan, rebind: bool) -> Result<Arc<Folder>, FolderError> {
+    pub(super) fn start_listed(
+        self: &Arc<Self>,
+        plan: Plan,
+        rebind: bool,
+    ) -> Result<Arc<Folder>, FolderError> {
         let folder = self.register(plan);
         folder.start(self, rebind, false)?;
         self.try_folder_socket(&folder);

@@ -71,6 +71,12 @@ impl FolderSource for FolderRpcs {
         Ok(self.device()?.end(request.into_inner()).await?)
     }
 
+    async fn refill(&self, name: tonic::Request<String>) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&name, "download a folder again")?;
+        let (device, name) = (self.device()?, name.into_inner());
+        super::rpc::detached(async move { device.refill(&name).await }).await
+    }
+
     fn defaults(&self) -> Result<BTreeMap<String, String>, tonic::Status> {
         Ok(self.device()?.defaults()?)
     }

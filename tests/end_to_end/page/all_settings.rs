@@ -27,11 +27,20 @@ fn places(page: &str) -> Vec<&str> {
 fn the_list_includes_what_the_web_ui_has_changed() -> Result<()> {
     let anna = Device::started("anna")?;
     let browser = Browser::open(&anna)?;
-    browser.answer("/this-device", "upload=3MB/s&daemon.log=warn")?;
+    browser.answer("/this-device", "upload=3MB/s&download_each=1MB/s&daemon.log=warn&web.public_urls=https://a.example,+https://b.example")?;
     browser.answer("/settings/sync", "lock.automatic=false")?;
+    let refused = browser.send("/this-device", "web.trusted_proxies=nas&upload_each=9MB/s")?;
+    ensure!(
+        refused.contains(r#"data-field="web.trusted_proxies""#),
+        "{refused}"
+    );
     let page = browser.get(PAGE)?;
+    ensure!(page.contains(&shown("limit.upload_each", "Unlimited")), "{page}");
     for line in [
         shown("limit.upload", "3MB/s"),
+        shown("limit.download_each", "1MB/s"),
+        shown("limit.download", "Unlimited"),
+        shown("web.public_urls", "https://a.example https://b.example"),
         shown("daemon.log", "warn"),
         shown("lock.automatic", "Off"),
         shown("versions.max_size", "25% of the disk"),
@@ -80,6 +89,9 @@ fn a_search_finds_a_setting_by_everyday_words_in_the_folder_that_it_came_from() 
         ("upload+speed", "/this-device#upload"),
         ("PASSWORD", "/this-device#password"),
         ("keep_deleted", "#versions.keep_deleted"),
+        ("rescan+interval", "#folder.scan_interval"),
+        ("recycle+bin", "#versions.keep"),
+        ("start+at+login", "#start-it-at-login-or-at-boot"),
         ("ransomware", "#folder.delete_guard"),
     ] {
         let page = browser.get(&format!("{PAGE}?of=art&q={words}"))?;

@@ -169,7 +169,9 @@ fn a_device_that_removed_one_folder_is_not_called_offline() -> Result<()> {
     let mut group = Group::of(2)?;
     let [annas, bens] = [0, 1].map(|at| group[at].folder().with_file_name("work").display().to_string());
     group[0].ctl_ok(["folder", "add", &annas])?;
-    wait_for(&["ben"], || group[0].ctl_ok(["folder", "share", "work", "ben"]))?;
+    // Ben takes no offer before he has learnt the members.
+    group.settle()?;
+    group[0].ctl_ok(["folder", "share", "work", "ben"])?;
     let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);
     wait_for(&["offers this folder"], || ben.get("/"))?;
     group[1].ctl_ok(["folder", "accept", "work", "--path", &bens])?;

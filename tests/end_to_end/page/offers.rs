@@ -10,6 +10,7 @@ use crate::monitoring::wait_for;
 
 fn offered(names: &[&str]) -> Result<Group> {
     let group = Group::of(2)?;
+    group.settle()?;
     for name in names {
         add(&group[0], name)?;
         group[0].ctl_ok(["folder", "share", name, "ben"])?;

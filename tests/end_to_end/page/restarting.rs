@@ -252,6 +252,35 @@ fn a_daemon_that_waits_for_its_missing_folder_shows_what_it_had() -> Result<()> 
 }
 
 #[test]
+fn a_deleted_folder_is_downloaded_again_and_nothing_is_deleted_elsewhere() -> Result<()> {
+    const AGAIN: &str = "/download-again";
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.write("notes/plan.txt", "by anna")?;
+    ben.write("list.txt", "by ben")?;
+    let before = group.settle()?;
+    let mut browser = Browser::open(ben)?;
+    ensure!(browser.send(AGAIN, "")?.contains("it is not missing"));
+    for (name, restarts) in [("first", false), ("second", true)] {
+        // The user's trash.
+        fs::rename(ben.folder(), ben.folder().with_file_name(name))?;
+        if restarts {
+            browser.send(RESTART, "")?;
+            browser = browser.follow()?;
+        }
+        wait_for(&["download it again"], || browser.get("/move"))?;
+        fs::create_dir(ben.folder())?;
+        fs::write(ben.path("private"), "")?;
+        wait_for(&["is not empty"], || browser.send(AGAIN, ""))?;
+        fs::remove_dir_all(ben.folder())?;
+        browser.answer(AGAIN, "")?;
+        ensure!(group.settle()? == before, "{name}");
+    }
+    ensure!(!anna.ctl_ok(["log"])?.contains("deleted"));
+    Ok(())
+}
+
+#[test]
 fn a_restart_into_another_state_or_onto_an_unusable_socket_is_refused() -> Result<()> {
     // Drops the first six arguments, which name the folder, its state and the socket.
     let wrapper = ["sh", "-c", r#"shift 6; exec "$0" "$@""#]

@@ -7,13 +7,45 @@ use tonic::Status;
 use crate::form_errors::{beside, invalid};
 use crate::frame::{self, Reply};
 use crate::query::Query;
-use crate::sync_settings::{original, remembered};
+use crate::sync_settings::{Values, is_edited, original, remembered};
 use crate::ui;
 
 pub(super) const LISTEN: &str = "web.listen";
 const SUGGESTED: &str = "0.0.0.0:22080";
 
-pub(super) fn section(access: &v1::WebAccess, entered: Option<&Query>) -> Markup {
+/// The key, label and hint of each list for a reverse proxy.
+pub(super) const PROXY: [(&str, &str, &str); 2] = [
+    (
+        "web.public_urls",
+        "Public addresses",
+        "What browsers enter, such as https://sync.example.org. Separate several with commas.",
+    ),
+    (
+        "web.trusted_proxies",
+        "Trusted proxies",
+        "Their IP addresses or ranges, so that sign-in limits apply to each visitor behind them.",
+    ),
+];
+
+fn proxy_fields(values: &Values, entered: Option<&Query>) -> Markup {
+    let current = |key| values.get(key).map_or("", String::as_str);
+    let is_used = |key| !current(key).is_empty() || entered.is_some_and(|form| is_edited(form, key));
+    html! {
+        details open[PROXY.iter().any(|(key, ..)| is_used(*key))] {
+            summary { "Behind a DNS name or a reverse proxy" }
+            @for (key, label, hint) in PROXY {
+                @let (value, hidden) = remembered(key, current(key), entered);
+                (hidden)
+                label for=(key) { (label) }
+                input id=(key) name=(key) type="text" value=(value) autocomplete="off" autocapitalize="none";
+                (beside(key, entered))
+                p.hint { (hint) }
+            }
+        }
+    }
+}
+
+pub(super) fn section(values: &Values, access: &v1::WebAccess, entered: Option<&Query>) -> Markup {
     let (is_on, address) = match entered {
         Some(form) => (form.get("enabled").is_some(), form.text(LISTEN)),
         None if access.listen.is_empty() => (false, SUGGESTED.to_owned()),
@@ -38,6 +70,7 @@ pub(super) fn section(access: &v1::WebAccess, entered: Option<&Query>) -> Markup
         p.faint { "Use this web UI from a phone or another computer." }
         (addresses(access))
         (fields)
+        (proxy_fields(values, entered))
     }
 }
 

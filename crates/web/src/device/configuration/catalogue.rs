@@ -1,5 +1,7 @@
 //! The settings by topic: each configuration key, and what is set only on a page.
 
+use p2p_sync_daemon_support::address::host_port;
+
 use super::{DEVICE, REFERENCE, RESTART};
 use crate::admin::{MEMBERS, SETTINGS};
 use crate::folders::base_of;
@@ -82,7 +84,7 @@ pub(super) static TOPICS: [Topic; 10] = [
 ];
 
 /// The keys on the page of the device's settings, each with its label and the id of its field or section.
-const OF_DEVICE: [(&str, &str, &str); 12] = [
+const OF_DEVICE: [(&str, &str, &str); 14] = [
     ("daemon.name", "Device name", "daemon.name"),
     ("daemon.log", "Diagnostic messages", "daemon.log"),
     ("network.listen", "Port", "network.port"),
@@ -101,13 +103,9 @@ const OF_DEVICE: [(&str, &str, &str); 12] = [
     (
         "limit.download_each",
         "Download limit for each device",
-        "section-bandwidth-limits",
+        "download_each",
     ),
-    (
-        "limit.upload_each",
-        "Upload limit for each device",
-        "section-bandwidth-limits",
-    ),
+    ("limit.upload_each", "Upload limit for each device", "upload_each"),
     (
         "limit.devices",
         "Limits for certain devices",
@@ -119,10 +117,22 @@ const OF_DEVICE: [(&str, &str, &str); 12] = [
         "section-bandwidth-limits",
     ),
     ("web.listen", "Address for remote access", "web.listen"),
+    ("web.public_urls", "Public addresses", "web.public_urls"),
+    ("web.trusted_proxies", "Trusted proxies", "web.trusted_proxies"),
+];
+
+/// What other programs call the settings whose keys start like this.
+const SYNONYMS: [(&str, &str); 6] = [
+    ("limit.", "speed rate throttle"),
+    ("folder.scan_interval", "rescan watch poll"),
+    ("folder.path", "move directory"),
+    ("versions.", "versioning history retention trash can recycle bin"),
+    ("network.map_port", "NAT traversal firewall"),
+    ("daemon.log", "debug logging"),
 ];
 
 /// What has no configuration key: its topic, label, further words to find it by, and page.
-const PAGES: [(&str, &str, &str, &str); 11] = [
+const PAGES: [(&str, &str, &str, &str); 12] = [
     (
         "This device",
         "Theme",
@@ -134,6 +144,12 @@ const PAGES: [(&str, &str, &str, &str); 11] = [
         "Defaults for new folders",
         "",
         sync_settings::DEFAULTS,
+    ),
+    (
+        "This device",
+        "Start at login",
+        "autostart, boot, startup",
+        "/help/web-tasks.md#start-it-at-login-or-at-boot",
     ),
     ("This device", "Restart", "reboot, upgrade", RESTART),
     ("This device", "Stop", "quit, shut down", super::super::STOP),
@@ -196,12 +212,9 @@ impl Entry {
     pub(super) fn search_text(&self) -> String {
         let key = self.setting.as_ref().map_or("", |(key, _)| key);
         let words = key.replace('_', " ");
-        let unit = if key.starts_with("limit.") {
-            "speed rate throttle"
-        } else {
-            ""
-        };
-        [self.topic.title, &self.label, &self.about, key, &words, unit].join(" ")
+        let synonyms = SYNONYMS.iter().find(|(start, _)| key.starts_with(start));
+        let synonyms = synonyms.map_or("", |(_, words)| words);
+        [self.topic.title, &self.label, &self.about, key, &words, synonyms].join(" ")
     }
 }
 
@@ -253,6 +266,10 @@ fn of_key(folder: &str, key: &'static str, value: &str) -> Option<Entry> {
         "false" => "Off".to_owned(),
         "" | "{}" => "Not set".to_owned(),
         "none" if key.starts_with("limit.") => "Unlimited".to_owned(),
+        _ if key == "network.listen" => {
+            let short = |text: &str| text.parse().map_or_else(|_| text.to_owned(), |it| host_port(&it));
+            value.split(' ').map(short).collect::<Vec<_>>().join(", ")
+        }
         _ => value,
     };
     Some(Entry {
