@@ -153,7 +153,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
     let fields = html! {
         div.columns.even {
             div {
-                (section("This device", "members.md", Ok(own)))
+                (section("This device", "web-ui.md#device-settings", Ok(own)))
                 (section("Service", "web-ui.md#restarting-and-stopping", program))
                 (section("Network", "network.md", network))
             }

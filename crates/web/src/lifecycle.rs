@@ -215,6 +215,9 @@ impl Subject<'_> {
         html! {
             ul.effects {
                 li { strong { (escape(&self.folder.path)) } " is created again, and its files are downloaded from the other devices." }
+                @if self.folder.mode() == v1::FolderMode::SendOnly {
+                    li { "A send-only folder downloads nothing, so first " a href={ (self.visitor.at(SETTINGS)) "#folder.mode" } { "change its direction" } "." }
+                }
                 li { "Nothing is deleted there. What only this device had does not come back: ignored files, old versions and unsent changes." }
                 li { strong { "If its disk is only unplugged, connect that instead. " } "Afterwards, the original directory no longer counts as this folder." }
             }

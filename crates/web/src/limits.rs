@@ -9,7 +9,7 @@ use super::folders::FolderSource;
 use super::form_errors::{beside, both, invalid};
 use super::query::Query;
 use super::sessions::Visitor;
-use super::sync_settings::{is_edited, remembered};
+use super::sync_settings::{is_edited, original, remembered};
 use super::{Site, other_device};
 
 /// The rule for no limit, which the form shows as an empty field.
@@ -17,6 +17,8 @@ const NONE: &str = "none";
 /// The fields for downloads and uploads: of all devices together, and of each one.
 const TOTAL: [&str; 2] = ["download", "upload"];
 const EACH: [&str; 2] = ["download_each", "upload_each"];
+/// The first is preselected.
+const UNITS: [&str; 3] = ["MB/s", "kB/s", "Mbit/s"];
 
 pub(super) async fn current(site: &Site) -> Result<v1::Limits, Status> {
     let listed = site
@@ -34,9 +36,23 @@ fn rule(limit: Option<&v1::SpeedLimit>) -> &str {
 fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered: Option<&Query>) -> Markup {
     html! {
         (rate_inputs(TOTAL, labels, limits, entered))
-        datalist #rates { @for rate in ["100kB/s", "500kB/s", "1MB/s", "5MB/s", "20MB/s"] { option value=(rate) {} } }
-        p.hint id="limit-hint" { "A rate such as " code { "5MB/s" } ", or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
+        p.hint id="limit-hint" { "A number, or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
     }
+}
+
+fn unit_field(name: &str) -> String {
+    format!("{name}.unit")
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '.')
+}
+
+/// Returns the number and unit of a plain rate. Any other rule stays whole.
+fn split(rule: &str) -> (String, String) {
+    let parts = |unit| Some((rule.strip_suffix(unit).filter(|it| is_number(it))?, unit));
+    let (number, unit) = UNITS.into_iter().find_map(parts).unwrap_or((rule, ""));
+    (number.to_owned(), unit.to_owned())
 }
 
 fn rate_inputs(
@@ -48,10 +64,16 @@ fn rate_inputs(
     html! {
         @for ((name, label), limit) in names.into_iter().zip(labels).zip(limits) {
             @let (value, hidden) = remembered(name, Some(rule(limit.as_ref())).filter(|it| *it != NONE).unwrap_or_default(), entered);
+            @let (value, chosen) = entered.map_or_else(|| split(&value), |form| (value.clone(), form.text(&unit_field(name))));
             (hidden)
             label for=(name) { (label) }
-            input id=(name) name=(name) type="text" value=(value)
-                placeholder="Unlimited" list="rates" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
+            div.quantity.rate {
+                input id=(name) name=(name) type="text" value=(value)
+                    placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
+                select name=(unit_field(name)) aria-label={ "Unit: " (label) } {
+                    @for unit in UNITS { option selected[unit == chosen] { (unit) } }
+                }
+            }
             (beside(name, entered))
         }
     }
@@ -105,6 +127,7 @@ fn entered_rule(form: &Query, name: &str) -> Result<String, Status> {
             "For no limit, leave the field empty. To stop transfers, use Pause.",
         )),
         "" => Ok(NONE.to_owned()),
+        text if is_number(text) => Ok(format!("{text}{}", form.text(&unit_field(name)))),
         text => Ok(text.to_owned()),
     }
 }
@@ -119,7 +142,8 @@ pub(super) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::
     let checked = |name| {
         let text = entered_rule(form, name)?;
         device.check_limit(&text).map_err(|why| invalid(name, why))?;
-        Ok::<_, Status>(is_edited(form, name).then_some(text))
+        let before = Some(form.text(&original(name))).filter(|it| !it.is_empty());
+        Ok::<_, Status>(Some(text).filter(|text| text != before.as_deref().unwrap_or(NONE)))
     };
     let request = |[download, upload]: [&'static str; 2], each| {
         let (download, upload) = both(checked(download), checked(upload))?;

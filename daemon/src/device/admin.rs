@@ -332,7 +332,7 @@ impl Device {
         if !is_at(plan.path()) {
             return refused(format!(
                 "The folder {name} is neither at {from} nor at {place}. Choose the directory that it was moved to, or mount \
-                 its disk"
+                 its disk. A copy without the hidden directory .p2p-sync is accepted only at the former path"
             ));
         }
         if has_entries(&to) {

@@ -7,7 +7,7 @@ use tokio::task::block_in_place;
 use tokio::time::timeout;
 
 use super::{Device, FolderError, START_PATIENCE, plan};
-use crate::sync::missing::has_entries;
+use crate::config::paths::states;
 
 impl Device {
     /// Rebinds a failed folder to an empty directory at its path. **No file counts as deleted.**
@@ -27,8 +27,20 @@ impl Device {
             return refused("it is send-only, so first change its direction");
         }
         block_in_place(|| {
-            if has_entries(path) {
-                return refused(&format!("{} is not empty", path.display()));
+            // The daemon's own directory can outlast a deletion that raced with a download.
+            let is_own = states::id_of_folder(path).is_none() || states::belongs_to(plan.state_dir(), path);
+            let mut names = path
+                .read_dir()
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|entry| entry.file_name());
+            if let Some(name) = names.find(|name| !is_own || name != ".p2p-sync") {
+                return refused(&format!(
+                    "{} is not empty. First move {} and anything else out of it, which would otherwise be shared",
+                    path.display(),
+                    name.display()
+                ));
             }
             // Creating the directories above it could fill the disk that holds a mount point.
             if let Some(parent) = path.parent().filter(|parent| !parent.is_dir()) {

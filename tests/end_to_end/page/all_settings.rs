@@ -27,8 +27,15 @@ fn places(page: &str) -> Vec<&str> {
 fn the_list_includes_what_the_web_ui_has_changed() -> Result<()> {
     let anna = Device::started("anna")?;
     let browser = Browser::open(&anna)?;
-    browser.answer("/this-device", "upload=3MB/s&download_each=1MB/s&daemon.log=warn&web.public_urls=https://a.example,+https://b.example")?;
+    browser.answer("/this-device", "upload=3MB/s&download_each=1&download_each.unit=MB/s&daemon.log=warn&web.public_urls=https://a.example,+https://b.example")?;
     browser.answer("/settings/sync", "lock.automatic=false")?;
+    ensure!(
+        browser
+            .get("/this-device")?
+            .contains(r#"name="upload" type="text" value="3""#)
+    );
+    browser.answer("/this-device", "was.download=2MB/s&download=2&download.unit=MB/s")?;
+    browser.answer("/this-device", "was.upload=3MB/s&upload=3&upload.unit=Mbit/s")?;
     let refused = browser.send("/this-device", "web.trusted_proxies=nas&upload_each=9MB/s")?;
     ensure!(
         refused.contains(r#"data-field="web.trusted_proxies""#),
@@ -37,7 +44,7 @@ fn the_list_includes_what_the_web_ui_has_changed() -> Result<()> {
     let page = browser.get(PAGE)?;
     ensure!(page.contains(&shown("limit.upload_each", "Unlimited")), "{page}");
     for line in [
-        shown("limit.upload", "3MB/s"),
+        shown("limit.upload", "375kB/s"),
         shown("limit.download_each", "1MB/s"),
         shown("limit.download", "Unlimited"),
         shown("web.public_urls", "https://a.example https://b.example"),

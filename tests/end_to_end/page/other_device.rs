@@ -96,7 +96,7 @@ fn addresses_and_limits_are_checked_stored_and_removed() -> Result<()> {
         ensure!(page.contains(kept) && page.contains("selected>Viewer"), "{page}");
         let page = browser.get(&url)?;
         ensure!(
-            page.contains("selected>Editor") && !page.contains(r#"type="text" value="1MB/s"#),
+            page.contains("selected>Editor") && !page.contains(r#"value="1MB/s"#),
             "{page}"
         );
     }

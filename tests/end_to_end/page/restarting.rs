@@ -271,8 +271,11 @@ fn a_deleted_folder_is_downloaded_again_and_nothing_is_deleted_elsewhere() -> Re
         wait_for(&["download it again"], || browser.get("/move"))?;
         fs::create_dir(ben.folder())?;
         fs::write(ben.path("private"), "")?;
-        wait_for(&["is not empty"], || browser.send(AGAIN, ""))?;
+        wait_for(&["First move private"], || browser.send(AGAIN, ""))?;
         fs::remove_dir_all(ben.folder())?;
+        if restarts {
+            fs::create_dir_all(ben.path(".p2p-sync/tmp"))?;
+        }
         browser.answer(AGAIN, "")?;
         ensure!(group.settle()? == before, "{name}");
     }

@@ -49,6 +49,13 @@ pub(super) fn view(visitor: &Visitor, configuration: &Configuration, query: &Que
         .map_or(("", &[][..]), |(name, values)| (name, values));
     let mut entries = catalogue::entries(chosen, values);
     entries.retain(|entry| help::has_all_words(&entry.search_text(), &words));
+    let mut topics: Vec<_> = TOPICS.iter().collect();
+    let is_on_a_page = |entry: &Entry| matches!(entry.place, Place::Page(_));
+    topics.sort_by_key(|topic| {
+        !entries
+            .iter()
+            .any(|it| it.topic.title == topic.title && is_on_a_page(it))
+    });
     let label = |name: &str| {
         visitor
             .device
@@ -76,7 +83,7 @@ pub(super) fn view(visitor: &Visitor, configuration: &Configuration, query: &Que
             }
         } @else {
             section {
-                @for topic in &TOPICS {
+                @for topic in topics {
                     @let found: Vec<_> = entries.iter().filter(|entry| entry.topic.title == topic.title).collect();
                     @if !found.is_empty() {
                         details.group.topic open[!words.is_empty()] {
@@ -90,7 +97,7 @@ pub(super) fn view(visitor: &Visitor, configuration: &Configuration, query: &Que
                 }
             }
         }
-        @if entries.iter().any(|entry| matches!(entry.place, Place::File(_))) {
+        @if !entries.iter().all(is_on_a_page) {
             p.faint {
                 "Settings that run programs, skip an approval or could expose files are changed only in "
                 code { (file.unwrap_or("~/.config/p2p-sync/config.toml")) } @if file.is_none() { ", which you can create" }

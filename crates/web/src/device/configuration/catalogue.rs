@@ -122,11 +122,16 @@ const OF_DEVICE: [(&str, &str, &str); 14] = [
 ];
 
 /// What other programs call the settings whose keys start like this.
-const SYNONYMS: [(&str, &str); 6] = [
-    ("limit.", "speed rate throttle"),
+const SYNONYMS: [(&str, &str); 8] = [
+    ("limit.", "speed rate throttle wifi metered"),
+    ("network.mdns", "discovery LAN wifi"),
+    ("folder.mode", "one-way backup"),
     ("folder.scan_interval", "rescan watch poll"),
     ("folder.path", "move directory"),
-    ("versions.", "versioning history retention trash can recycle bin"),
+    (
+        "versions.",
+        "versioning history retention trash can recycle bin backup",
+    ),
     ("network.map_port", "NAT traversal firewall"),
     ("daemon.log", "debug logging"),
 ];
