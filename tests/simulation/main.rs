@@ -25,6 +25,7 @@ mod leaving;
 mod lineage;
 mod listings;
 mod locking;
+mod losing;
 mod mass_changing;
 mod merging;
 mod modes;

@@ -152,7 +152,7 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         .map(|change| (change.item.void, kind(&change.item)))
     {
         Some((true, _)) => (Mood::Bad, "error"),
-        _ if changes.iter().any(|it| it.is_withdrawal) => (Mood::Idle, "info"),
+        _ if changes.iter().any(|it| it.withdrawal.is_some()) => (Mood::Idle, "info"),
         Some((_, (_, "merge" | "resolve"))) => (Mood::Well, "merge"),
         Some((_, (_, "add"))) => (Mood::Well, "plus"),
         Some((_, ("write", _))) => (Mood::Busy, "text"),
@@ -252,14 +252,31 @@ fn sentence(change: &Change) -> Sentence<'_> {
         paths.join(", ")
     };
     let text = match &change.item.what {
-        Some(What::Put(put)) if change.is_withdrawal => {
+        Some(
+            What::Put(v1::PutItem { path, .. })
+            | What::Del(v1::DelItem { path, .. })
+            | What::Discard(v1::DiscardItem { path, .. }),
+        ) if change.withdrawal == Some(Withdrawn::Lost) => {
+            let is_new = matches!(change.item.what, Some(What::Del(_)));
+            let verb = if is_new {
+                "lost "
+            } else {
+                "lost its last changes to "
+            };
+            return Sentence(
+                verb.to_owned(),
+                path,
+                ", which no other device had received".to_owned(),
+            );
+        }
+        Some(What::Put(put)) if change.withdrawal.is_some() => {
             return Sentence(
                 "ignored ".to_owned(),
                 &put.path,
                 " and withdrew the last changes to it".to_owned(),
             );
         }
-        Some(What::Del(del)) if change.is_withdrawal => {
+        Some(What::Del(del)) if change.withdrawal.is_some() => {
             return Sentence("ignored and withdrew ".to_owned(), &del.path, String::new());
         }
         Some(What::Put(put)) => return put_sentence(put, change.is_restore),
@@ -268,7 +285,7 @@ fn sentence(change: &Change) -> Sentence<'_> {
             return Sentence("removed ".to_owned(), &del.path, after);
         }
         Some(What::Del(del)) => return Sentence("deleted ".to_owned(), &del.path, String::new()),
-        Some(What::Discard(it)) if change.is_withdrawal => {
+        Some(What::Discard(it)) if change.withdrawal.is_some() => {
             let after = ", because another device had changed it".to_owned();
             return Sentence("did not withdraw ".to_owned(), &it.path, after);
         }

@@ -166,6 +166,8 @@ impl Parts {
             self.found_group(cx);
             self.joining.founded_on_lan(&mut self.peers, cx);
         }
+        // Before the retries, during which a path does not count as stuck.
+        self.cancel_lost(cx);
         self.peers.work_timeout(cx.now, &mut self.folder);
         self.folder.apply_ignore_rules(&self.global, cx);
         let (auto_merge, deps) = self.folder.split_auto_merge();

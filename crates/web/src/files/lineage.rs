@@ -39,7 +39,7 @@ fn restored_from(history: &v1::GetHistoryResponse, index: usize) -> Option<Strin
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mark {
     None,
-    Withdrawal,
+    Withdrawal(Withdrawn),
     /// A withdrawal took it back.
     Withdrawn(Withdrawn),
     /// It is the next version by the author of a withdrawal.
@@ -60,13 +60,14 @@ pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<
             .filter(|(it, _)| is_file && it.content != version.content && it.author == version.author);
         if may_withdraw && let Some(how) = Withdrawn::of_version(&*site.rpcs, &version.id).await {
             if let Some((next @ Mark::None, later)) = marks.last_mut().zip(history.versions[..index].last())
+                && how != Withdrawn::Lost
                 && later.author == version.author
                 && later.kind() == v1::VersionKind::File
             {
                 *next = Mark::SharedAgain;
             }
             withdrawal = Some((version, how));
-            marks.push(Mark::Withdrawal);
+            marks.push(Mark::Withdrawal(how));
         } else {
             let mut later = history.versions.iter().zip(&marks);
             let was_shared_later = later.any(|(it, mark)| {
@@ -94,7 +95,11 @@ pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<
 pub(super) fn explanation(history: &v1::GetHistoryResponse, index: usize, mark: Mark) -> Option<String> {
     let version = &history.versions[index];
     let text = match mark {
-        Mark::Withdrawal if version.kind() == v1::VersionKind::File => {
+        Mark::Withdrawal(Withdrawn::Lost) => {
+            "Its author lost the later changes before another device received them."
+        }
+        Mark::Withdrawn(Withdrawn::Lost) => "No device has it any more.",
+        Mark::Withdrawal(_) if version.kind() == v1::VersionKind::File => {
             "Its author ignored the file, and withdrew the later changes."
         }
         Mark::Withdrawn(Withdrawn::Undelivered) => "No other device had it.",

@@ -53,10 +53,17 @@ pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<Stat
             ..describe(why)
         });
     }
-    if why.cause() == PathCause::Deleted && !is_dir && is_withdrawn(site, path).await {
+    if why.cause() == PathCause::Deleted
+        && !is_dir
+        && let Some(how) = withdrawal(site, path).await
+    {
+        let (label, detail) = match how {
+            Withdrawn::Lost => ("Lost", "Its author lost it before another device received it."),
+            _ => ("Withdrawn", "Its author has ignored it, and no longer shares it."),
+        };
         return Some(State {
-            label: "Withdrawn",
-            detail: "Its author has ignored it, and no longer shares it.".to_owned(),
+            label,
+            detail: detail.to_owned(),
             ..describe(why)
         });
     }
@@ -73,11 +80,9 @@ async fn versions(site: &Site, path: &RelPath) -> Vec<v1::PathVersion> {
     history.map(|it| it.into_inner().versions).unwrap_or_default()
 }
 
-async fn is_withdrawn(site: &Site, path: &RelPath) -> bool {
-    match versions(site, path).await.first() {
-        Some(newest) => Withdrawn::of_version(&*site.rpcs, &newest.id).await.is_some(),
-        None => false,
-    }
+async fn withdrawal(site: &Site, path: &RelPath) -> Option<Withdrawn> {
+    let versions = versions(site, path).await;
+    Withdrawn::of_version(&*site.rpcs, &versions.first()?.id).await
 }
 
 /// Returns the label of an ignored path, and what other devices have of it.

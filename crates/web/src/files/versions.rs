@@ -193,7 +193,12 @@ fn row(
         v1::VersionKind::File => (symbols::of(path), size(version.size)),
         v1::VersionKind::Link => ("link", format!("Link to {}", escape(&version.target))),
         v1::VersionKind::Directory => ("folder", "Directory".to_owned()),
-        v1::VersionKind::Deleted if mark == Mark::Withdrawal => ("file", "Ignored and withdrawn".to_owned()),
+        v1::VersionKind::Deleted if mark == Mark::Withdrawal(Withdrawn::Lost) => {
+            ("file", "Cancelled".to_owned())
+        }
+        v1::VersionKind::Deleted if matches!(mark, Mark::Withdrawal(_)) => {
+            ("file", "Ignored and withdrawn".to_owned())
+        }
         v1::VersionKind::Deleted => ("trash", "Deleted".to_owned()),
         v1::VersionKind::Unspecified => ("file", "Unknown".to_owned()),
     };
@@ -204,8 +209,9 @@ fn row(
     };
     let is_elsewhere = version.at_hand() == v1::AtHand::No;
     let badge = match version {
+        _ if mark == Mark::Withdrawn(Withdrawn::Lost) => Some((Mood::Look, "Lost")),
         _ if matches!(mark, Mark::Withdrawn(_)) => Some((Mood::Idle, "Withdrawn")),
-        _ if mark == Mark::Withdrawal && kind == v1::VersionKind::Deleted => None,
+        _ if matches!(mark, Mark::Withdrawal(_)) && kind == v1::VersionKind::Deleted => None,
         v1::PathVersion { current: true, .. } if is_ignored => Some((Mood::Idle, "Last recorded")),
         v1::PathVersion { current: true, .. } if is_elsewhere => Some((Mood::Idle, "Latest")),
         v1::PathVersion { current: true, .. } => Some((Mood::Well, "Current")),
@@ -224,7 +230,7 @@ fn row(
         @if is_elsewhere && !matches!(mark, Mark::Withdrawn(_)) { p { "Not stored on this device; other devices may have it." } }
         @if let Some(merge) = &version.merge { p { (ui::message(&merge.summary())) } }
     };
-    if is_elsewhere && mark == Mark::Withdrawn(Withdrawn::Undelivered) {
+    if is_elsewhere && matches!(mark, Mark::Withdrawn(Withdrawn::Undelivered | Withdrawn::Lost)) {
         return ui::row(&ui::tile(Mood::Idle, symbol), &content, &html! {});
     }
     let at = |to: &str| link(&link(to, "path", path), "version", version.id.as_bytes());

@@ -15,7 +15,8 @@ fn verb(change: &Change) -> Option<&'static str> {
     match (&change.item.what, kind(&change.item).1) {
         _ if change.item.void => None,
         (Some(v1::event_item::What::DirMove(_)), _) => None,
-        (_, "change" | "delete") if change.is_withdrawal => Some("withdrew"),
+        _ if change.withdrawal == Some(super::Withdrawn::Lost) => None,
+        (_, "change" | "delete") if change.withdrawal.is_some() => Some("withdrew"),
         (_, "add" | "change") if change.is_restore => Some("restored"),
         (_, "add") => Some("added"),
         (_, "change" | "metadata") => Some("changed"),

@@ -53,7 +53,7 @@ pub(super) struct Change {
     pub(super) paths: Vec<Vec<u8>>,
     /// Whether it is known to bring back a deleted file or an earlier version.
     pub(super) is_restore: bool,
-    pub(super) is_withdrawal: bool,
+    pub(super) withdrawal: Option<super::Withdrawn>,
 }
 
 impl Change {
@@ -62,7 +62,7 @@ impl Change {
             item,
             paths,
             is_restore: false,
-            is_withdrawal: false,
+            withdrawal: None,
         }
     }
 }
@@ -130,13 +130,13 @@ impl Filter {
             if self.until.is_some_and(|until| time_ms >= until.as_millisecond()) {
                 continue;
             }
-            let (mut changes, is_withdrawal) = (Vec::new(), super::Withdrawn::of(&event).is_some());
+            let (mut changes, withdrawal) = (Vec::new(), super::Withdrawn::of(&event));
             for mut item in std::mem::take(&mut event.items) {
                 item.void |= event.void;
                 if self.has_kind(&item) {
                     let paths = paths(rpcs, &item).await;
                     changes.extend(self.has_path(&paths).then_some(Change {
-                        is_withdrawal,
+                        withdrawal,
                         ..Change::new(item, paths)
                     }));
                 }

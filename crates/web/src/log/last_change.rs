@@ -32,7 +32,7 @@ impl LastChange {
             };
             let page = rpcs.list_events(Request::new(request)).await.ok()?.into_inner();
             for mut event in page.events.into_iter().filter(|event| !event.void) {
-                let is_withdrawal = super::Withdrawn::of(&event).is_some();
+                let withdrawal = super::Withdrawn::of(&event);
                 let is_wanted = |item: &v1::EventItem| {
                     let is_directory_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory);
                     !item.void
@@ -43,7 +43,7 @@ impl LastChange {
                     return Some(Self(
                         event,
                         Change {
-                            is_withdrawal,
+                            withdrawal,
                             ..Change::new(item, Vec::new())
                         },
                     ));

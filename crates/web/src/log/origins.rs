@@ -13,8 +13,13 @@ pub(super) async fn mark(rpcs: &dyn FolderApi, found: &mut Found) {
     for change in small.flat_map(|(_, changes)| changes).take(ENOUGH * FEW) {
         match &mut change.item.what {
             Some(What::Put(put)) => change.is_restore = is_restore(rpcs, put).await,
-            Some(What::Discard(discard)) if let [dropped] = &discard.dropped[..] => {
-                change.is_withdrawal |= Withdrawn::of_version(rpcs, dropped).await.is_some();
+            Some(What::Discard(discard))
+                if let ([dropped], None) = (&discard.dropped[..], change.withdrawal) =>
+            {
+                // Whatever its cause was, the discarded withdrawal had no effect.
+                change.withdrawal = Withdrawn::of_version(rpcs, dropped)
+                    .await
+                    .map(|_| Withdrawn::Undelivered);
             }
             _ => {}
         }

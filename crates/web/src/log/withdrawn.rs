@@ -1,4 +1,4 @@
-//! Recognizes withdrawals, whose items are recorded as deletions and edits although their author keeps the files.
+//! Recognizes withdrawals, whose items are recorded as deletions and edits although their author made none.
 
 use p2p_sync_daemon_api::folder::FolderApi;
 use p2p_sync_proto::v1;
@@ -6,11 +6,14 @@ use p2p_sync_proto::v1::event_item::What;
 
 const TAG_WITHDRAWAL: u64 = 35;
 const TAG_CANCELLATION: u64 = 36;
+const TAG_LOSS: u64 = 37;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Withdrawn {
     ByUser,
     Undelivered,
+    /// Its author no longer has it either.
+    Lost,
 }
 
 impl Withdrawn {
@@ -27,6 +30,7 @@ impl Withdrawn {
                 tag: TAG_CANCELLATION,
                 ..
             })) => Some(Self::Undelivered),
+            Some(What::Other(v1::OtherItem { tag: TAG_LOSS, .. })) => Some(Self::Lost),
             _ => None,
         }
     }

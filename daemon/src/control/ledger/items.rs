@@ -48,6 +48,7 @@ const TAG_PURGE_DONE: u64 = 30;
 const TAG_CIRCUMSTANCES: u64 = 33;
 const TAG_WITHDRAWAL: u64 = 35;
 const TAG_CANCELLATION: u64 = 36;
+const TAG_LOSS: u64 = 37;
 
 /// Returns the items to show, and how many there would be without a limit.
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
@@ -72,7 +73,7 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         matches!(
             item,
             Item::Unknown {
-                tag: TAG_WITHDRAWAL | TAG_CANCELLATION
+                tag: TAG_WITHDRAWAL | TAG_CANCELLATION | TAG_LOSS
             }
         )
     };
@@ -135,6 +136,7 @@ fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
             .map(|path| format!("ordered a purge of {path}")),
         TAG_WITHDRAWAL => Some("withdrew ignored files".to_owned()),
         TAG_CANCELLATION => Some("withdrew ignored changes before they reached another device".to_owned()),
+        TAG_LOSS => Some("cancelled changes that it lost before they reached another device".to_owned()),
         TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
         TAG_RESTORE => event.restore().map(|restore| {
             let device = history::author(restore.device.short(), names)

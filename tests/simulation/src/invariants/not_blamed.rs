@@ -50,9 +50,11 @@ impl Observer for NotBlamed {
                     }
                 }
                 let Item::Put(put) = item else { continue };
-                // Ignoring a file takes back its unsent edit.
-                let is_cancelled =
-                    || event.is_cancellation() && moment.device.rules.is_ignored(&put.path, false);
+                // Ignoring or losing a file takes back its unsent edit.
+                let is_cancelled = || {
+                    event.is_loss()
+                        || (event.is_cancellation() && moment.device.rules.is_ignored(&put.path, false))
+                };
                 let is_restored =
                     || (moment.device.undoes || is_cancelled()) && is_former_version(put, moment);
                 if moment.device.half_copied.contains(&put.path) && !is_restored() && !put.entry.node.is_dir()

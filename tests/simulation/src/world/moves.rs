@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{FoundBy, LockCommand};
+use p2p_sync_core::engine::{Command, CommandId, FoundBy, Input, LockCommand};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 
@@ -15,8 +15,8 @@ impl World {
     /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
     /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`,
     /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
-    /// `release PATH` (a program's lock, which keeps installs away). The group gets a few seconds after each step,
-    /// unless `&` joins the next one to it.
+    /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `rebind` (while stopped). The group
+    /// gets a few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
     /// A step is malformed, or an observer found a fault.
@@ -60,6 +60,12 @@ impl World {
             ["online"] => others.for_each(|other| self.mend(device, other)),
             ["stop"] => self.crash(device, false)?,
             ["start"] => self.start(device)?,
+            ["rebind"] => self.devices[device].rebind(),
+            [verb @ ("pause" | "resume")] => {
+                let (id, paused) = (CommandId(1 << 42), verb == "pause");
+                let command = Command::SetPaused { paused };
+                self.tell(device, Input::Command { id, command })?;
+            }
             [verb @ ("mv-late" | "mv-unseen"), from, to] => {
                 let mut paths = self.play_step(device, &["mv", from, to])?;
                 if verb == "mv-unseen" {

@@ -99,6 +99,11 @@ impl Store<'_> {
             .is_some_and(|event| event.is_withdrawal())
     }
 
+    /// Returns whether a version replaces changes that its author has lost.
+    pub(in crate::engine) fn is_loss(self, dot: Dot) -> bool {
+        self.event_of(dot).is_some_and(|event| event.is_loss())
+    }
+
     /// Returns whether all that ever happened to a path is that a device created it and cancelled that before sending it.
     pub(in crate::engine) fn was_never_sent(self, path: &RelPath) -> bool {
         let is_cancelled = |it: &Version| self.event_of(it.dot).is_some_and(|event| event.is_cancellation());

@@ -50,7 +50,8 @@ impl Parts {
                 if let (Some(receipt), Some(peer)) = (receipt, self.peers.get_mut(&from)) {
                     peer.receipt = Some(receipt);
                     cx.respond(id, Response::Ack);
-                    return self.cancel_stuck(cx);
+                    self.cancel_stuck(cx);
+                    return self.cancel_lost(cx);
                 }
                 self.peers
                     .copies_asked((from, id), digest, files, &self.global, &self.folder, cx);

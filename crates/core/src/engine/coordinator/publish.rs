@@ -4,10 +4,10 @@ use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::drafts::MAX_OVERRIDE_PASSES;
 use crate::engine::folder::publish::overriding::OverrideReport;
-use crate::engine::folder::publish::withdrawing;
+use crate::engine::folder::publish::{lost, withdrawing};
 use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::JoinChoice;
-use crate::engine::peers::receipts::stuck_everywhere;
+use crate::engine::peers::receipts::{stuck_everywhere, stuck_here_too};
 use crate::ledger::{EventKind, MAX_ITEMS};
 
 impl Parts {
@@ -65,6 +65,15 @@ impl Parts {
         let stuck = stuck_everywhere(&mut self.peers, &self.global);
         let drafts = withdrawing::draft_stuck(&mut self.folder, &stuck, &self.global, cx);
         self.publish_drafts(drafts, cx);
+    }
+
+    /// Cancels this device's changes for which it waits in vain, like all other members.
+    pub(super) fn cancel_lost(&mut self, cx: &mut Context<'_>) {
+        let stuck = stuck_here_too(&mut self.peers, &self.folder, &self.global, cx.store());
+        if !stuck.is_empty() {
+            let drafts = lost::draft(&self.folder, &stuck, &self.global, cx.store());
+            self.publish_drafts(drafts, cx);
+        }
     }
 
     /// Handles the end of a full scan.

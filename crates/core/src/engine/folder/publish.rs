@@ -10,6 +10,7 @@ mod deletions;
 mod hidden;
 mod interpret;
 mod joiner;
+pub(in crate::engine) mod lost;
 pub(in crate::engine) mod move_sources;
 pub(in crate::engine) mod overriding;
 mod reject;

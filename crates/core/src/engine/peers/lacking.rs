@@ -3,7 +3,7 @@
 //! A report is sent only when the amount or the receipt has changed, and none for work that finishes within
 //! [`timers::PROGRESS_REPORT`], as most edits do. An idle group sends none, even if a path is stuck.
 
-use super::receipts::{Receipt, unsourced};
+use super::receipts::{Receipt, count_unsourced};
 use super::{Asked, Peers};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -69,7 +69,7 @@ impl Peers {
         let heads = Receipt::is_possible(folder).then(|| self.digest(global));
         let changed = self.lack_reports.sent != Some(folder.work.amount())
             || (heads.is_some()
-                && (heads, unsourced(folder).count())
+                && (heads, count_unsourced(folder))
                     != (self.lack_reports.heads, self.lack_reports.unsourced));
         if changed && self.lack_reports.at.is_none() && !self.map.is_empty() {
             self.lack_reports.at = Some(now.boot.after(timers::PROGRESS_REPORT));
@@ -88,7 +88,7 @@ impl Peers {
         }
         self.lack_reports.at = None;
         let was_sent = self.lack_reports.sent.replace(folder.work.amount());
-        self.lack_reports.unsourced = unsourced(folder).count();
+        self.lack_reports.unsourced = count_unsourced(folder);
         let (digest, lacks) = (self.digest(global), folder.work.lacking());
         self.lack_reports.heads = Receipt::is_possible(folder).then_some(digest);
         let receipt = Receipt::of(digest, folder, global, cx.store());

@@ -139,10 +139,12 @@ pub(in crate::engine) fn draft_stuck(
     let paths: BTreeMap<_, _> = stuck
         .iter()
         .filter(|(path, _)| !is_in_ignored_repository(path, &*rules, store, |_| true))
-        .filter_map(|(path, held)| match trace_back(path, *held, log, store)? {
-            Start::Created => Some((path.clone(), None)),
-            Start::Edited(earlier) => Some((path.clone(), Some(*earlier))),
-        })
+        .filter_map(
+            |(path, held)| match trace_back(path, held.as_slice(), log, store)? {
+                Start::Created => Some((path.clone(), None)),
+                Start::Edited(earlier) => Some((path.clone(), Some(*earlier))),
+            },
+        )
         .collect();
     if paths.is_empty() {
         return Vec::new();
@@ -151,15 +153,25 @@ pub(in crate::engine) fn draft_stuck(
 }
 
 /// How a series of this device's changes to a file began.
-enum Start {
+pub(super) enum Start {
     Created,
     Edited(Box<Version>),
 }
 
-/// Follows this device's changes back to the content that the members have. Returns `None` if that would also take back a move, a
+/// Follows this device's changes back to a content that the members have. Returns `None` if that would also take back a move, a
 /// merge, a conflict or another device's work.
-fn trace_back(path: &RelPath, held: Option<ContentHash>, log: ShortId, store: Store<'_>) -> Option<Start> {
-    let is_held = |version: &Version| held.is_some() && version.node().and_then(Node::content) == held;
+pub(super) fn trace_back(
+    path: &RelPath,
+    held: &[ContentHash],
+    log: ShortId,
+    store: Store<'_>,
+) -> Option<Start> {
+    let is_held = |version: &Version| {
+        version
+            .node()
+            .and_then(Node::content)
+            .is_some_and(|it| held.contains(&it))
+    };
     let [mut version] = <[Version; 1]>::try_from(store.path_state(path)?.heads.clone()).ok()?;
     while version.dot.device == log && !is_held(&version) {
         let Item::Put(put) = store.item_at(version.dot)? else {
@@ -171,7 +183,7 @@ fn trace_back(path: &RelPath, held: Option<ContentHash>, log: ShortId, store: St
             .filter_map(|dot| store.version(path, *dot))
             .filter(|it| it.entry.is_some());
         let Some(before) = base.next() else {
-            return (held.is_none() && !store.is_moved_in(version.dot, &put)).then_some(Start::Created);
+            return (held.is_empty() && !store.is_moved_in(version.dot, &put)).then_some(Start::Created);
         };
         if put.moved_from.is_some() || base.any(|it| it.node() != before.node()) {
             return None;

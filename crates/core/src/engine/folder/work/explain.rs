@@ -35,7 +35,7 @@ impl Work {
     }
 
     /// Returns whether nothing is being fetched or installed.
-    pub(in crate::engine::folder) fn is_idle(&self) -> bool {
+    pub(in crate::engine) fn is_idle(&self) -> bool {
         self.fetching.is_empty() && !self.is_installing()
     }
 

@@ -1,0 +1,91 @@
+//! Cancels this device's changes whose content no member has any more (docs/internals/selection.md#lost-changes).
+//!
+//! **A version is cancelled only if every member, including its author, reports that it has found no source for it.** The file
+//! returns to the newest version that one of them has, so no device loses a file or goes back to an older one.
+
+use std::collections::BTreeMap;
+
+use super::withdrawing::{Start, check, trace_back};
+use crate::engine::context::Store;
+use crate::engine::folder::Folder;
+use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
+use crate::file_set::git::GitDir;
+use crate::fold::Version;
+use crate::ids::ContentHash;
+use crate::ledger::annotation::withdrawal::Loss;
+use crate::ledger::{Item, Put, PutFlags};
+use crate::rel_path::RelPath;
+use crate::tree::Node;
+
+/// Returns the events that cancel lost versions. `stuck` has the content that each member has at a path instead.
+pub(in crate::engine) fn draft(
+    folder: &Folder,
+    stuck: &BTreeMap<RelPath, Vec<Option<ContentHash>>>,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Vec<Draft> {
+    let replica = &global.replica;
+    if check(&folder.state, global).is_err() || replica.forks.forked(replica.me.short()) {
+        return Vec::new();
+    }
+    let items = stuck
+        .iter()
+        .filter_map(|(path, held)| cancellation(folder, path, held, global, store));
+    Draft::split(items, || {
+        let mut draft = Draft::default();
+        draft.annotate(&Loss);
+        draft
+    })
+}
+
+fn content(version: &Version) -> Option<ContentHash> {
+    version.node().and_then(Node::content)
+}
+
+fn cancellation(
+    folder: &Folder,
+    path: &RelPath,
+    held: &[Option<ContentHash>],
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Option<Item> {
+    let (state, log) = (store.path_state(path)?, global.replica.me.short());
+    // Members keep a repository's old objects for as long as a new pack is missing.
+    if GitDir::member(path, |entry| store.is_live(entry)).is_some()
+        || !global.replica.may_write(path)
+        || global.open_lock_of_other(path, store).is_some()
+        || global.lacks_lock(path, &state)
+    {
+        return None;
+    }
+    // A receipt names only the path. In a conflict, what the members have there shows which version they lack.
+    let winner = state.winner()?;
+    let lost = match state.copies()[..] {
+        [copy] if held.iter().all(|it| *it == content(winner)) => copy,
+        _ if held.contains(&content(winner)) || !folder.work.unsourced.contains(path) => return None,
+        _ => winner,
+    };
+    if lost.dot.device != log {
+        return None;
+    }
+    let (path, dots) = (path.clone(), vec![lost.dot]);
+    if state.standing().count() > 1 {
+        return Some(Item::Discard { path, drop: dots });
+    }
+    let held: Vec<ContentHash> = held.iter().flatten().copied().collect();
+    Some(match trace_back(&path, &held, log, store)? {
+        Start::Created => Item::Del {
+            path,
+            base: dots,
+            moved_to: None,
+        },
+        Start::Edited(earlier) => Item::Put(Put {
+            path,
+            entry: earlier.entry?,
+            base: dots,
+            flags: PutFlags::default(),
+            moved_from: None,
+        }),
+    })
+}

@@ -1,0 +1,152 @@
+//! A device that has lost the only copy of its changes cancels them, and takes nothing that another device has.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
+use p2p_sync_sim::disk::Kind;
+use p2p_sync_sim::plan::Plan;
+use p2p_sync_sim::trace::Sink;
+use p2p_sync_sim::world::World;
+
+/// Device 1 loses the directory `d`, which has all files.
+const LOSE: &str = "1 stop; 1 rm d & 1 rebind; 1 start; rest";
+
+fn played(devices: u64, script: &str) -> World {
+    let plan = Plan {
+        lan: true,
+        ..Plan::quiet(devices)
+    };
+    let mut world = World::with_plan(plan, Sink::Drop, Vec::new());
+    world.play(&format!("rest; {script}; rest")).unwrap();
+    world
+}
+
+fn files(world: &World, device: usize) -> Vec<String> {
+    let tree = world.devices[device].disk.tree();
+    let files = tree.iter().filter_map(|(path, inode)| match &inode.kind {
+        Kind::File(bytes) => Some(format!("{path}={}", String::from_utf8_lossy(bytes))),
+        Kind::Dir | Kind::Link(_) => None,
+    });
+    files.collect()
+}
+
+#[track_caller]
+fn assert_synced(world: &World, expected: &[&str]) {
+    for device in &world.devices {
+        let status = device.status();
+        assert_eq!(files(world, device.index), expected, "on {}", device.index);
+        assert_eq!((status.state, status.files_needed), (FolderState::InSync, 0));
+    }
+}
+
+#[test]
+fn every_device_returns_to_the_last_versions_that_exist() {
+    let world = played(
+        2,
+        &format!(
+            "1 write d/edited one; 1 write d/same same; 0 write d/theirs theirs; 0 pause; \
+             1 write d/edited two; 1 write d/edited three; 1 write d/theirs mine; 1 write d/new new; {LOSE}; 0 resume"
+        ),
+    );
+    assert_synced(&world, &["d/edited=one", "d/same=same", "d/theirs=theirs"]);
+}
+
+#[test]
+fn the_newest_version_that_any_device_has_wins() {
+    let script = "1 write d/x one; 0 pause; 1 write d/x two; 2 pause; 1 write d/x three";
+    let world = played(3, &format!("{script}; {LOSE}; 0 resume; 2 resume"));
+    assert_synced(&world, &["d/x=two"]);
+}
+
+#[test]
+fn a_restored_backup_may_have_the_newest_version() {
+    let world = played(
+        2,
+        "1 write x one; 0 pause; 1 write x two; 1 write x three; \
+         1 stop; 1 write x two & 1 rebind; 1 start; rest; 0 resume",
+    );
+    assert_synced(&world, &["x=two"]);
+}
+
+#[test]
+fn a_device_that_is_offline_may_have_the_changes() {
+    let script = "1 write d/x one; 0 pause; 1 write d/x two; 1 write d/new new; 2 offline";
+    let mut world = played(3, &format!("{script}; {LOSE}; 0 resume"));
+    assert_eq!(world.devices[1].status().files_needed, 2);
+    world.play("2 online; rest").unwrap();
+    assert_synced(&world, &["d/new=new", "d/x=two"]);
+}
+
+#[test]
+fn a_lost_version_leaves_no_conflict() {
+    for edits in [
+        "0 write d/x mine; 1 write d/x two",
+        "1 write d/x two; 0 write d/x mine",
+    ] {
+        let world = played(2, &format!("1 write d/x one; 0 pause; {edits}; {LOSE}; 0 resume"));
+        assert_synced(&world, &["d/x=mine"]);
+    }
+}
+
+#[test]
+fn a_third_device_also_gets_the_version_that_survives() {
+    for edits in [
+        "0 write d/x mine; 1 write d/x two",
+        "1 write d/x two; 0 write d/x mine",
+    ] {
+        let script = format!("1 write d/x one; 0 pause; 2 pause; {edits}; {LOSE}; 0 resume; 2 resume");
+        assert_synced(&played(3, &script), &["d/x=mine"]);
+    }
+}
+
+#[test]
+fn the_changes_are_shared_if_they_turn_up_later() {
+    let script = "1 write d/x one; 0 pause; 1 write d/x two; 1 write d/new new";
+    let found = "1 stop; 1 write d/x two & 1 write d/new new & 1 rebind; 1 start";
+    let world = played(2, &format!("{script}; {LOSE}; 0 resume; rest; {found}"));
+    for device in 0..2 {
+        let files = files(&world, device);
+        let has = |end: &str| files.iter().any(|it| it.ends_with(end));
+        assert!(has("d/new=new") && has("=two"), "{files:?}");
+    }
+}
+
+/// The edit overwrites the last copy of the version to which the file would return.
+#[test]
+fn an_edit_that_is_concurrent_with_the_cancellation_wins() {
+    for restarts in [false, true] {
+        let mut world = played(2, &format!("1 write d/x one; 0 pause; 1 write d/x two; {LOSE}"));
+        let before = world.devices[1].store.durable().events.len();
+        let (id, command) = (CommandId(1), Command::SetPaused { paused: false });
+        world.tell(0, Input::Command { id, command }).unwrap();
+        let cancelled = (0..60_000).any(|_| {
+            world.pass(1).unwrap();
+            world.devices[1].store.durable().events.len() > before
+        });
+        assert!(cancelled);
+        world.play("0 offline; 0 write d/x mine").unwrap();
+        assert_eq!(
+            world.devices[0].store.durable().events.len(),
+            before + 1,
+            "it has only its own edit"
+        );
+        if restarts {
+            world.play("1 stop; 1 start").unwrap();
+        }
+        world.play("0 online; rest").unwrap();
+        assert_synced(&world, &["d/x=mine"]);
+    }
+}
+
+#[test]
+fn more_files_than_a_receipt_can_name_are_cancelled() {
+    let writes: Vec<_> = (0..700)
+        .map(|number| format!("1 write d/{number} n{number}"))
+        .collect();
+    let writes = writes.join(" & ");
+    let world = played(
+        2,
+        &format!("1 write d/x one; 0 pause; {writes}; {LOSE}; 0 resume"),
+    );
+    assert_synced(&world, &["d/x=one"]);
+}
