@@ -6,6 +6,7 @@ mod device;
 mod facts;
 mod files;
 mod folders;
+mod missing;
 mod new_device;
 mod offers;
 mod other_device;
@@ -73,7 +74,8 @@ impl Browser {
 
     /// Submits a form, and returns the response.
     fn send(&self, action: &str, fields: &str) -> Result<String> {
-        let token = field(&self.get("/questions")?, "form")?;
+        // A device without folders has no questions.
+        let token = field(&self.get("/questions")?, "form").or_else(|_| field(&self.get("/add")?, "form"))?;
         self.request("POST", action, &format!("form={token}&{fields}"))
     }
 

@@ -18,7 +18,7 @@ use super::frame::{self, Reply};
 use super::guard::Refusal;
 use super::query::Query;
 use super::sessions::Visitor;
-use super::{bundle, ignoring, sync_settings, ui};
+use super::{bundle, ignoring, missing, sync_settings, ui};
 
 pub(super) const ADD: &str = "/add";
 pub(super) const JOIN: &str = "/join";
@@ -119,7 +119,7 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
     }
 }
 
-fn direction(chosen: i32) -> Markup {
+pub(super) fn direction(chosen: i32) -> Markup {
     html! {
         fieldset {
             legend { "Direction" }
@@ -189,7 +189,7 @@ fn former_members(folders: &Folders, list: &List, members: &BTreeMap<String, Str
     }
 }
 
-fn mode_of(form: &Query) -> i32 {
+pub(super) fn mode_of(form: &Query) -> i32 {
     i32::try_from(form.number("mode")).unwrap_or(i32::MAX)
 }
 
@@ -393,6 +393,20 @@ pub(super) async fn add(
             &html! {},
         ));
     }
+    if form.get(missing::CHOICE).is_none()
+        && !request.for_join
+        && let Some((last, members)) = folders
+            .service()?
+            .missing_at(as_user(visitor, request.path.clone()))?
+    {
+        return Ok(missing::confirm_adding(
+            visitor,
+            &request.path,
+            form,
+            last,
+            &members,
+        ));
+    }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
     let task = tokio::spawn(add_and_join(
         folders.clone(),
@@ -400,6 +414,7 @@ pub(super) async fn add(
         request,
         label,
         patterns,
+        form.text(missing::CHOICE) == missing::DOWNLOAD,
     ));
     let folder = task
         .await
@@ -414,10 +429,13 @@ async fn add_and_join(
     request: v1::AddFolderRequest,
     label: String,
     patterns: Vec<String>,
+    downloads_again: bool,
 ) -> Result<v1::Folder, Status> {
     let service = folders.service()?;
     let (ticket, has_label) = (request.ticket.clone(), label != request.name);
-    let folder = service.add_ignoring(as_user(&visitor, request), patterns).await?;
+    let folder = service
+        .add_ignoring(as_user(&visitor, request), patterns, downloads_again)
+        .await?;
     let finish = async {
         if has_label {
             set_label(&folders, &visitor, &folder, label).await?;

@@ -116,6 +116,11 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     let devices = shared(rows);
     let online = devices.iter().filter(|it| it.standing.is_connected()).count();
     let answered = || rows.iter().filter_map(Row::now);
+    let online = match devices.len() {
+        _ if answered().count() < rows.len() => "\u{2026}".to_owned(),
+        0 => "None".to_owned(),
+        all => format!("{online} of {all}"),
+    };
     let needed: u64 = answered().map(Now::bytes_to_download).sum();
     let rates = answered()
         .map(Now::rates)
@@ -129,7 +134,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
         }
         @if !rows.is_empty() {
             dl.stats.slim.wide[needed == 0 && rates == (0, 0)] {
-                (ui::stat("Devices online", &if answered().count() == rows.len() { format!("{online} of {}", devices.len()) } else { "\u{2026}".to_owned() }))
+                (ui::stat("Devices online", &online))
                 (ui::stat("To download", &size(needed)))
                 (overview::rates(rates, answered().find_map(|now| now.status.limits)))
             }

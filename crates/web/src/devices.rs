@@ -11,10 +11,10 @@ use super::sessions::Visitor;
 use super::ui::{self, Mood};
 use super::{backlog, facts, limits, other_device, pausing, time};
 
-pub(super) const BLOCKED: &str = "Has a problem";
-pub(super) const PARTLY_CONNECTED: &str = "Partly connected";
+pub(super) const BLOCKED: &str = "Needs attention on that device";
+pub(super) const PARTLY_CONNECTED: &str = "Not syncing";
 const UP_TO_DATE: &str = "Up to date";
-const PAUSED_HERE: &str = "Folder paused here";
+const PAUSED_HERE: &str = "Waiting for you to resume";
 
 /// What one folder knows about another member.
 #[derive(Debug)]
@@ -149,7 +149,7 @@ impl Standing {
                 .reduce(|sum, one| (sum.0.saturating_add(one.0), sum.1.saturating_add(one.1)))
         };
         let states: Vec<_> = all.iter().map(|it| it.state).collect();
-        let is_partial = all.iter().any(|it| !it.is_connected());
+        let absent = all.iter().filter(|it| !it.is_connected()).count();
         let has_pause = all.iter().any(|it| it.state == PAUSED_HERE);
         let mut merged = Self {
             rates: sum(|it| it.rates),
@@ -164,7 +164,8 @@ impl Standing {
         let alike = states.iter().filter(|state| **state == merged.state).count();
         match merged.mood {
             Mood::Look | Mood::Busy if alike < states.len() => merged.extent = Some((alike, states.len())),
-            Mood::Well if is_partial => {
+            Mood::Well if absent > 0 => {
+                merged.extent = Some((absent, states.len()));
                 (merged.mood, merged.state) = (Mood::Look, PARTLY_CONNECTED);
             }
             Mood::Well if has_pause => merged.state = "Up to date, except paused folders",
@@ -180,6 +181,9 @@ impl Standing {
             None => match self.extent {
                 Some((some, all)) if self.details.folder_paused => {
                     format!("Paused {some} of its {all} folders")
+                }
+                Some((some, all)) if self.state == PARTLY_CONNECTED => {
+                    format!("{PARTLY_CONNECTED} {some} of {all} folders")
                 }
                 Some((some, all)) => format!("{} in {some} of {all} folders", self.state),
                 None => self.state.to_owned(),
@@ -317,7 +321,7 @@ impl Standing {
     fn progress(&self) -> Markup {
         html! {
             @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
-            @if self.state == BLOCKED { p { "Open p2p-sync on that device to see why some changes do not sync." } }
+            @if self.state == BLOCKED { p { "It has a question for its user, or a problem. Open p2p-sync on that device to see which." } }
         }
     }
 

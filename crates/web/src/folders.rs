@@ -56,17 +56,25 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Downloads the folder with this name again, if its directory is missing or empty.
     async fn refill(&self, name: Request<String>) -> Result<(), Status>;
 
+    /// Continues a failed folder in a directory that is not recognized as its own, and compares all files.
+    async fn adopt(&self, request: Request<v1::MoveFolderRequest>) -> Result<(), Status>;
+
+    /// Describes the removed, shared folder that was at a path, if its directory is not there now.
+    fn missing_at(&self, path: Request<Vec<u8>>) -> Result<Option<Resumed>, Status>;
+
     /// Returns the settings that new folders get.
     fn defaults(&self) -> Result<BTreeMap<String, String>, Status>;
 
     /// Changes some of them.
     async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
 
-    /// Adds a folder with ignore rules for this device that apply from its first scan.
+    /// Adds a folder with ignore rules for this device that apply from its first scan. A [missing](Self::missing_at)
+    /// folder is downloaded again, or else replaced by an unrelated one.
     async fn add_ignoring(
         &self,
         request: Request<v1::AddFolderRequest>,
         patterns: Vec<String>,
+        downloads_again: bool,
     ) -> Result<v1::Folder, Status>;
 
     /// Describes the shared or one-way folder that a request would resume, if any.

@@ -52,6 +52,7 @@ mod mass_change;
 mod members;
 mod merges;
 mod messages;
+mod missing;
 mod new_device;
 mod now;
 mod offers;

@@ -13,13 +13,13 @@ use super::folders::{Folders, List};
 use super::frame::Reply;
 use super::query::{Query, encoded};
 use super::sessions::Visitor;
-use super::{adding, bundle, invites, new_device, ui};
+use super::{adding, bundle, invites, missing, new_device, ui};
 
 pub(super) const SHARE: &str = "/share";
 /// Part of the failure of a folder that awaits the end of a restore.
 pub(super) const RESTORED: &str = "A backup was restored into the folder";
 pub(super) const MOVE: &str = "/move";
-const REFILL: &str = "/download-again";
+pub(super) const REFILL: &str = "/download-again";
 pub(super) const REMOVE: &str = "/remove";
 
 /// One folder among those of the device.
@@ -43,6 +43,12 @@ pub(super) fn members(folders: &Folders, folder: &v1::Folder) -> BTreeMap<String
         .collect()
 }
 
+/// Returns whether a folder that cannot start had other members when it last ran.
+pub(super) fn was_shared(list: &List, folder: &v1::Folder) -> bool {
+    let known = list.device.last_known.get(&folder.name);
+    known.is_some_and(|it| !it.members.is_empty())
+}
+
 impl Subject<'_> {
     /// Returns `None` for other paths. A refused form is shown again with the reason.
     pub(super) async fn answer(&self, path: &str, form: Option<&Query>) -> Option<Reply> {
@@ -64,6 +70,19 @@ impl Subject<'_> {
             Some(Err(status)) => Some(status),
             None => None,
         };
+        if let Some(form) = form
+            && error
+                .iter()
+                .any(|it| it.message().contains(missing::UNRECOGNIZED))
+            && self.failure().is_some()
+            && let Ok(to) = adding::folder_path(form)
+        {
+            let label = self.list.label(self.folder);
+            let fields = missing::confirm_copy(self.visitor, self.folder, &label, to).await;
+            let title = format!("Use this directory for {label}?");
+            let view = ui::dialog(&title, None, &self.visitor.form(path, &fields));
+            return Some(Reply::view(title, SETTINGS, view));
+        }
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
             MOVE if self.failure().is_some_and(|why| why.contains(RESTORED)) => {
@@ -78,7 +97,7 @@ impl Subject<'_> {
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
-            REFILL => ("Recreate", SETTINGS, self.refill_fields()),
+            REFILL => ("Download", SETTINGS, self.refill_fields()),
             REMOVE => ("Remove", SETTINGS, self.removal_fields()),
             _ => return None,
         };
@@ -159,7 +178,7 @@ impl Subject<'_> {
             };
             return html! {
                 p { "The folder was last at " strong { (escape(&self.folder.path)) } "." }
-                (adding::path_field("Where it is now", entered, "Keep this path if you restored a copy here. Its outdated files are updated, and additional ones are shared."))
+                (adding::path_field("Where it is now", entered, "The moved directory, or a copy of it. A copy's outdated files are updated, and additional ones are shared."))
                 (ui::submit("Use this directory", &self.visitor.at("/")))
                 @if self.is_shared() { p.faint { "If it was deleted, " a href=(self.visitor.at(REFILL)) { "download it again" } " from the other devices." } }
             };
@@ -178,11 +197,14 @@ impl Subject<'_> {
             name: self.folder.name.clone(),
             path: adding::folder_path(form)?,
         };
-        let moved = self
-            .folders
-            .service()?
-            .move_folder(adding::as_user(self.visitor, request))
-            .await?;
+        let (service, to) = (self.folders.service()?, request.path.clone());
+        let request = adding::as_user(self.visitor, request);
+        let path = if form.get(missing::ANYWAY).is_some() {
+            service.adopt(request).await.map(|()| to)?
+        } else {
+            let moved = service.move_folder(request).await?.into_inner();
+            moved.folder.unwrap_or_default().path
+        };
         // A label that came from the directory's name stays.
         let name = &self.folder.name;
         if let Some(label) = self
@@ -195,7 +217,6 @@ impl Subject<'_> {
             let _moved_anyway =
                 adding::set_label(self.folders, self.visitor, self.folder, label.clone()).await;
         }
-        let path = moved.into_inner().folder.unwrap_or_default().path;
         Ok(Reply::Done {
             back: self.visitor.at("/"),
             notice: if had_failed && path == self.folder.path {
@@ -207,8 +228,20 @@ impl Subject<'_> {
     }
 
     fn is_shared(&self) -> bool {
-        let known = self.list.device.last_known.get(&self.folder.name);
-        known.is_some_and(|it| !it.members.is_empty()) || !members(self.folders, self.folder).is_empty()
+        was_shared(self.list, self.folder) || !members(self.folders, self.folder).is_empty()
+    }
+
+    fn is_only_owner(&self) -> bool {
+        let peers = self
+            .folders
+            .site(&self.folder.name)
+            .map(|site| site.rpcs.last_peers().peers);
+        let owners: Vec<_> = peers
+            .iter()
+            .flatten()
+            .filter(|peer| peer.role() == v1::Role::Owner)
+            .collect();
+        matches!(owners[..], [only] if only.state() == v1::PeerState::ThisDevice)
     }
 
     fn refill_fields(&self) -> Markup {
@@ -218,7 +251,7 @@ impl Subject<'_> {
                 @if self.folder.mode() == v1::FolderMode::SendOnly {
                     li { "A send-only folder downloads nothing, so first " a href={ (self.visitor.at(SETTINGS)) "#folder.mode" } { "change its direction" } "." }
                 }
-                li { "Nothing is deleted there. What only this device had does not come back: ignored files, old versions and unsent changes." }
+                li { "Nothing is deleted there. What only this device had does not come back: ignored files, old versions and unsent changes. The Log names the changes that were lost." }
                 li { strong { "If its disk is only unplugged, connect that instead. " } "Afterwards, the original directory no longer counts as this folder." }
             }
             (ui::submit("Download again", &self.visitor.at("/")))
@@ -242,17 +275,21 @@ impl Subject<'_> {
                 li { "No files are deleted, here or on other devices." }
                 @if is_shared {
                     li {
-                        "Changes that have not synced yet stay on this device. It remains a member and keeps its locks"
+                        @if !has_failed { "Changes that have not synced yet stay here. " }
+                        "This device remains a member and keeps its locks"
                         @if has_failed { "." }
                         @else { "; to end that, " a href=(self.visitor.at("/leave-group")) { "leave the folder" } " first." }
                     }
                 }
                 li { "Its open offers are withdrawn." }
-                li {
-                    "If you add the directory again, it resumes where it stopped."
-                    @if has_failed { " An empty directory in its place would become a new folder." }
+                @if has_failed && is_shared {
+                    li { "You need not remove a deleted folder to get it back: " a href=(self.visitor.at(REFILL)) { "download it again" } ". Adding the same path later also offers that." }
+                } @else if !has_failed {
+                    li { "If you add this directory again, it resumes where it stopped." }
                 }
-                @if has_failed && is_shared { li { "To get a deleted folder back, " a href=(self.visitor.at(REFILL)) { "download it again" } " instead." } }
+                @if is_shared && self.is_only_owner() {
+                    li { strong { "This device is the only owner." } " Until you add the folder again, nobody can appoint owners or admins." }
+                }
             }
             (ui::confirm("Remove folder", &self.visitor.at(SETTINGS)))
         }

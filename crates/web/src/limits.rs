@@ -128,6 +128,10 @@ fn entered_rule(form: &Query, name: &str) -> Result<String, Status> {
         )),
         "" => Ok(NONE.to_owned()),
         text if is_number(text) => Ok(format!("{text}{}", form.text(&unit_field(name)))),
+        text if is_number(&text.replace(',', "")) => Err(invalid(
+            name,
+            "Write the number without a comma, such as 0.5 or 1500.",
+        )),
         text => Ok(text.to_owned()),
     }
 }

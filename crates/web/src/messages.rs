@@ -152,6 +152,33 @@ const PHRASES: &[(&str, &str)] = &[
         "add a rule that starts with ! in Settings",
     ),
     ("periodic scans (folder.scan_interval)", "periodic scans"),
+    (
+        " is missing or was replaced. Sync resumes when it is put back or its disk is mounted",
+        " was moved or deleted, or its disk is not connected. Sync resumes when it is back",
+    ),
+    (
+        "The folder was moved, replaced or unmounted. Sync resumes when it is put back or its disk is mounted",
+        "The folder was moved or deleted, or its disk is not connected. Sync resumes when it is back",
+    ),
+    (
+        " is missing or was replaced. Another directory is in its place. If that is a complete copy,",
+        " was moved or deleted, and another directory is in its place. If that is a copy,",
+    ),
+    (
+        "moved, replaced or unmounted. Another directory is in its place. If that is a complete copy,",
+        "moved or deleted, and another directory is in its place. If that is a copy,",
+    ),
+    ("; is its disk mounted?", "; is its disk connected?"),
+    (
+        " was synced with another group.",
+        " belongs to another shared folder.",
+    ),
+    ("To sync it with this group,", "To join this folder in it,"),
+    ("; choose one with --mode", "; choose its direction"),
+    (
+        "no connected device has its content",
+        "no device can send this version right now",
+    ),
     ("restart the daemon", "restart p2p-sync"),
     ("while the daemon was", "while p2p-sync was"),
     ("; to choose them, set [network] listen", ""),
@@ -161,6 +188,18 @@ const PHRASES: &[(&str, &str)] = &[
     (
         "ask for a new ticket, then run: syncctl join TICKET",
         "ask a member for a new invite",
+    ),
+];
+
+/// The starts of commands that run to the end of their line, and what does the same in the web UI.
+const COMMANDS: &[(&str, &str)] = &[
+    (
+        "or a copy of it. If it was moved, run: syncctl folder move ",
+        "or a copy of it. If it was moved, open that folder and choose Locate folder.",
+    ),
+    (
+        "To resume that, run: syncctl folder add ",
+        "To resume that, choose Add a folder.",
     ),
 ];
 
@@ -180,6 +219,12 @@ pub(super) fn adapt(message: &str) -> String {
         && let Some((_, why)) = rest.split_once("/.p2p-sync/tmp: ")
     {
         text = format!("{before}Cannot download it: {why}");
+    }
+    for (command, action) in COMMANDS {
+        if let Some((before, rest)) = text.split_once(command) {
+            let after = rest.find('\n').map_or("", |end| &rest[end..]);
+            text = format!("{before}{action}{after}");
+        }
     }
     if let Some((before, command)) = text.rsplit_once("; see: syncctl ")
         && !command.contains([';', '.'])

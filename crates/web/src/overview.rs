@@ -8,7 +8,7 @@ use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, si
 use super::admin::MEMBERS;
 use super::devices::{self, Standing};
 use super::folders::List;
-use super::lifecycle::{MOVE, RESTORED};
+use super::lifecycle::{MOVE, REFILL, RESTORED, was_shared};
 use super::now::{self, Now};
 use super::samples::{Graph, HEIGHT, WIDTH};
 use super::sessions::Visitor;
@@ -49,7 +49,10 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
-            @if stopped::is_missing(&folder.failure) { a.button href=(visitor.at(MOVE)) { "Locate folder" } }
+            @if stopped::is_missing(&folder.failure) {
+                a.button href=(visitor.at(MOVE)) { "Locate folder" }
+                @if was_shared(list, listed) || !now.progress.devices.is_empty() { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
+            }
             @if !folder.failure.contains(RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
         }))
         (attention::section(&rows, is_urgent))
@@ -246,21 +249,26 @@ fn stuck_paths(folder: &v1::FolderStatus) -> String {
 fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     let shown = folder.stuck.iter().take(MAX_ROWS);
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
+    let has_no_source = |stuck: &v1::StuckPath| stuck.reason.starts_with("no connected device has");
+    let row = |stuck: &v1::StuckPath| {
+        let link = |to: &str| super::query::link(to, "path", &stuck.path);
+        let content = html! {
+            a href=(link(&visitor.at("/file"))) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes())))
+        };
+        let ignore = html! {
+            @if has_no_source(stuck) { (visitor.form(&link(super::ignoring::PATH_RULE), &html! { button.quiet { "Ignore on this device" } })) }
+        };
+        ui::row(&ui::tile(Mood::Look, "file"), &content, &ignore)
+    };
     html! {
         @if folder.stuck_total > 0 && folder.failure.is_empty() {
             section.attention #stuck {
                 h2 { (stuck_paths(folder)) }
-                ul.effects {
-                    @for stuck in shown {
-                        li { a href=(super::query::link(&visitor.at("/file"), "path", &stuck.path)) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes())))
-                        @if stuck.reason.starts_with("no connected device has") {
-                            p.hint { "It arrives when its author is online and not paused. If that device now ignores it, withdraw it there or ignore it here." }
-                            (visitor.form(&super::query::link(super::ignoring::PATH_RULE, "path", &stuck.path), &html! { button.quiet { "Ignore on this device" } }))
-                        }
-                    }
-                    }
-                    @if more > 0 { li { "and " (number(more)) " more" } }
+                @if shown.clone().any(has_no_source) {
+                    p { "A file arrives when a device that has it is online and not paused. If no device has it any more, the change is usually cancelled once all are online." }
                 }
+                ul.rows { @for stuck in shown { (row(stuck)) } }
+                @if more > 0 { p { "and " (number(more)) " more" } }
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What stands in for a view that needs a folder which has failed.
+//! The placeholder that a failed folder shows instead of its files, members and other views.
 
 use maud::html;
 use p2p_sync_proto::v1;

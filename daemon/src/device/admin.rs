@@ -17,6 +17,7 @@ use tokio::task::block_in_place;
 use tokio::time::timeout;
 
 use super::plan::{self, Origin, Plan};
+use super::rebinding::{another_folder, check_download, removed_at};
 use super::registry::{Contents, Entry, Removed};
 use super::{Device, Folder, FolderError, START_PATIENCE, initial_rules, last_failure, locked};
 use crate::config::Settings;
@@ -46,13 +47,23 @@ pub(crate) struct Addition {
     pub(crate) group: Option<GroupId>,
     /// Patterns for this device that apply from the first scan.
     pub(crate) ignore: Vec<String>,
+    pub(crate) if_missing: IfMissing,
 }
 
-fn refused<T>(why: String) -> Result<T, FolderError> {
+/// What to add at the path of a removed, shared folder whose directory is not there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfMissing {
+    /// Nothing, unless the addition has a name: the folder's disk may only be unmounted.
+    Refuse,
+    Download,
+    Unrelated,
+}
+
+pub(super) fn refused<T>(why: String) -> Result<T, FolderError> {
     Err(FolderError::Refused(why))
 }
 
-fn resolve(path: &Path) -> Result<PathBuf, FolderError> {
+pub(super) fn resolve(path: &Path) -> Result<PathBuf, FolderError> {
     if !path.is_absolute() {
         return refused(format!("{} is not an absolute path", path.display()));
     }
@@ -105,6 +116,15 @@ impl Device {
         Ok(of_group
             .or(own)
             .filter(|state| self.folders().iter().all(|it| it.plan.state_dir() != state)))
+    }
+
+    /// Returns the removed, shared folder that was at a path and is not there now.
+    pub(super) fn missing_at(&self, path: &Path) -> Result<Option<Removed>, FolderError> {
+        let (settings, path) = (locked(&self.settings).clone(), resolve(path)?);
+        let removed = locked(&self.registry).contents().removed.clone();
+        let is_free = earlier_states(&settings, &removed, &path, None).0.is_none()
+            && self.folders().iter().all(|it| it.plan.path() != path);
+        Ok(removed_at(&removed, &path).filter(|_| is_free).cloned())
     }
 
     /// Returns the new folder, and whether it continues an earlier state.
@@ -182,11 +202,11 @@ impl Device {
                 path.display()
             ));
         }
-        let was_here = |removed: &Removed| states::last_path(&removed.state_dir).as_ref() == Some(&path);
-        if own.is_none() && !addition.is_for_join && !is_named && removed.iter().any(was_here) {
+        let missing = removed_at(&removed, &path).filter(|_| own.is_none() && !addition.is_for_join);
+        if missing.is_some() && addition.if_missing == IfMissing::Refuse && !is_named {
             return refused(format!(
                 "The folder that was synced at {} is missing. Mount its disk and try again\n\
-                 To download it again, join it with a new ticket\n\
+                 To download it again, add it in the web UI, or join it with a new ticket\n\
                  To start an unrelated folder there, pass --name",
                 path.display()
             ));
@@ -205,7 +225,10 @@ impl Device {
                 parent.as_ref().unwrap_or(&path).display()
             ));
         }
-        let state_dir = of_group.or_else(|| own.clone());
+        let download = missing
+            .filter(|_| addition.if_missing == IfMissing::Download)
+            .map(|it| it.state_dir.clone());
+        let state_dir = of_group.or_else(|| download.clone()).or_else(|| own.clone());
         let rebind = state_dir != own;
         let mode = match (addition.mode, &state_dir) {
             (None, Some(state_dir)) => plan::last_mode(state_dir).ok_or_else(|| {
@@ -216,6 +239,9 @@ impl Device {
             })?,
             (mode, _) => mode.unwrap_or_default(),
         };
+        if let Some(state_dir) = &download {
+            check_download(state_dir, &path, mode)?;
+        }
         plan::prepare_new(&path, mode)?;
         let entry = Entry {
             name,
@@ -318,21 +344,26 @@ impl Device {
         let id = states::id_of_state(plan.state_dir());
         let settings = locked(&self.settings).clone();
         plan::check_place(&to, &settings, &others, id.as_deref())?;
+        if self.is_of_another_folder(plan, &to) {
+            return refused(another_folder(&to));
+        }
         if is_replaced || states::is_read_only(plan.state_dir()) {
             return Ok((to, true));
         }
         let is_at = |path: &Path| states::belongs_to(plan.state_dir(), path);
-        let (name, from, place) = (&plan.name, plan.path().display(), to.display());
+        let (name, from, place) = (plan.label(), plan.path().display(), to.display());
         if to.starts_with(plan.path()) && is_at(plan.path()) {
             return refused(format!("Cannot move {name} into itself; it is at {from}"));
         }
         if is_at(&to) {
             return plan::prepare(&to).map(|()| (to, true));
         }
+        if !is_at(plan.path()) && has_entries(&to) {
+            return refused(unrecognized(plan, &to));
+        }
         if !is_at(plan.path()) {
             return refused(format!(
-                "The folder {name} is neither at {from} nor at {place}. Choose the directory that it was moved to, or mount \
-                 its disk. A copy without the hidden directory .p2p-sync is accepted only at the former path"
+                "The folder {name} is neither at {from} nor at {place}. Choose the directory that it was moved to, or connect its disk"
             ));
         }
         if has_entries(&to) {
@@ -343,7 +374,7 @@ impl Device {
         plan::prepare(&to).map(|()| (to, false))
     }
 
-    fn changeable_folder(&self, name: &str) -> Result<Arc<Folder>, FolderError> {
+    pub(super) fn changeable_folder(&self, name: &str) -> Result<Arc<Folder>, FolderError> {
         let folder = self.folder(name)?;
         if folder.plan.origin == Origin::Declared {
             let file = locked(&self.settings).file.clone().unwrap_or_default();
@@ -435,7 +466,7 @@ impl Device {
 }
 
 /// Takes a folder out of the registry, and keeps the configuration from bringing it back.
-fn forget(contents: &mut Contents, plan: &Plan) {
+pub(super) fn forget(contents: &mut Contents, plan: &Plan) {
     contents
         .folders
         .retain(|entry| entry.state_dir != plan.state_dir());
@@ -479,11 +510,16 @@ fn accept_replacement(plan: &Plan) -> Result<bool, FolderError> {
     if states::id_of_folder(path).is_none() && has_synced_files(state, path) {
         return Ok(true);
     }
-    refused(format!(
-        "{} is not a copy of this folder: it belongs to another one, or most files are missing or have other dates. \
-         Restore it with its dates, or with its hidden directory .p2p-sync",
-        path.display()
-    ))
+    refused(unrecognized(plan, path))
+}
+
+fn unrecognized(plan: &Plan, path: &Path) -> String {
+    format!(
+        "{} is not recognized as {}. If it is a copy, confirm that under Locate folder in the web UI, or restore it \
+         with its hidden directory .p2p-sync",
+        path.display(),
+        plan.label()
+    )
 }
 
 fn rename(plan: &Plan, to: &Path) -> Result<(), FolderError> {

@@ -15,7 +15,7 @@ use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Code, Request, Response, Status};
 
-use super::{Addition, Device, Folder, FolderError};
+use super::{Addition, Device, Folder, FolderError, IfMissing};
 use crate::control::{from_error, require_own_user, with_reason};
 use crate::sync::api::{ControlError, StatusSnapshot};
 
@@ -56,7 +56,7 @@ fn invalid(message: &str) -> Status {
     with_reason(Code::InvalidArgument, reason::INVALID_ARGUMENT, message)
 }
 
-fn path_of(bytes: Vec<u8>) -> PathBuf {
+pub(super) fn path_of(bytes: Vec<u8>) -> PathBuf {
     OsString::from_vec(bytes).into()
 }
 
@@ -133,6 +133,7 @@ pub(super) fn addition(request: v1::AddFolderRequest) -> Result<Addition, Status
     let bad_ticket = |error| with_reason(Code::InvalidArgument, reason::BAD_TICKET, format!("{error}"));
     Ok(Addition {
         ignore: Vec::new(),
+        if_missing: IfMissing::Refuse,
         path: path_of(request.path),
         name: Some(request.name).filter(|name| !name.is_empty()),
         mode,

@@ -11,6 +11,12 @@ use super::rpc::{FolderRpcs, MODES, addition};
 use super::{locked, plan};
 use crate::config::folders::{check_name, name_for};
 
+fn last_mode(state_dir: &std::path::Path) -> v1::FolderMode {
+    let last = plan::last_mode(state_dir);
+    let known = MODES.iter().find(|(mode, _)| Some(*mode) == last);
+    known.map_or(v1::FolderMode::Unspecified, |(_, mode)| *mode)
+}
+
 #[tonic::async_trait]
 impl FolderSource for FolderRpcs {
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, tonic::Status> {
@@ -77,6 +83,22 @@ impl FolderSource for FolderRpcs {
         super::rpc::detached(async move { device.refill(&name).await }).await
     }
 
+    async fn adopt(&self, request: tonic::Request<v1::MoveFolderRequest>) -> Result<(), tonic::Status> {
+        crate::control::require_own_user(&request, "move folders")?;
+        let (device, request) = (self.device()?, request.into_inner());
+        let to = super::rpc::path_of(request.path);
+        super::rpc::detached(async move { device.adopt(&request.name, &to).await }).await
+    }
+
+    fn missing_at(&self, path: tonic::Request<Vec<u8>>) -> Result<Option<Resumed>, tonic::Status> {
+        crate::control::require_own_user(&path, "add folders")?;
+        let (device, path) = (self.device()?, super::rpc::path_of(path.into_inner()));
+        tokio::task::block_in_place(|| {
+            let missing = device.missing_at(&path)?;
+            Ok(missing.map(|it| (last_mode(&it.state_dir), it.members)))
+        })
+    }
+
     fn defaults(&self) -> Result<BTreeMap<String, String>, tonic::Status> {
         Ok(self.device()?.defaults()?)
     }
@@ -93,10 +115,15 @@ impl FolderSource for FolderRpcs {
         &self,
         request: tonic::Request<v1::AddFolderRequest>,
         patterns: Vec<String>,
+        downloads_again: bool,
     ) -> Result<v1::Folder, tonic::Status> {
         crate::control::require_own_user(&request, "add folders")?;
         let mut addition = addition(request.into_inner())?;
         addition.ignore = patterns;
+        addition.if_missing = match downloads_again {
+            true => super::IfMissing::Download,
+            false => super::IfMissing::Unrelated,
+        };
         let (device, adding) = (self.device()?, self.device()?);
         let (folder, _) = super::rpc::detached(async move { adding.add(addition).await }).await?;
         Ok(self.describe(&device, &folder, Some(&*folder.status().await)))
@@ -110,8 +137,6 @@ impl FolderSource for FolderRpcs {
         let (device, addition) = (self.device()?, addition(request.into_inner())?);
         tokio::task::block_in_place(|| {
             Ok(device.resumed_state(&addition)?.map(|state| {
-                let last = plan::last_mode(&state);
-                let known = MODES.iter().find(|(mode, _)| Some(*mode) == last);
                 let registry = locked(&device.registry);
                 let removed = registry
                     .contents()
@@ -119,7 +144,7 @@ impl FolderSource for FolderRpcs {
                     .iter()
                     .rfind(|it| it.state_dir == state);
                 (
-                    known.map_or(v1::FolderMode::Unspecified, |(_, mode)| *mode),
+                    last_mode(&state),
                     removed.map(|it| it.members.clone()).unwrap_or_default(),
                 )
             }))

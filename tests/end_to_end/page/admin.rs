@@ -127,7 +127,9 @@ fn a_folder_that_vanishes_is_one_problem_and_a_restored_copy_can_be_located() ->
     for view in ["/folders", "/folder/work/"] {
         let page = browser.wait_for(view, "Locate folder")?;
         ensure!(
-            !page.contains("syncctl") && !page.contains("os error") && page.matches("unmounted").count() == 1,
+            !page.contains("syncctl")
+                && !page.contains("os error")
+                && page.matches("its disk is not connected").count() == 1,
             "{page}"
         );
     }
@@ -166,10 +168,10 @@ fn a_copy_without_the_hidden_directory_is_accepted_but_other_files_are_not() -> 
     fs::create_dir(&work)?;
     fs::write(work.join("secret"), "secret")?;
     let browser = Browser::open(&anna)?;
-    browser.wait_for("/folder/work/", "Another directory is in its place")?;
+    browser.wait_for("/folder/work/", "another directory is in its place")?;
     let refusal = anna.ctl(["folder", "move", "work", text(&work)])?.stderr;
     ensure!(
-        refusal.contains("is not a copy") && !work.join(".p2p-sync").exists(),
+        refusal.contains("is not recognized as work") && !work.join(".p2p-sync").exists(),
         "{refusal}"
     );
 

@@ -46,7 +46,7 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
     group.settle()?;
     wait_for(&["Everything is up to date"], || browser.get("/folders"))?;
     group[0].ctl_ok(["pause"])?;
-    wait_for(&["Paused: folder", "Folder paused here"], || {
+    wait_for(&["Paused: folder", "Waiting for you to resume"], || {
         browser.get("/folders")
     })
     .map(drop)
@@ -169,7 +169,7 @@ fn a_device_that_removed_one_folder_is_not_called_offline() -> Result<()> {
     let mut group = Group::of(2)?;
     let [annas, bens] = [0, 1].map(|at| group[at].folder().with_file_name("work").display().to_string());
     group[0].ctl_ok(["folder", "add", &annas])?;
-    // Ben takes no offer before he has learnt the members.
+    // A device accepts offers only from members that it already knows.
     group.settle()?;
     group[0].ctl_ok(["folder", "share", "work", "ben"])?;
     let (anna, ben) = (Browser::open(&group[0])?, Browser::open(&group[1])?);

@@ -160,7 +160,7 @@ fn a_folder_that_cannot_start_is_listed_first_and_returns_in_the_same_session() 
     fs::rename(&work, &moved)?;
     anna.start()?;
     let browser = Browser::open(&anna)?;
-    let overview = browser.wait_for("/", "is missing or was replaced")?;
+    let overview = browser.wait_for("/", "was moved or deleted")?;
     let attention = between(&overview, "Needs attention", "2 folders")?;
     ensure!(attention.contains(r#"href="/folder/work/move""#), "{overview}");
     let page = browser.wait_for("/folder/work/", "Sync stopped")?;

@@ -11,11 +11,11 @@ use super::all_settings::shown;
 use super::{Browser, field};
 use crate::monitoring::wait_for;
 
-const RESTART: &str = "/this-device/restart";
+pub(super) const RESTART: &str = "/this-device/restart";
 
 impl Browser {
     /// Waits for the redirect of a restarted daemon, and follows it.
-    fn follow(&self) -> Result<Self> {
+    pub(super) fn follow(&self) -> Result<Self> {
         let answer = wait_until("the redirect", PATIENCE, || {
             let answer = self.get("/files?path=a%20b").unwrap_or_default();
             Ok(Some(answer.clone())
@@ -188,7 +188,7 @@ fn a_restart_waits_for_a_missing_folder_whether_or_not_it_is_shared() -> Result<
         fs::rename(anna.folder(), &away)?;
         browser.send(RESTART, "")?;
         let browser = browser.follow()?;
-        wait_for(&["is missing or was replaced"], || browser.get("/"))?;
+        wait_for(&["was moved or deleted"], || browser.get("/"))?;
         ensure!(!anna.folder().exists());
         let back = browser.get("/this-device/restarted")?;
         ensure!(
@@ -248,38 +248,6 @@ fn a_daemon_that_waits_for_its_missing_folder_shows_what_it_had() -> Result<()> 
         wait_for(&["Synced here</dt><dd>1 file, 4 B"], || browser.get("/"))?;
         ensure!(!anna.ctl_ok(["log"])?.contains("deleted"));
     }
-    Ok(())
-}
-
-#[test]
-fn a_deleted_folder_is_downloaded_again_and_nothing_is_deleted_elsewhere() -> Result<()> {
-    const AGAIN: &str = "/download-again";
-    let group = Group::of(2)?;
-    let (anna, ben) = (&group[0], &group[1]);
-    anna.write("notes/plan.txt", "by anna")?;
-    ben.write("list.txt", "by ben")?;
-    let before = group.settle()?;
-    let mut browser = Browser::open(ben)?;
-    ensure!(browser.send(AGAIN, "")?.contains("it is not missing"));
-    for (name, restarts) in [("first", false), ("second", true)] {
-        // The user's trash.
-        fs::rename(ben.folder(), ben.folder().with_file_name(name))?;
-        if restarts {
-            browser.send(RESTART, "")?;
-            browser = browser.follow()?;
-        }
-        wait_for(&["download it again"], || browser.get("/move"))?;
-        fs::create_dir(ben.folder())?;
-        fs::write(ben.path("private"), "")?;
-        wait_for(&["First move private"], || browser.send(AGAIN, ""))?;
-        fs::remove_dir_all(ben.folder())?;
-        if restarts {
-            fs::create_dir_all(ben.path(".p2p-sync/tmp"))?;
-        }
-        browser.answer(AGAIN, "")?;
-        ensure!(group.settle()? == before, "{name}");
-    }
-    ensure!(!anna.ctl_ok(["log"])?.contains("deleted"));
     Ok(())
 }
 

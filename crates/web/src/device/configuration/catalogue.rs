@@ -123,7 +123,7 @@ const OF_DEVICE: [(&str, &str, &str); 14] = [
 
 /// What other programs call the settings whose keys start like this.
 const SYNONYMS: [(&str, &str); 8] = [
-    ("limit.", "speed rate throttle wifi metered"),
+    ("limit.", "speed rate throttle slow fast wifi metered"),
     ("network.mdns", "discovery LAN wifi"),
     ("folder.mode", "one-way backup"),
     ("folder.scan_interval", "rescan watch poll"),
