@@ -59,6 +59,28 @@ fn the_newest_version_that_any_device_has_wins() {
 }
 
 #[test]
+fn a_file_that_was_also_moved_returns_under_its_new_name() {
+    let edits = "1 write d/s/x two; 1 write d/s/x three";
+    for (changes, expected) in [
+        (format!("{edits}; 1 mv d/s d/t"), "d/t/x=one"),
+        (format!("{edits}; 1 mv d/s/x d/y; 1 write d/y four"), "d/y=one"),
+        ("1 mv d/s/x d/y; 1 write d/y two".to_owned(), "d/y=one"),
+    ] {
+        let world = played(
+            2,
+            &format!("1 write d/s/x one; 0 pause; {changes}; {LOSE}; 0 resume"),
+        );
+        assert_synced(&world, &[expected]);
+    }
+}
+
+#[test]
+fn a_deleted_file_does_not_return_in_place_of_a_lost_one() {
+    let script = "1 write d/x one; 1 mv d/x d/y; 1 rm d/y; rest; 0 pause; 1 write d/y new";
+    assert_synced(&played(2, &format!("{script}; {LOSE}; 0 resume")), &[]);
+}
+
+#[test]
 fn a_restored_backup_may_have_the_newest_version() {
     let world = played(
         2,

@@ -3,13 +3,14 @@
 //! **A version is cancelled only if every member, including its author, reports that it has found no source for it.** The file
 //! returns to the newest version that one of them has, so no device loses a file or goes back to an older one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::withdrawing::{Start, check, trace_back};
 use crate::engine::context::Store;
 use crate::engine::folder::Folder;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
+use crate::engine::lineage::former_versions;
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
 use crate::ids::ContentHash;
@@ -74,18 +75,51 @@ fn cancellation(
         return Some(Item::Discard { path, drop: dots });
     }
     let held: Vec<ContentHash> = held.iter().flatten().copied().collect();
-    Some(match trace_back(&path, &held, log, store)? {
-        Start::Created => Item::Del {
+    let earlier = match trace_back(&path, &held, log, store) {
+        Some(Start::Edited(earlier)) => Some(*earlier),
+        Some(Start::Created) => None,
+        _ if held.is_empty() => before_move(&path, lost, store),
+        // The members may have the two sides of a lost merge, and neither may replace the other.
+        _ if held.iter().any(|it| *it != held[0]) => return None,
+        _ => {
+            let mut all = store
+                .versions_of(&path)
+                .into_values()
+                .chain(under_former_names(&path, store));
+            Some(all.find(|it| content(it) == Some(held[0]))?)
+        }
+    };
+    Some(match earlier.and_then(|it| it.entry) {
+        Some(entry) => Item::Put(Put {
             path,
-            base: dots,
-            moved_to: None,
-        },
-        Start::Edited(earlier) => Item::Put(Put {
-            path,
-            entry: earlier.entry?,
+            entry,
             base: dots,
             flags: PutFlags::default(),
             moved_from: None,
         }),
+        None => Item::Del {
+            path,
+            base: dots,
+            moved_to: None,
+        },
     })
+}
+
+fn under_former_names(path: &RelPath, store: Store<'_>) -> impl Iterator<Item = Version> {
+    former_versions(store.view, path).into_values().flatten()
+}
+
+/// Returns the newest version of a moved file that is not known to be lost. Members that have applied the move keep their copy
+/// as an old version, which no receipt names. If this version has no source either, the next cancellation goes further back.
+fn before_move(path: &RelPath, lost: &Version, store: Store<'_>) -> Option<Version> {
+    let here = store.versions_of(path);
+    let cancelled = here
+        .values()
+        .filter(|it| store.is_loss(it.dot))
+        .flat_map(|it| &it.base);
+    let cancelled = cancelled.filter_map(|dot| here.get(dot));
+    let gone: BTreeSet<_> = cancelled.chain([lost]).map(content).collect();
+    under_former_names(path, store)
+        .filter(|it| content(it).is_some() && !gone.contains(&content(it)))
+        .max_by_key(Version::order)
 }
