@@ -36,7 +36,7 @@ use p2p_sync_daemon_web::{WebAccess, WebUi};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-pub(crate) use self::admin::{Addition, IfMissing};
+pub(crate) use self::admin::Addition;
 pub use self::error::FolderError;
 pub(crate) use self::folder::Folder;
 use self::hosts::Hosts;

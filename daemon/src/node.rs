@@ -128,7 +128,7 @@ impl Node {
     pub async fn add_folder(&self, path: impl AsRef<Path>, mode: FolderMode) -> Result<Folder, FolderError> {
         let path = path.as_ref();
         let addition = Addition {
-            if_missing: crate::device::IfMissing::Refuse,
+            if_missing: p2p_sync_daemon_web::IfMissing::Refuse,
             ignore: Vec::new(),
             path: std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
             name: None,

@@ -164,6 +164,17 @@ impl JournalService {
         Ok(service)
     }
 
+    /// Returns the log that was last written to in a folder, without locking the folder or changing its journal.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn read_last_own_log(sync_dir: &Path) -> Option<OwnLog> {
+        let root = Root::open(sync_dir).ok()?;
+        let dir_path = own_dir::resolve(root.path(), OsStr::from_bytes(OWN_DIR));
+        let bytes = read_journal(&open_own_dir(&root, &dir_path).ok()?, &dir_path).ok()?;
+        let (_, replay) = replay(bytes.as_deref(), p2p_sync_platform::clock::boot_id());
+        Some(replay.own_logs.last()?.0)
+    }
+
     /// Records that recovery is complete and nothing is in use: writes the clean marker, unless installs are still in progress.
     ///
     /// # Errors

@@ -399,13 +399,7 @@ pub(super) async fn add(
             .service()?
             .missing_at(as_user(visitor, request.path.clone()))?
     {
-        return Ok(missing::confirm_adding(
-            visitor,
-            &request.path,
-            form,
-            last,
-            &members,
-        ));
+        return Ok(missing::confirm_adding(visitor, &request.path, form, last, &members).await);
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
     let task = tokio::spawn(add_and_join(
@@ -414,7 +408,7 @@ pub(super) async fn add(
         request,
         label,
         patterns,
-        form.text(missing::CHOICE) == missing::DOWNLOAD,
+        missing::choice(form),
     ));
     let folder = task
         .await
@@ -429,12 +423,12 @@ async fn add_and_join(
     request: v1::AddFolderRequest,
     label: String,
     patterns: Vec<String>,
-    downloads_again: bool,
+    if_missing: missing::IfMissing,
 ) -> Result<v1::Folder, Status> {
     let service = folders.service()?;
     let (ticket, has_label) = (request.ticket.clone(), label != request.name);
     let folder = service
-        .add_ignoring(as_user(&visitor, request), patterns, downloads_again)
+        .add_ignoring(as_user(&visitor, request), patterns, if_missing)
         .await?;
     let finish = async {
         if has_label {

@@ -1,6 +1,7 @@
 //! The settings of this device, which apply to all its folders.
 
 mod configuration;
+mod naming;
 mod network;
 mod remote;
 mod service;
@@ -12,7 +13,6 @@ use std::time::Duration;
 use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::escape;
 use tonic::Status;
 
 pub(super) use self::configuration::search_box;
@@ -46,7 +46,8 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
         _ => return service::answer(server, list, call).await,
     };
     let (entered, notice) = refused.unzip();
-    let page = html! { (notice.unwrap_or_default()) (view(server, &sites, visitor, entered.as_ref()).await) };
+    let page =
+        html! { (notice.unwrap_or_default()) (view(server, list, &sites, visitor, entered.as_ref()).await) };
     Ok(Reply::view("Device settings", DEVICE, page))
 }
 
@@ -88,8 +89,8 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
         limited = limited.filter(Result::is_err).or(Some(result));
     }
     results.extend(limited);
-    if is_edited(form, NAME) {
-        results.push(rename(&sites, list, &form.text(NAME)).await);
+    if is_edited(form, NAME) || form.get(naming::EVERYWHERE).is_some() {
+        results.push(naming::rename(&server.folders, list, &form.text(NAME)).await);
     }
     let notice = ui::summary(results);
     if replaces_server && server.fixed.is_some() {
@@ -118,7 +119,13 @@ pub(super) fn members(site: &Site) -> Vec<v1::Device> {
 }
 
 /// A refused form is shown again with what was entered, except passwords.
-async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: Option<&Query>) -> Markup {
+async fn view(
+    server: &Server,
+    list: &List,
+    sites: &[Arc<Site>],
+    visitor: &Visitor,
+    entered: Option<&Query>,
+) -> Markup {
     let mut others: Vec<_> = sites.iter().flat_map(|site| members(site)).collect();
     others.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
     others.dedup_by(|a, b| a.id == b.id);
@@ -139,7 +146,15 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
         .map(|(values, _)| service::section(&values, entered));
     let info = server.folders.info();
     let own = match status {
-        Ok(status) => about(&status, &info, entered),
+        Ok(status) => {
+            let name = status.device.as_ref().map_or("", |it| &it.name);
+            about(
+                &status,
+                &info,
+                &naming::remainder(&server.folders, list, name),
+                entered,
+            )
+        }
         Err(error) => html! {
             dl.facts { dt { "ID" } dd { code { (info.id) } } }
             p.faint { "Its name cannot be changed now. " (error.message()) }
@@ -177,7 +192,7 @@ async fn view(server: &Server, sites: &[Arc<Site>], visitor: &Visitor, entered: 
     }
 }
 
-fn about(status: &v1::Status, info: &DeviceInfo, entered: Option<&Query>) -> Markup {
+fn about(status: &v1::Status, info: &DeviceInfo, other_names: &Markup, entered: Option<&Query>) -> Markup {
     let device = status.device.clone().unwrap_or_default();
     let (name, hidden) = remembered(NAME, &device.name, entered);
     html! {
@@ -190,38 +205,7 @@ fn about(status: &v1::Status, info: &DeviceInfo, entered: Option<&Query>) -> Mar
         label for=(NAME) { "Name" }
         input id=(NAME) name=(NAME) type="text" value=(name) required autocomplete="off";
         (beside(NAME, entered))
+        (other_names)
         (theme::fields(&info.theme, entered))
     }
-}
-
-/// Renames the device in the running folders.
-async fn rename(sites: &[Arc<Site>], list: &List, name: &str) -> Result<String, Status> {
-    let calls = sites.iter().map(|site| {
-        let request = tonic::Request::new(v1::RenameDeviceRequest {
-            name: name.to_owned(),
-        });
-        ask(Some(site.rpcs.rename_device(request)))
-    });
-    let (done, all) = (
-        futures::future::join_all(calls).await.iter().flatten().count(),
-        list.folders.len(),
-    );
-    if done < all {
-        return Err(Status::aborted(format!(
-            "The name changed in only {done} of {all} folders."
-        )));
-    }
-    let is_taken = sites
-        .iter()
-        .flat_map(|site| members(site))
-        .any(|other| other.name.eq_ignore_ascii_case(name));
-    let note = if is_taken {
-        " Another device has the same name."
-    } else {
-        ""
-    };
-    Ok(format!(
-        "This device is now called {}.{note}",
-        escape(name.as_bytes())
-    ))
 }

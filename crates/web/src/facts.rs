@@ -33,7 +33,7 @@ pub(super) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         @if let Some(facts) = &now.facts {
             @let has_all = (facts.local.files, facts.local.bytes) == (facts.files, facts.bytes);
             @if !has_all { dt { "All files" } dd { (amount(facts.files, facts.bytes)) } }
-            dt { "Synced here" }
+            dt { @if folder.failure.is_empty() { "Synced here" } @else { "Last synced here" } }
             dd {
                 (amount(facts.local.files, facts.local.bytes))
                 @if folder.deletions_held > 0 { ", but " (counted(folder.deletions_held, "item is", "items are")) " missing" }

@@ -68,13 +68,12 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Changes some of them.
     async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
 
-    /// Adds a folder with ignore rules for this device that apply from its first scan. A [missing](Self::missing_at)
-    /// folder is downloaded again, or else replaced by an unrelated one.
+    /// Adds a folder with ignore rules for this device that apply from its first scan.
     async fn add_ignoring(
         &self,
         request: Request<v1::AddFolderRequest>,
         patterns: Vec<String>,
-        downloads_again: bool,
+        if_missing: crate::IfMissing,
     ) -> Result<v1::Folder, Status>;
 
     /// Describes the shared or one-way folder that a request would resume, if any.

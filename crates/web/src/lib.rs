@@ -95,7 +95,6 @@ use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 use self::access::Fixed;
-#[doc(hidden)] // Internal.
 pub use self::access::WebAccess;
 pub use self::config::Web;
 #[doc(hidden)] // Internal.
@@ -103,6 +102,8 @@ pub use self::config::{Network, Origin};
 use self::folders::Folders;
 #[doc(hidden)] // Internal.
 pub use self::folders::{Configuration, DeviceInfo, Ending, FolderSource, LastKnown, OfferInfo, Resumed};
+#[doc(hidden)] // Internal.
+pub use self::missing::IfMissing;
 use self::sessions::{Sessions, TOKEN_LIFE};
 #[doc(hidden)] // Internal.
 pub use self::site::Site;

@@ -251,7 +251,11 @@ impl Subject<'_> {
                 @if self.folder.mode() == v1::FolderMode::SendOnly {
                     li { "A send-only folder downloads nothing, so first " a href={ (self.visitor.at(SETTINGS)) "#folder.mode" } { "change its direction" } "." }
                 }
-                li { "Nothing is deleted there. What only this device had does not come back: ignored files, old versions and unsent changes. The Log names the changes that were lost." }
+                li {
+                    strong { "Files that were deleted while the folder was still syncing stay deleted" }
+                    ", also on devices that are offline or paused now. Restore them afterwards under Files > Deleted."
+                }
+                li { "Nothing else is deleted. What only this device had does not come back: ignored files, old versions and unsent changes. The Log names the changes that were lost." }
                 li { strong { "If its disk is only unplugged, connect that instead. " } "Afterwards, the original directory no longer counts as this folder." }
             }
             (ui::submit("Download again", &self.visitor.at("/")))
@@ -263,7 +267,7 @@ impl Subject<'_> {
         self.folders.service()?.refill(name).await?;
         Ok(Reply::Done {
             back: self.visitor.at("/"),
-            notice: "The files come back as the folder syncs.".to_owned(),
+            notice: "The folder is being downloaded. If files are missing afterwards, restore them under Files > Deleted.".to_owned(),
         })
     }
 
@@ -297,10 +301,12 @@ impl Subject<'_> {
 
     async fn remove(&self) -> Result<Reply, Status> {
         let name = self.folder.name.clone();
-        let notice = format!(
-            "Stopped syncing {}. Its files were kept.",
-            self.list.label(self.folder)
-        );
+        let kept = if self.failure().is_some() {
+            "No files were deleted"
+        } else {
+            "Its files were kept"
+        };
+        let notice = format!("Stopped syncing {}. {kept}.", self.list.label(self.folder));
         let request = Request::new(v1::RemoveFolderRequest { name });
         self.folders.service()?.remove_folder(request).await?;
         let back = DASHBOARD.to_owned();

@@ -263,11 +263,7 @@ fn sentence(change: &Change) -> Sentence<'_> {
             } else {
                 "lost its last changes to "
             };
-            return Sentence(
-                verb.to_owned(),
-                path,
-                ", which no other device had received".to_owned(),
-            );
+            return Sentence(verb.to_owned(), path, "; no device has a copy".to_owned());
         }
         Some(What::Put(put)) if change.withdrawal.is_some() => {
             return Sentence(

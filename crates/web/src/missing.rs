@@ -17,13 +17,37 @@ use super::{adding, ui};
 pub(super) const UNRECOGNIZED: &str = " is not recognized as ";
 /// The field that confirms such a directory.
 pub(super) const ANYWAY: &str = "anyway";
-/// The field with the answer to [`confirm_adding`], and its value for a download.
+/// The field with the answer to [`confirm_adding`], and two of its values.
 pub(super) const CHOICE: &str = "missing";
-pub(super) const DOWNLOAD: &str = "download";
+const DOWNLOAD: &str = "download";
+const COMPARE: &str = "compare";
 
 /// The entries of a directory that a question names, and those that it reads.
 const MAX_NAMED: usize = 8;
 const MAX_READ: usize = 5_000;
+
+/// What to add at the path of a removed, shared folder whose directory is not there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum IfMissing {
+    /// Nothing, unless the addition has a name: the folder's disk may only be unmounted.
+    Refuse,
+    /// That folder, in an empty directory.
+    Download,
+    /// That folder, in a directory whose files are compared and shared.
+    Compare,
+    /// A new folder.
+    Unrelated,
+}
+
+/// Returns the answer to [`confirm_adding`] in a form.
+pub(super) fn choice(form: &Query) -> IfMissing {
+    match &*form.text(CHOICE) {
+        DOWNLOAD => IfMissing::Download,
+        COMPARE => IfMissing::Compare,
+        _ => IfMissing::Unrelated,
+    }
+}
 
 /// Returns the first names in a directory, so that the user can tell a wrong one. Blocks.
 fn contents(path: &[u8]) -> Option<String> {
@@ -60,7 +84,7 @@ pub(super) async fn confirm_copy(
         @if let Ok(Some(names)) = contents { p { "It contains " (names) "." } }
         ul.effects {
             li { "Every file is compared with the synced one, and nothing is deleted on other devices." }
-            @if folder.mode() != v1::FolderMode::SendOnly { li { "Missing and outdated files are downloaded." } }
+            @if folder.mode() != v1::FolderMode::SendOnly { li { "Missing and outdated files are downloaded. A file that was edited in the copy becomes a conflict copy, which you review under Pending." } }
             @if folder.mode() == v1::FolderMode::ReceiveOnly { li { "Nothing is sent, because this folder is receive-only." } }
             @else { li { strong { "All other files in it are shared with the folder's members." } } }
         }
@@ -71,7 +95,7 @@ pub(super) async fn confirm_copy(
 }
 
 /// Asks what to add at the path of a removed folder whose directory is gone.
-pub(super) fn confirm_adding(
+pub(super) async fn confirm_adding(
     visitor: &Visitor,
     path: &[u8],
     form: &Query,
@@ -81,22 +105,36 @@ pub(super) fn confirm_adding(
     const TITLE: &str = "A shared folder used to be here";
     let members = listed(members.values().map(|name| escape(name.as_bytes())).collect());
     let members = members.unwrap_or_else(|| "other devices".to_owned());
-    // A send-only folder downloads nothing.
+    let directory = path.to_vec();
+    let contents = tokio::task::spawn_blocking(move || contents(&directory))
+        .await
+        .ok()
+        .flatten();
+    // Only a receive-only direction is worth keeping: a send-only folder downloads nothing.
     let mode = match last {
         v1::FolderMode::ReceiveOnly => last,
         _ => v1::FolderMode::try_from(adding::mode_of(form)).unwrap_or(v1::FolderMode::SendReceive),
     };
     let fields = html! {
         p { strong { (escape(path)) } " was synced with " strong { (members) } ", but that directory has since been moved, deleted or replaced." }
+        @if let Some(names) = &contents { p { "It now contains " (names) "." } }
         ul.effects {
-            li { strong { "Download it again" } " gets its files back from " (members) ", and keeps them in sync. Nothing is deleted there." }
+            @if contents.is_some() {
+                li {
+                    strong { "Compare and use it" } " if this is a copy or a backup. Missing and outdated files are downloaded, and "
+                    strong { "all others are shared with " (members) } "."
+                }
+            } @else {
+                li { strong { "Download it again" } " gets its files back from " (members) ", and keeps them in sync. Files that were deleted while it was still syncing are then under Files > Deleted." }
+            }
             li { strong { "Start a new folder" } " creates one that is not shared with anyone." }
             li { "If the directory was moved, add it where it is now. If its disk is unplugged, connect that first." }
         }
         @for name in ["path", "name", "ignore", "unmatched"] { input type="hidden" name=(name) value=(form.text(name)); }
         (adding::direction(mode.into()))
         div.acts {
-            button name=(CHOICE) value=(DOWNLOAD) { "Download it again" }
+            @if contents.is_some() { button.quiet name=(CHOICE) value=(COMPARE) { "Compare and use it" } }
+            @else { button name=(CHOICE) value=(DOWNLOAD) { "Download it again" } }
             button.quiet name=(CHOICE) value="new" { "Start a new folder" }
             a.button.quiet href="/" { "Cancel" }
         }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::GroupId;
+use p2p_sync_daemon_web::IfMissing;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::words::shell_word;
 use tokio::sync::MutexGuard;
@@ -17,7 +18,7 @@ use tokio::task::block_in_place;
 use tokio::time::timeout;
 
 use super::plan::{self, Origin, Plan};
-use super::rebinding::{another_folder, check_download, removed_at};
+use super::rebinding::{another_folder, check_download, check_not_replaced, removed_at};
 use super::registry::{Contents, Entry, Removed};
 use super::{Device, Folder, FolderError, START_PATIENCE, initial_rules, last_failure, locked};
 use crate::config::Settings;
@@ -48,15 +49,6 @@ pub(crate) struct Addition {
     /// Patterns for this device that apply from the first scan.
     pub(crate) ignore: Vec<String>,
     pub(crate) if_missing: IfMissing,
-}
-
-/// What to add at the path of a removed, shared folder whose directory is not there.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum IfMissing {
-    /// Nothing, unless the addition has a name: the folder's disk may only be unmounted.
-    Refuse,
-    Download,
-    Unrelated,
 }
 
 pub(super) fn refused<T>(why: String) -> Result<T, FolderError> {
@@ -202,6 +194,9 @@ impl Device {
                 path.display()
             ));
         }
+        if own.is_none() {
+            check_not_replaced(&path, &folders)?;
+        }
         let missing = removed_at(&removed, &path).filter(|_| own.is_none() && !addition.is_for_join);
         if missing.is_some() && addition.if_missing == IfMissing::Refuse && !is_named {
             return refused(format!(
@@ -225,10 +220,10 @@ impl Device {
                 parent.as_ref().unwrap_or(&path).display()
             ));
         }
-        let download = missing
-            .filter(|_| addition.if_missing == IfMissing::Download)
+        let continued = missing
+            .filter(|_| matches!(addition.if_missing, IfMissing::Download | IfMissing::Compare))
             .map(|it| it.state_dir.clone());
-        let state_dir = of_group.or_else(|| download.clone()).or_else(|| own.clone());
+        let state_dir = of_group.or_else(|| continued.clone()).or_else(|| own.clone());
         let rebind = state_dir != own;
         let mode = match (addition.mode, &state_dir) {
             (None, Some(state_dir)) => plan::last_mode(state_dir).ok_or_else(|| {
@@ -239,8 +234,8 @@ impl Device {
             })?,
             (mode, _) => mode.unwrap_or_default(),
         };
-        if let Some(state_dir) = &download {
-            check_download(state_dir, &path, mode)?;
+        if let Some(state_dir) = continued.filter(|_| addition.if_missing == IfMissing::Download) {
+            check_download(&state_dir, &path, mode)?;
         }
         plan::prepare_new(&path, mode)?;
         let entry = Entry {

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::FolderMode;
+use p2p_sync_folder::journal::JournalService;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
@@ -36,6 +37,26 @@ pub(super) fn check_download(state_dir: &Path, path: &Path, mode: FolderMode) ->
         Some(parent) => refused(&format!(
             "{} is missing too; is its disk mounted?",
             parent.display()
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses the former directory of a folder that now runs in another one. A device can be in a group only once.
+pub(super) fn check_not_replaced(path: &Path, folders: &[Arc<Folder>]) -> Result<(), FolderError> {
+    let Some(log) = states::id_of_folder(path).and_then(|_| JournalService::read_last_own_log(path)) else {
+        return Ok(());
+    };
+    match folders
+        .iter()
+        .find(|it| it.last_status().engine.group == Some(log.group))
+    {
+        Some(folder) => refused(format!(
+            "{} is another copy of {}, which this device syncs at {}. To share its files, copy them there\n\
+             To sync it separately, first delete its hidden directory .p2p-sync",
+            path.display(),
+            folder.plan.label(),
+            folder.plan.path().display()
         )),
         None => Ok(()),
     }

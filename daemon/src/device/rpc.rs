@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_daemon_web::IfMissing;
 use p2p_sync_folder::{error_chain, stignore};
 use p2p_sync_item_messages::role_to_proto;
 use p2p_sync_platform::ext::{OsStrExt as _, OsStringExt as _};
@@ -15,7 +16,7 @@ use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Code, Request, Response, Status};
 
-use super::{Addition, Device, Folder, FolderError, IfMissing};
+use super::{Addition, Device, Folder, FolderError};
 use crate::control::{from_error, require_own_user, with_reason};
 use crate::sync::api::{ControlError, StatusSnapshot};
 

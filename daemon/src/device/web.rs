@@ -115,15 +115,12 @@ impl FolderSource for FolderRpcs {
         &self,
         request: tonic::Request<v1::AddFolderRequest>,
         patterns: Vec<String>,
-        downloads_again: bool,
+        if_missing: p2p_sync_daemon_web::IfMissing,
     ) -> Result<v1::Folder, tonic::Status> {
         crate::control::require_own_user(&request, "add folders")?;
         let mut addition = addition(request.into_inner())?;
         addition.ignore = patterns;
-        addition.if_missing = match downloads_again {
-            true => super::IfMissing::Download,
-            false => super::IfMissing::Unrelated,
-        };
+        addition.if_missing = if_missing;
         let (device, adding) = (self.device()?, self.device()?);
         let (folder, _) = super::rpc::detached(async move { adding.add(addition).await }).await?;
         Ok(self.describe(&device, &folder, Some(&*folder.status().await)))

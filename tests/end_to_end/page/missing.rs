@@ -69,11 +69,7 @@ fn unsent_changes_of_a_deleted_folder_are_cancelled_and_shared_if_it_turns_up() 
     browser.answer(AGAIN, "")?;
     ben.ctl_ok(["resume"])?;
     ensure!(group.settle()? == before);
-    let lost = [
-        "lost its last changes to <a",
-        "lost <a",
-        "which no other device had received",
-    ];
+    let lost = ["lost its last changes to <a", "lost <a", "no device has a copy"];
     wait_for(&lost, || browser.get("/log"))?;
     wait_for(&["Lost", "No device has it any more"], || {
         browser.get("/file?path=plan")
@@ -137,7 +133,7 @@ fn a_copy_is_used_only_after_a_question_and_another_folder_never() -> Result<()>
 
 #[test]
 fn adding_a_removed_folder_whose_directory_is_gone_asks_what_to_do() -> Result<()> {
-    for choice in ["download", "new"] {
+    for choice in ["download", "compare", "new"] {
         let group = Group::of(2)?;
         let (anna, ben) = (&group[0], &group[1]);
         anna.write("plan", "text")?;
@@ -153,18 +149,79 @@ fn adding_a_removed_folder_whose_directory_is_gone_asks_what_to_do() -> Result<(
         let refusal = browser.send("/add", &format!("{fields}&mode=2&missing=download"))?;
         ensure!(refusal.contains("it is send-only"), "{refusal}");
         fs::create_dir(anna.folder())?;
-        anna.write("private", "")?;
+        anna.write("private", "mine")?;
         let refusal = browser.send("/add", &format!("{fields}&mode=1&missing=download"))?;
         ensure!(refusal.contains("First move private"), "{refusal}");
-        fs::remove_dir_all(anna.folder())?;
+        let question = browser.send("/add", &format!("{fields}&mode=1"))?;
+        ensure!(question.contains("It now contains private."), "{question}");
+        if choice != "compare" {
+            fs::remove_dir_all(anna.folder())?;
+        }
 
         browser.answer("/add", &format!("{fields}&mode=1&missing={choice}"))?;
-        if choice == "download" {
-            holds(&anna.path("plan"), "text")?;
-        } else {
-            wait_for(&["Not shared yet"], || browser.get("/folder/again/"))?;
+        match choice {
+            "new" => drop(wait_for(&["Not shared yet"], || browser.get("/folder/again/"))?),
+            "compare" => holds(&ben.path("private"), "mine")?,
+            _ => {}
         }
-        ensure!(ben.path("plan").exists() && !ben.path("private").exists());
+        if choice != "new" {
+            holds(&anna.path("plan"), "text")?;
+            let original = anna.folder().with_file_name("trash");
+            let refusal = browser.send("/add", &format!("path={}&mode=1", original.display()))?;
+            ensure!(refusal.contains("is another copy of again"), "{refusal}");
+        }
+        ensure!(ben.path("plan").exists() && ben.path("private").exists() == (choice == "compare"));
     }
     Ok(())
+}
+
+#[test]
+fn files_that_were_deleted_before_their_folder_are_restored_together() -> Result<()> {
+    let group = Group::of(2)?;
+    let anna = &group[0];
+    let names = ["a", "b", "c"];
+    names.iter().try_for_each(|name| anna.write(name, name))?;
+    let before = group.settle()?;
+    names
+        .iter()
+        .try_for_each(|name| fs::remove_file(anna.path(name)))?;
+    group.settle()?;
+    let browser = trash(anna)?;
+    ensure!(browser.get(AGAIN)?.contains("stay deleted"));
+    browser.answer(AGAIN, "")?;
+    group.settle()?;
+    let page = wait_for(&["Undo the last deletions"], || browser.get("/deleted"))?;
+    let link = page
+        .split('"')
+        .find(|part| part.contains("/restore?") && part.contains("at="));
+    let link = link.unwrap_or_default().replace("&amp;", "&");
+    wait_for(&["3 deleted files come back"], || browser.get(&link))?;
+    browser.answer(&link, "")?;
+    ensure!(group.settle()?.items.keys().eq(before.items.keys()));
+    Ok(())
+}
+
+#[test]
+fn a_new_device_name_reaches_a_folder_that_was_missing() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    let [work, away] = ["work", "away"].map(|name| anna.folder().with_file_name(name));
+    anna.ctl_ok(["folder", "add", &work.display().to_string()])?;
+    fs::write(work.join("plan"), "text")?;
+    let status = |anna: &Device| Ok(anna.ctl(["--folder", "work", "status"])?.stdout);
+    anna.ctl_ok(["--folder", "work", "device", "rename", "old"])?;
+    wait_for(&["1 item"], || status(&anna))?;
+    anna.stop()?;
+    fs::rename(&work, &away)?;
+    anna.start()?;
+    let browser = Browser::open(&anna)?;
+    wait_for(&["was moved or deleted"], || browser.get("/"))?;
+    let page = browser.answer("/this-device", "daemon.name=desk")?;
+    ensure!(page.contains("now called desk, except in work."), "{page}");
+    fs::rename(&away, &work)?;
+    wait_for(&["it differs in work"], || browser.get("/this-device"))?;
+    browser.answer(
+        "/this-device",
+        "daemon.name=desk&was.daemon.name=desk&name-everywhere=1",
+    )?;
+    wait_for(&["desk"], || status(&anna)).map(drop)
 }

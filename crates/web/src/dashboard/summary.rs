@@ -34,9 +34,16 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
     let any_paused = paused.clone().or(listed(paused_devices.collect()));
     let blocked = others.clone().filter(|it| it.state == crate::devices::BLOCKED);
     let blocked = listed(blocked.map(|it| it.name.clone()).collect()).unwrap_or_default();
-    let unsent = rows
+    let unsent: Vec<_> = rows
         .iter()
-        .filter_map(|row| Some(format!("{} in {}", facts::unsent(row.now()?)?, row.label)));
+        .filter_map(|row| Some((facts::unsent(row.now()?)?, &row.label)))
+        .collect();
+    // Each folder's own facts have its amount.
+    let unsent = match &unsent[..] {
+        [(amount, label)] => Some(format!("{amount} in {label}")),
+        _ => listed(unsent.iter().map(|(_, label)| (*label).clone()).collect())
+            .map(|labels| format!("changes in {labels}")),
+    };
     let notes = [
         ("Affected", folders(Now::needs_attention)),
         ("Paused", paused.clone()),
@@ -45,7 +52,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
             folders(|now| now.progress.elsewhere() == Elsewhere::Alone && now.queued_join().is_none())
                 .filter(|_| problems == 0),
         ),
-        ("Not sent yet", listed(unsent.collect())),
+        ("Not sent yet", unsent),
         (
             "No new locks until more devices connect",
             folders(|now| {

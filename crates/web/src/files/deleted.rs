@@ -13,6 +13,9 @@ use crate::sessions::Visitor;
 use crate::ui::{self, icon};
 use crate::{Site, time};
 
+/// The longest pause between deletions that are undone together.
+const BURST_GAP_MS: u64 = 2_000;
+
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
     let (dir, words) = (dir_of(query)?, query.text("q"));
     let skip = usize::try_from(query.number("skip")).unwrap_or_default();
@@ -30,6 +33,11 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 form.acts.grow role="search" method="get" action=(visitor.at("/deleted")) {
                     (path_field(dir)) (search_field(query, "Search deleted files"))
                 }
+                @if let Some(at) = last_burst(&found).filter(|_| words.is_empty() && skip == 0 && may_write(site)) {
+                    a.button.quiet href=(link(&link(&visitor.at("/restore"), "path", dir), "at", at.to_string().as_bytes())) {
+                        (icon("restore")) "Undo the last deletions\u{2026}"
+                    }
+                }
             }
             @if found.is_empty() {
                 (ui::empty("trash", "No deleted files found", "Files that any device deletes from this directory appear here."))
@@ -39,6 +47,15 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             }
         }
     })
+}
+
+/// Returns when the newest run of several deletions began. `found` is sorted newest first.
+fn last_burst(found: &[Deleted]) -> Option<Timestamp> {
+    let pairs = found.iter().zip(found.iter().skip(1));
+    let close =
+        pairs.take_while(|(later, earlier)| later.began_ms.saturating_sub(earlier.time_ms) <= BURST_GAP_MS);
+    let (_, first) = close.last()?;
+    Timestamp::from_millisecond(first.began_ms.try_into().ok()?).ok()
 }
 
 fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup {

@@ -58,7 +58,7 @@ pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<Stat
         && let Some(how) = withdrawal(site, path).await
     {
         let (label, detail) = match how {
-            Withdrawn::Lost => ("Lost", "Its author lost it before another device received it."),
+            Withdrawn::Lost => ("Lost", "Its author lost it, and no device has a copy."),
             _ => ("Withdrawn", "Its author has ignored it, and no longer shares it."),
         };
         return Some(State {

@@ -136,7 +136,7 @@ fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
             .map(|path| format!("ordered a purge of {path}")),
         TAG_WITHDRAWAL => Some("withdrew ignored files".to_owned()),
         TAG_CANCELLATION => Some("withdrew ignored changes before they reached another device".to_owned()),
-        TAG_LOSS => Some("cancelled changes that it lost before they reached another device".to_owned()),
+        TAG_LOSS => Some("cancelled changes that it lost and that no device has".to_owned()),
         TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
         TAG_RESTORE => event.restore().map(|restore| {
             let device = history::author(restore.device.short(), names)
