@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;
 use p2p_sync_sim::plan::Plan;
 use p2p_sync_sim::trace::Sink;
@@ -78,6 +79,44 @@ fn a_file_that_was_also_moved_returns_under_its_new_name() {
 fn a_deleted_file_does_not_return_in_place_of_a_lost_one() {
     let script = "1 write d/x one; 1 mv d/x d/y; 1 rm d/y; rest; 0 pause; 1 write d/y new";
     assert_synced(&played(2, &format!("{script}; {LOSE}; 0 resume")), &[]);
+}
+
+/// The damaged file is still the best copy of the newest work, and only its user may give that up.
+#[test]
+fn a_damaged_file_is_not_replaced_by_an_older_version() {
+    let mut world = played(2, "1 write x one; 0 pause; 1 write x two");
+    world.devices[1].disk.rot(&RelPath::parse("x").unwrap());
+    let damaged = files(&world, 1);
+    world
+        .with_engine(1, |engine, now, view| engine.start_scrub(Vec::new(), now, view))
+        .unwrap();
+    world.play("rest; 0 resume; rest; rest").unwrap();
+    assert_eq!(files(&world, 1), damaged);
+    assert_eq!(world.devices[1].status().files_needed, 1);
+}
+
+/// A deletion that lost against an edit or an undo remains a head of the path.
+#[test]
+fn an_earlier_deletion_does_not_take_effect() {
+    let survives = "1 write d/x one; 0 offline; 1 rm d/x; 0 write d/x two; 0 online; rest";
+    for change in ["1 write d/x three", "1 write d/y three; 1 mv d/y d/x"] {
+        let world = played(2, &format!("{survives}; 0 pause; {change}; {LOSE}; 0 resume"));
+        assert_synced(&world, &["d/x=two"]);
+    }
+}
+
+#[test]
+fn a_later_conflict_keeps_the_version_that_a_file_returned_to() {
+    let script = format!("1 write d/x one; 0 pause; 1 write d/x two; {LOSE}; 0 resume; rest");
+    let world = played(
+        2,
+        &format!("{script}; 0 stop; 0 write d/x other & 0 rebind; 0 start"),
+    );
+    let texts = files(&world, 1);
+    assert!(
+        texts.len() == 2 && texts.contains(&"d/x=one".to_owned()),
+        "{texts:?}"
+    );
 }
 
 #[test]

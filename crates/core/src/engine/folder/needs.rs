@@ -108,11 +108,6 @@ impl Folder {
         let have = cx.store().installed(path);
         let ignored = self.ignoring.is_ignored(path, want.as_ref(), have.as_ref());
         let receives = global.replica.mode.receives();
-        if let Some(origin) = want.as_ref().and_then(|want| want.copy_of.as_ref())
-            && withdrawing::overtaken(origin, global, cx.store()).is_some_and(|dot| cx.store().is_loss(dot))
-        {
-            self.overtaken.insert(origin.clone());
-        }
         match (want, have) {
             (_, have) if ignored => {
                 self.overtaken

@@ -70,24 +70,26 @@ fn cancellation(
     if lost.dot.device != log {
         return None;
     }
-    let (path, dots) = (path.clone(), vec![lost.dot]);
-    if state.standing().count() > 1 {
+    let held: Vec<ContentHash> = held.iter().flatten().copied().collect();
+    // Other bytes are a damaged file, which may still be the best copy of the lost version.
+    let kept = held.iter().map(|it| version_with(path, *it, store));
+    let kept = kept.collect::<Option<Vec<_>>>()?;
+    let (path, mut dots) = (path.clone(), vec![lost.dot]);
+    let has_survivor = state
+        .standing()
+        .any(|it| it.dot != lost.dot && (it.entry.is_some() || held.is_empty()));
+    if has_survivor {
         return Some(Item::Discard { path, drop: dots });
     }
-    let held: Vec<ContentHash> = held.iter().flatten().copied().collect();
+    dots.extend(state.heads_with(None));
+    dots.sort();
     let earlier = match trace_back(&path, &held, log, store) {
         Some(Start::Edited(earlier)) => Some(*earlier),
         Some(Start::Created) => None,
         _ if held.is_empty() => before_move(&path, lost, store),
         // The members may have the two sides of a lost merge, and neither may replace the other.
         _ if held.iter().any(|it| *it != held[0]) => return None,
-        _ => {
-            let mut all = store
-                .versions_of(&path)
-                .into_values()
-                .chain(under_former_names(&path, store));
-            Some(all.find(|it| content(it) == Some(held[0]))?)
-        }
+        _ => kept.into_iter().next(),
     };
     Some(match earlier.and_then(|it| it.entry) {
         Some(entry) => Item::Put(Put {
@@ -102,6 +104,17 @@ fn cancellation(
             base: dots,
             moved_to: None,
         },
+    })
+}
+
+/// Returns the newest version of a file with this content, under its present name if there is one.
+fn version_with(path: &RelPath, wanted: ContentHash, store: Store<'_>) -> Option<Version> {
+    let matches = |it: &Version| content(it) == Some(wanted);
+    let here = store.versions_of(path).into_values().filter(matches);
+    here.max_by_key(Version::order).or_else(|| {
+        under_former_names(path, store)
+            .filter(matches)
+            .max_by_key(Version::order)
     })
 }
 
