@@ -128,7 +128,7 @@ pub(super) async fn confirm_adding(
                 li { strong { "Download it again" } " gets its files back from " (members) ", and keeps them in sync. Files that were deleted while it was still syncing are then under Files > Deleted." }
             }
             li { strong { "Start a new folder" } " creates one that is not shared with anyone." }
-            li { "If the directory was moved, add it where it is now. If its disk is unplugged, connect that first." }
+            li { "If the directory was moved, add it where it is now. A copy is recognized only at this path, or by its hidden directory .p2p-sync. If its disk is unplugged, connect that first." }
         }
         @for name in ["path", "name", "ignore", "unmatched"] { input type="hidden" name=(name) value=(form.text(name)); }
         (adding::direction(mode.into()))

@@ -51,7 +51,7 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         (verdict(report, &explanation(now), &html! {
             @if stopped::is_missing(&folder.failure) {
                 a.button href=(visitor.at(MOVE)) { "Locate folder" }
-                @if was_shared(list, listed) || !now.progress.devices.is_empty() { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
+                @if stopped::is_gone(&folder.failure) && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
             }
             @if !folder.failure.contains(RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
         }))

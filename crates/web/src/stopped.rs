@@ -40,3 +40,8 @@ pub(super) fn view(site: &Site, folder: &v1::Folder, visitor: &Visitor, path: &s
 pub(super) fn is_missing(failure: &str) -> bool {
     failure.contains("syncctl folder move") && !failure.contains(RESTORED)
 }
+
+/// Returns whether a failure is that nothing is at the folder's path.
+pub(super) fn is_gone(failure: &str) -> bool {
+    failure.contains("Sync resumes when it is put back")
+}

@@ -20,7 +20,7 @@ fn holds(path: &Path, text: &str) -> Result<()> {
 fn trash(device: &Device) -> Result<Browser> {
     fs::rename(device.folder(), device.folder().with_file_name("trash"))?;
     let browser = Browser::open(device)?;
-    wait_for(&["was moved or deleted"], || browser.get("/"))?;
+    wait_for(&["was moved or deleted", "Download again"], || browser.get("/"))?;
     Ok(browser)
 }
 

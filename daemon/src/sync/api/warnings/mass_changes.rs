@@ -2,7 +2,7 @@
 
 use p2p_sync_core::engine::MassReport;
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_proto::words::{counted, typed_device, undo_command};
+use p2p_sync_proto::words::{counted, escape, typed_device, undo_command};
 
 use crate::sync::api::{StatusSnapshot, Warning};
 
@@ -20,6 +20,10 @@ pub(crate) fn warnings(snapshot: &StatusSnapshot, reports: &[MassReport]) -> Vec
 fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), listed: Option<u64>) -> Warning {
     let known = snapshot.engine.peers.iter().find(|peer| peer.device == device);
     let typed = typed_device(known.map_or("", |peer| &peer.name), &device.short().to_hex());
+    let named = match known.filter(|peer| !peer.name.is_empty()) {
+        Some(peer) => escape(peer.name.as_bytes()),
+        None => typed.clone(),
+    };
     let deletions = counted(counts.0, "deletion", "deletions");
     let rewrites = counted(counts.1, "rewrite", "rewrites");
     let changes = match counts {
@@ -42,7 +46,7 @@ fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), list
     };
     let undo = undo_command(&typed, listed);
     let message = format!(
-        "{changes} from {typed} {state}. To restore the files: {undo} (preview with --dry-run). To {accept}: \
+        "{changes} from {named} {state}. To restore the files: {undo} (preview with --dry-run). To {accept}: \
          syncctl confirm-deletes {typed}"
     );
     Warning { code, message }
@@ -79,6 +83,11 @@ mod tests {
             leaves_out: false,
         }];
         assert!(text(&snapshot).starts_with("300 deletions from laptop await confirmation. To restore"));
+        snapshot.engine.peers[0].name = "my laptop".into();
+        let spaced = text(&snapshot);
+        assert!(
+            spaced.starts_with("300 deletions from my laptop") && spaced.contains("confirm-deletes 02020202")
+        );
         let own = warning(&snapshot, me, (300, 0), Some(7)).message;
         assert!(
             own.starts_with("300 deletions from 01010101") && own.contains("01010101@7 --restore"),
