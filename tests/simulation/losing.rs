@@ -99,9 +99,30 @@ fn a_damaged_file_is_not_replaced_by_an_older_version() {
 #[test]
 fn an_earlier_deletion_does_not_take_effect() {
     let survives = "1 write d/x one; 0 offline; 1 rm d/x; 0 write d/x two; 0 online; rest";
-    for change in ["1 write d/x three", "1 write d/y three; 1 mv d/y d/x"] {
-        let world = played(2, &format!("{survives}; 0 pause; {change}; {LOSE}; 0 resume"));
-        assert_synced(&world, &["d/x=two"]);
+    let after = |change| played(2, &format!("{survives}; 0 pause; {change}; {LOSE}; 0 resume"));
+    assert_synced(&after("1 write d/x three"), &["d/x=two"]);
+    assert_eq!(files(&after("1 write d/y three; 1 mv d/y d/x"), 0), ["d/x=two"]);
+}
+
+#[test]
+fn no_device_is_in_sync_without_a_file_that_it_had() {
+    let two = "1 write d/f F; 1 write d/g G; 0 pause";
+    let conflict = |edits| format!("1 write d/f zero; 0 offline; {edits}; 0 online; rest; 0 pause");
+    for script in [
+        format!("{two}; 1 mv d/f d/t & 1 mv d/g d/f & 1 mv d/t d/g; 1 write d/g lost"),
+        format!("{two}; 1 write d/f lost; 1 mv d/g d/t & 1 mv d/f d/g & 1 mv d/t d/f"),
+        format!("{two}; 1 mv d/g d/t & 1 mv d/f d/g & 1 mv d/t d/f; 1 write d/g lost"),
+        format!("{two}; 1 mv d/g d/h; 1 mv d/f d/g; 1 write d/g lost"),
+        format!("{two}; 1 write d/f lost; 1 mv d/f d/g"),
+        format!("{two}; 1 write d/f lost; 1 mv d/f d/g; 1 mv d/g d/h"),
+        format!("{two}; 1 write d/f lost; 1 rm d/g; 1 mv d/f d/g"),
+        conflict("0 write d/f G; 1 write d/f F") + "; 1 write d/f lost",
+        conflict("1 write d/f G; 0 write d/f F") + "; 1 write d/f lost",
+    ] {
+        let world = played(2, &format!("{script}; {LOSE}; 0 resume"));
+        let (files, state) = (files(&world, 0), world.devices[0].status().state);
+        let is_kept = files.iter().any(|it| it.ends_with("=F"));
+        assert!(is_kept || state != FolderState::InSync, "{script}: {files:?}");
     }
 }
 

@@ -75,22 +75,24 @@ fn cancellation(
     let kept = held.iter().map(|it| version_with(path, *it, store));
     let kept = kept.collect::<Option<Vec<_>>>()?;
     let (path, mut dots) = (path.clone(), vec![lost.dot]);
-    let has_survivor = state
-        .standing()
-        .any(|it| it.dot != lost.dot && (it.entry.is_some() || held.is_empty()));
-    if has_survivor {
-        return Some(Item::Discard { path, drop: dots });
+    let others = || state.standing().filter(|it| it.dot != lost.dot);
+    if others().any(|it| it.entry.is_some() || held.is_empty()) {
+        let is_only_change = !is_moved_in(lost, store) && shares_base(&path, lost, others(), store);
+        return is_only_change.then_some(Item::Discard { path, drop: dots });
     }
     dots.extend(state.heads_with(None));
     dots.sort();
-    let earlier = match trace_back(&path, &held, log, store) {
-        Some(Start::Edited(earlier)) => Some(*earlier),
-        Some(Start::Created) => None,
-        _ if held.is_empty() => before_move(&path, lost, store),
+    let (kept, is_new) = match trace_back(&path, &held, log, store) {
+        Some(Start::Edited(earlier)) => (Some(*earlier), false),
+        Some(Start::Created) => (None, true),
         // The members may have the two sides of a lost merge, and neither may replace the other.
-        _ if held.iter().any(|it| *it != held[0]) => return None,
-        _ => kept.into_iter().next(),
+        None if held.iter().any(|it| *it != held[0]) => return None,
+        None => (kept.into_iter().next(), false),
     };
+    if mixes_files(&path, kept.as_ref(), store) {
+        return None;
+    }
+    let earlier = kept.or_else(|| before_move(&path, lost, store).filter(|_| !is_new));
     Some(match earlier.and_then(|it| it.entry) {
         Some(entry) => Item::Put(Put {
             path,
@@ -104,6 +106,70 @@ fn cancellation(
             base: dots,
             moved_to: None,
         },
+    })
+}
+
+/// Returns whether a version's content has left another path. A swap may be recorded as two edits in one event.
+fn is_moved_in(version: &Version, store: Store<'_>) -> bool {
+    let (Some(Item::Put(put)), Some(event)) = (store.item_at(version.dot), store.event_of(version.dot))
+    else {
+        return false;
+    };
+    let is_source = |other: &Put| {
+        let mut replaced = other
+            .base
+            .iter()
+            .filter_map(|dot| store.version(&other.path, *dot));
+        other.path != put.path && replaced.any(|it| it.node() == version.node())
+    };
+    let mut items = event.body.items.iter();
+    store.is_moved_in(version.dot, &put)
+        || items.any(|item| matches!(item, Item::Put(other) if is_source(other)))
+}
+
+/// Returns whether other heads also replace everything that a version does. Otherwise members may have one of its earlier
+/// versions as their side of the conflict, which discarding it would remove.
+fn shares_base<'v>(
+    path: &RelPath,
+    version: &Version,
+    others: impl Iterator<Item = &'v Version>,
+    store: Store<'_>,
+) -> bool {
+    let all = store.versions_of(path);
+    let (mut replaced, mut open) = (
+        BTreeSet::new(),
+        others.flat_map(|it| &it.base).collect::<Vec<_>>(),
+    );
+    while let Some(dot) = open.pop() {
+        if replaced.insert(dot) {
+            open.extend(all.get(dot).into_iter().flat_map(|it| &it.base));
+        }
+    }
+    let is_deletion = |dot| all.get(dot).is_some_and(|it| it.entry.is_none());
+    version
+        .base
+        .iter()
+        .all(|dot| replaced.contains(dot) || is_deletion(dot))
+}
+
+/// Returns whether a move since the kept version took the name of another file. Only one of the two could return, and the
+/// other has left its former name.
+fn mixes_files(path: &RelPath, kept: Option<&Version>, store: Store<'_>) -> bool {
+    let here = store.versions_of(path);
+    if let Some(kept) = kept.filter(|it| here.contains_key(&it.dot)) {
+        return here
+            .values()
+            .any(|it| it.order() > kept.order() && is_moved_in(it, store));
+    }
+    let mut names = former_versions(store.view, path)
+        .into_keys()
+        .chain([path.clone()]);
+    names.any(|name| {
+        let versions = store.versions_of(&name);
+        let first = versions.values().map(Version::order).min();
+        versions
+            .values()
+            .any(|it| Some(it.order()) != first && is_moved_in(it, store))
     })
 }
 
