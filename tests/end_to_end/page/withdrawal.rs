@@ -192,6 +192,8 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
         wait_for(&["not available on any"], || Ok(ben.ctl(["why", file])?.stdout))?;
     }
     until("the shared file", || Ok(ben.path("public").exists()))?;
+    // Until ben's receipt arrives, a withdrawal also takes back what he has just received.
+    wait_for(&["waiting for 3 ignored files"], || anna.ctl_ok(["status"]))?;
     anna.ctl_ok(["ignore", "withdraw", "--yes"])?;
     catch_up(anna, ben, "marker")?;
     until("the warning to end", || {
@@ -200,7 +202,14 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
     ensure!(
         ben.path("renamed").exists() && ben.path("project/one").exists() && !ben.path("project/two").exists()
     );
-    ensure!(fs::read(ben.path("edited"))? == b"edited" && fs::read(ben.path("project/final"))? == b"draft");
+    for (file, expected) in [("edited", "edited"), ("project/final", "draft")] {
+        let found = fs::read_to_string(ben.path(file))?;
+        ensure!(
+            found == expected,
+            "{file}: {found:?}\n{}",
+            ben.ctl_ok(["log", "--all"])?
+        );
+    }
     let restored = ben.ctl(["restore", "open.db"])?;
     ensure!(
         restored.code != Some(0) && !ben.path("open.db").exists(),
