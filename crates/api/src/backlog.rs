@@ -1,7 +1,6 @@
 //! The changes that other members have not confirmed.
 //!
-//! These are upper bounds: a member may have synced with a third one since, may exclude a directory, or may have a renamed
-//! file's content already.
+//! A member may need fewer: it may have synced with a third one since, or exclude a directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,32 +25,34 @@ pub struct Backlogs {
     pub unsent: Backlog,
 }
 
-/// Counts each path once, by its newest unconfirmed version.
+/// Counts each path once, by its newest unconfirmed version. A moved entry counts only under its new name.
 #[derive(Debug, Clone, Default)]
 pub struct Backlog {
     pub files: u64,
     pub bytes: u64,
     pub deletions: u64,
-    /// Directories and links.
-    pub others: u64,
+    pub directories: u64,
+    pub links: u64,
+    pub renames: u64,
     /// After an unfinished sync, the paths and bytes that remain: the member's last report, plus the later changes.
     pub remaining: Option<(u64, u64)>,
     /// The newest changes, the oldest of them first.
     pub newest: BTreeSet<(Hlc, RelPath, Change)>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
     File { size: u64 },
     Directory,
     Link,
     Deletion,
+    Rename { from: RelPath },
 }
 
 impl Backlog {
     #[must_use]
     pub const fn paths(&self) -> u64 {
-        self.files + self.deletions + self.others
+        self.files + self.deletions + self.directories + self.links + self.renames
     }
 
     /// Returns the best estimate of the paths and bytes that remain.
@@ -68,15 +69,17 @@ impl Backlog {
         }
     }
 
-    pub fn add(&mut self, path: &RelPath, version: &Version, named: usize) {
-        let (count, change) = match version.node() {
-            Some(&Node::File { size, .. }) => {
+    /// `renamed_from` is the name under which the member has the same entry.
+    pub fn add(&mut self, path: &RelPath, version: &Version, renamed_from: Option<RelPath>, named: usize) {
+        let (count, change) = match (renamed_from, version.node()) {
+            (Some(from), _) => (&mut self.renames, Change::Rename { from }),
+            (_, Some(&Node::File { size, .. })) => {
                 self.bytes = self.bytes.saturating_add(size);
                 (&mut self.files, Change::File { size })
             }
-            Some(Node::Dir) => (&mut self.others, Change::Directory),
-            Some(Node::Link { .. }) => (&mut self.others, Change::Link),
-            None => (&mut self.deletions, Change::Deletion),
+            (_, Some(Node::Dir)) => (&mut self.directories, Change::Directory),
+            (_, Some(Node::Link { .. })) => (&mut self.links, Change::Link),
+            (_, None) => (&mut self.deletions, Change::Deletion),
         };
         *count += 1;
         if named == 0 {

@@ -128,7 +128,9 @@ impl RelPath {
     }
 
     /// Returns this path after `from` was renamed to `to`; `None` if it is not within `from`, or would become too long.
-    pub(crate) fn rebased(&self, from: &Self, to: &Self) -> Option<Self> {
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn rebased(&self, from: &Self, to: &Self) -> Option<Self> {
         let rest = self.is_within(from).then(|| &self.0[from.0.len()..])?;
         Self::parse([&to.0, rest].concat()).ok()
     }

@@ -14,7 +14,7 @@ pub(super) const BACKLOG: &str = "/backlog";
 pub(super) const NAMED: usize = 10;
 const PAGE: usize = 200;
 
-/// Returns the sum, such as `up to 2 files (4 KiB), 1 deletion`; `None` if there is nothing.
+/// Returns the sum, such as `2 files (4 KiB), 1 deletion`; `None` if there is nothing.
 pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
     let sum = |part: fn(&Backlog) -> u64| backlogs.iter().copied().map(part).fold(0, u64::saturating_add);
     if backlogs.iter().any(|it| it.remaining.is_some()) {
@@ -33,18 +33,25 @@ pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
     };
     let parts = [
         count(|it| it.files, "file", "files").map(|files| format!("{files} ({})", size(sum(|it| it.bytes)))),
+        count(|it| it.directories, "directory", "directories"),
+        count(|it| it.links, "link", "links"),
+        count(|it| it.renames, "rename", "renames"),
         count(|it| it.deletions, "deletion", "deletions"),
-        count(|it| it.others, "directory or link", "directories or links"),
     ];
     parts
         .into_iter()
         .flatten()
         .reduce(|all, part| format!("{all}, {part}"))
-        .map(|all| format!("up to {all}"))
 }
 
 /// Returns a collapsed list of the newest changes. `folder` is needed among the lists of other folders.
-pub(super) fn list(visitor: &Visitor, device: &str, folder: Option<&str>, backlog: &Backlog) -> Markup {
+pub(super) fn list(
+    visitor: &Visitor,
+    device: &str,
+    folder: Option<&str>,
+    backlog: &Backlog,
+    has_other_sources: bool,
+) -> Markup {
     html! {
         @if backlog.paths() > 0 {
             details {
@@ -54,6 +61,7 @@ pub(super) fn list(visitor: &Visitor, device: &str, folder: Option<&str>, backlo
                 @let arrived = backlog.paths() - backlog.estimate().0;
                 @if arrived > 0 { p { "It already has about " (number(arrived)) " of these " (number(backlog.paths())) "." } }
                 (rows(visitor, backlog, 0))
+                @if arrived == 0 && has_other_sources { p.hint { "It may have received some since, from another device." } }
                 @if has_more(backlog) { p { a href=(url(visitor, device, 0)) { "Show all" } } }
             }
         }
@@ -105,12 +113,13 @@ fn rows(visitor: &Visitor, backlog: &Backlog, skipped: usize) -> Markup {
             @for (_, path, change) in backlog.newest.iter().rev().skip(skipped) {
                 li {
                     a href=(visitor.at(&link("/log", "path", path.as_bytes()))) { (escape(path.as_bytes())) }
-                    span.faint.nowrap {
+                    span.faint.nowrap[!matches!(change, Change::Rename { .. })] {
                         @match change {
                             Change::File { size: bytes } => (size(*bytes)),
                             Change::Directory => "directory",
                             Change::Link => "link",
                             Change::Deletion => "deleted",
+                            Change::Rename { from } => { "renamed from " (escape(from.as_bytes())) }
                         }
                     }
                 }

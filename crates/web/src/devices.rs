@@ -134,7 +134,7 @@ impl Standing {
             lists: Vec::from_iter(
                 backlog
                     .as_ref()
-                    .map(|it| backlog::list(visitor, &device.id, folder, it)),
+                    .map(|it| backlog::list(visitor, &device.id, folder, it, now.overview.peers.len() > 1)),
             ),
             backlogs: vec![backlog],
             device,
@@ -199,7 +199,7 @@ impl Standing {
             (self.role.unwrap_or("member"))
             @if let Some(lacks) = self.lacks.filter(|_| self.state != BLOCKED) { ", " (lacks.percent) "% done" }
             @else if self.state == BLOCKED { @if let Some(missed) = missed { ", has not confirmed " (missed) ", but may have them" } }
-            @else if let Some(missed) = missed { ", " span.together { "needs " (missed) } }
+            @else if let Some(missed) = missed { ", " span.together { (missed) " to send" } }
             @else if let Some((files, _)) = self.shared {
                 ", has " (counted(files.saturating_sub(self.omitted.unwrap_or_default().0), "file", "files"))
             }
@@ -303,7 +303,7 @@ impl Standing {
                 "Receiving " (size(down)) "/s, sending " (size(up)) "/s"
                 @if let Some(limits) = &self.limits { " \u{b7} limit: " (limits) }
             } @else { (self.connection()) }
-            @if let Some(missed) = missed { " \u{b7} needs " (missed) }
+            @if let Some(missed) = missed { " \u{b7} " (missed) " to send" }
         }
     }
 

@@ -31,16 +31,29 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
     wait_for(&["1 file (100 B)"], || browser.get("/folders"))?;
     group[0].write("edited", [2; 200])?;
     fs::remove_file(group[0].path("deleted"))?;
-    wait_for(&["Not sent yet: up to 1 file (200 B), 1 deletion"], || {
+    wait_for(&["Not sent yet: 1 file (200 B), 1 deletion"], || {
         browser.get("/folders")
     })?;
     fs::rename(group[0].path("dir"), group[0].path("other"))?;
     group[0].restart()?;
     let browser = Browser::open(&group[0])?;
-    let page = wait_for(&["2 files (209 B), 3 deletions", ">other/moved<"], || {
+    let counts = "<dd>1 file (200 B), 2 renames, 1 deletion<";
+    let page = wait_for(&[counts, ">other/moved<", "renamed from dir/moved"], || {
         browser.get("/folders")
     })?;
-    ensure!(!page.contains(">kept<"), "{page}");
+    ensure!(!page.contains(">kept<") && !page.contains(">dir<"), "{page}");
+    // A second rename is still one, but a file that ben never had must be sent, and so must an edited one.
+    for (from, to) in [("other/moved", "again"), ("edited", "new-name")] {
+        fs::rename(group[0].path(from), group[0].path(to))?;
+        wait_for(&[&format!(">{to}<")], || browser.get("/folders"))?;
+    }
+    wait_for(&[counts, "renamed from dir/moved"], || browser.get("/folders"))?;
+    group[0].write("again", [3; 50])?;
+    fs::create_dir(group[0].path("empty"))?;
+    wait_for(
+        &["<dd>2 files (250 B), 1 directory, 1 rename, 1 deletion<"],
+        || browser.get("/folders"),
+    )?;
 
     group[1].start()?;
     group.settle()?;
@@ -87,7 +100,7 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     for number in 0..210 {
         group[0].write(&format!("empty-{number}"), "")?;
     }
-    wait_for(&["up to 211 files", "Show all"], || anna.get("/folders"))?;
+    wait_for(&["211 files", "Show all"], || anna.get("/folders"))?;
     let backlog = format!("/backlog?device={id}");
     let last_page = anna.get(&format!("{backlog}&page=1"))?;
     ensure!(last_page.matches("/log?path=").count() == 11, "{last_page}");
@@ -101,10 +114,7 @@ fn a_blocked_device_is_named_and_its_last_report_outlives_the_connection() -> Re
     group[0].restart()?;
     let anna = Browser::open(&group[0])?;
     group[0].write("later", "text")?;
-    wait_for(&["Changes to send</dt><dd>up to 2 files"], || {
-        anna.get("/folders")
-    })
-    .map(drop)
+    wait_for(&["Changes to send</dt><dd>2 files"], || anna.get("/folders")).map(drop)
 }
 
 #[test]
@@ -120,7 +130,7 @@ fn the_backlog_of_a_device_that_lacked_too_much_for_a_receipt_is_estimated() -> 
         )?;
         group[0].write(&format!("empty-{number}"), "")?;
     }
-    wait_for(&["up to 600 files"], || anna.get("/folders"))?;
+    wait_for(&["<dd>600 files"], || anna.get("/folders"))?;
     group[1].start()?;
     until("a report of progress", || {
         let page = anna.get("/folders")?;

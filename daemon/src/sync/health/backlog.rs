@@ -1,14 +1,13 @@
 //! Compares the current version of each path with the events that members have confirmed.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+mod changes;
 
-use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::fold::Version;
-use p2p_sync_core::ids::{DeviceId, Dot};
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::backlog::{Backlog, BacklogQuery, Backlogs};
 
+use self::changes::{Changes, Lacks};
 use super::presence::has_confirmed;
 use super::{DeviceHealth, Report};
 use crate::store::StoreView;
@@ -34,32 +33,22 @@ impl Report {
         if members.is_empty() {
             return all;
         }
-        let cancellations = RefCell::new(BTreeMap::new());
-        // A cancellation leaves the members' files as they are.
-        let is_change = |it: &&Version| {
-            let Dot { device, seq, .. } = it.dot;
-            let event = || view.event(device, seq)?.event.read_stored().ok();
-            let read = || event().is_some_and(|event| event.is_cancellation());
-            it.base.is_empty()
-                || !*cancellations
-                    .borrow_mut()
-                    .entry((device, seq))
-                    .or_insert_with(read)
-        };
+        let mut changes = Changes::new(view);
         view.for_each_state(|path, state| {
-            let count = |backlog: &mut Backlog, named, is_lacking: &dyn Fn(&Version) -> bool| {
-                let lacking = state.standing().filter(|it| is_lacking(it)).filter(is_change);
-                if let Some(version) = lacking.max_by_key(|it| it.order()) {
-                    backlog.add(path, version, named);
+            let mut count = |backlog: &mut Backlog, named, lacks: Lacks<'_>| {
+                let lacking = state.standing().filter(|it| lacks(path, it));
+                let changed = lacking.filter(|it| changes.counts(it, lacks));
+                if let Some(version) = changed.max_by_key(|it| it.order()) {
+                    backlog.add(path, version, changes.renamed_from(version, lacks), named);
                 }
             };
             for ((id, health), backlog, since_report) in &mut members {
-                count(backlog, query.named, &|it| lacks((id, health), path, it));
+                count(backlog, query.named, &|path, it| lacks((id, health), path, it));
                 if let Some((_, logs)) = &health.reported {
-                    count(since_report, 0, &|it| !has_confirmed(id, logs, it.dot));
+                    count(since_report, 0, &|_, it| !has_confirmed(id, logs, it.dot));
                 }
             }
-            count(&mut all.unsent, 0, &|it| !self.is_delivered(path, it));
+            count(&mut all.unsent, 0, &|path, it| !self.is_delivered(path, it));
         });
         for ((id, health), mut backlog, since) in members {
             if let Some((lacks, _)) = &health.reported {
