@@ -1,24 +1,23 @@
 //! Shows and sets the device's bandwidth limits.
 
+mod fields;
+
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, listed};
 use tonic::{Request, Status};
 
+use self::fields::NONE;
 use super::folders::FolderSource;
-use super::form_errors::{beside, both, invalid};
+use super::form_errors::{both, invalid};
 use super::query::Query;
 use super::sessions::Visitor;
 use super::sync_settings::{is_edited, original, remembered};
 use super::{Site, other_device};
 
-/// The rule for no limit, which the form shows as an empty field.
-const NONE: &str = "none";
 /// The fields for downloads and uploads: of all devices together, and of each one.
 const TOTAL: [&str; 2] = ["download", "upload"];
 const EACH: [&str; 2] = ["download_each", "upload_each"];
-/// The first is preselected.
-const UNITS: [&str; 3] = ["MB/s", "kB/s", "Mbit/s"];
 
 pub(super) async fn current(site: &Site) -> Result<v1::Limits, Status> {
     let listed = site
@@ -33,29 +32,7 @@ fn rule(limit: Option<&v1::SpeedLimit>) -> &str {
 }
 
 /// `limits` are those of downloads and uploads.
-fn rate_fields(labels: [&str; 2], limits: &[Option<v1::SpeedLimit>; 2], entered: Option<&Query>) -> Markup {
-    html! {
-        (rate_inputs(TOTAL, labels, limits, entered))
-        p.hint id="limit-hint" { "A number, or a schedule such as " code.together { "1MB/s mon-fri 8-18, 5MB/s" } "." }
-    }
-}
-
-fn unit_field(name: &str) -> String {
-    format!("{name}.unit")
-}
-
-fn is_number(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '.')
-}
-
-/// Returns the number and unit of a plain rate. Any other rule stays whole.
-fn split(rule: &str) -> (String, String) {
-    let parts = |unit| Some((rule.strip_suffix(unit).filter(|it| is_number(it))?, unit));
-    let (number, unit) = UNITS.into_iter().find_map(parts).unwrap_or((rule, ""));
-    (number.to_owned(), unit.to_owned())
-}
-
-fn rate_inputs(
+fn rate_fields(
     names: [&str; 2],
     labels: [&str; 2],
     limits: &[Option<v1::SpeedLimit>; 2],
@@ -63,18 +40,9 @@ fn rate_inputs(
 ) -> Markup {
     html! {
         @for ((name, label), limit) in names.into_iter().zip(labels).zip(limits) {
-            @let (value, hidden) = remembered(name, Some(rule(limit.as_ref())).filter(|it| *it != NONE).unwrap_or_default(), entered);
-            @let (value, chosen) = entered.map_or_else(|| split(&value), |form| (value.clone(), form.text(&unit_field(name))));
-            (hidden)
-            label for=(name) { (label) }
-            div.quantity.rate {
-                input id=(name) name=(name) type="text" value=(value)
-                    placeholder="Unlimited" autocomplete="off" autocapitalize="none" aria-describedby="limit-hint";
-                select name=(unit_field(name)) aria-label={ "Unit: " (label) } {
-                    @for unit in UNITS { option selected[unit == chosen] { (unit) } }
-                }
-            }
-            (beside(name, entered))
+            @let rule = rule(limit.as_ref());
+            (remembered(name, if rule == NONE { "" } else { rule }, entered).1)
+            (fields::view(entered.unwrap_or(&fields::of_rule(name, rule)), name, label))
         }
     }
 }
@@ -90,7 +58,7 @@ pub(super) async fn section(
     let (exempt, hidden) = remembered("exempt", if limits.exempt_lan { "1" } else { "" }, entered);
     let fields = html! {
         (hidden)
-        (rate_fields(["Download", "Upload"], &[all.download, all.upload], entered))
+        (rate_fields(TOTAL, ["Download", "Upload"], &[all.download, all.upload], entered))
         label.check {
             input type="checkbox" name="exempt" value="1" checked[exempt == "1"];
             "Do not limit devices on the local network"
@@ -99,7 +67,10 @@ pub(super) async fn section(
     let each = limits.each.unwrap_or_default();
     let each = [each.download, each.upload];
     let is_open = each.iter().any(|limit| rule(limit.as_ref()) != NONE)
-        || entered.is_some_and(|form| EACH.iter().any(|name| is_edited(form, name)));
+        || entered.is_some_and(|form| {
+            EACH.iter()
+                .any(|name| !fields::to_rule(form, name).is_ok_and(|it| it == NONE))
+        });
     let name =
         |device: &v1::Device| device_text(members.iter().find(|it| it.id == device.id).unwrap_or(device));
     Ok(html! {
@@ -107,7 +78,7 @@ pub(super) async fn section(
         (fields)
         details open[is_open] {
             summary { "Also limit each device" }
-            (rate_inputs(EACH, ["From each device", "To each device"], &each, entered))
+            (rate_fields(EACH, ["From each device", "To each device"], &each, entered))
         }
         @if !members.is_empty() { p { "Limit one device:" @for device in members { " " a.together href=(other_device::url(device)) { (visitor.name_of(device)) } } }
         }
@@ -120,31 +91,15 @@ pub(super) async fn section(
     })
 }
 
-fn entered_rule(form: &Query, name: &str) -> Result<String, Status> {
-    match &*form.text(name) {
-        "0" => Err(invalid(
-            name,
-            "For no limit, leave the field empty. To stop transfers, use Pause.",
-        )),
-        "" => Ok(NONE.to_owned()),
-        text if is_number(text) => Ok(format!("{text}{}", form.text(&unit_field(name)))),
-        text if is_number(&text.replace(',', "")) => Err(invalid(
-            name,
-            "Write the number without a comma, such as 0.5 or 1500.",
-        )),
-        text => Ok(text.to_owned()),
-    }
-}
-
 /// Returns `None` for an unchanged value, so that it keeps following the configuration.
 fn changed(form: &Query, name: &str, limit: Option<&v1::SpeedLimit>) -> Result<Option<String>, Status> {
-    Ok(Some(entered_rule(form, name)?).filter(|text| text != rule(limit)))
+    Ok(Some(fields::to_rule(form, name)?).filter(|text| text != rule(limit)))
 }
 
 /// Checks the edited limits, and returns their requests.
 pub(super) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::SetLimitsRequest>, Status> {
     let checked = |name| {
-        let text = entered_rule(form, name)?;
+        let text = fields::to_rule(form, name)?;
         device.check_limit(&text).map_err(|why| invalid(name, why))?;
         let before = Some(form.text(&original(name))).filter(|it| !it.is_empty());
         Ok::<_, Status>(Some(text).filter(|text| text != before.as_deref().unwrap_or(NONE)))
@@ -203,7 +158,7 @@ pub(super) async fn device_fields(site: &Site, id: &str, entered: Option<&Query>
             "The limits under " a href=(super::device::DEVICE) { "Device settings" } " also apply."
             @if limits.exempt_lan { " As set there, nothing is limited on the local network." }
         }
-        (rate_fields(["Download from it", "Upload to it"], &of_device(&limits, id), entered))
+        (rate_fields(TOTAL, ["Download from it", "Upload to it"], &of_device(&limits, id), entered))
     })
 }
 
