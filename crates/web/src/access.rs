@@ -133,7 +133,7 @@ impl WebAccess {
         let access = self.describe().await;
         if let Some(address) = web.listen.filter(|_| web.listen != current) {
             if password.is_none() && !access.has_password {
-                return Err("Remote access needs a password".to_owned());
+                return Err("Enter a password for signing in".to_owned());
             }
             if !web.is_loopback() && !web.uses_tls() {
                 return Err(

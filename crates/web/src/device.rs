@@ -64,7 +64,7 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
         (is_edited(form, theme::KEY), "Theme"),
         (is_edited(form, service::LOG), "Level of diagnostic messages"),
         (!changes.is_empty(), "Network settings"),
-        (replaces_server, "Remote access"),
+        (replaces_server, "Sign-in settings"),
     ] {
         results.extend(is_changed.then(|| Ok(format!("{subject} saved."))));
     }
@@ -174,7 +174,7 @@ async fn view(
             }
             div {
                 (section("Bandwidth limits", "network.md#bandwidth-limits", bandwidth))
-                (section("Remote access", "remote-access.md", current.map(|(values, access)| remote::section(&values, &access, entered))))
+                (section("Password and remote access", "remote-access.md", current.map(|(values, access)| remote::section(&values, &access, entered))))
                 (section("New folders", "web-ui.md#defaults-for-new-folders", Ok(defaults)))
             }
         }

@@ -84,6 +84,56 @@ fn remote_access_needs_a_password_and_a_new_one_ends_the_sessions() -> Result<()
 }
 
 #[test]
+fn a_password_for_this_computer_opens_no_other_address() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let (browser, port) = (Browser::open(&anna)?, free_port()?);
+    let save = |fields: &str| {
+        let password = "password=long+enough&again=long+enough";
+        submit(&browser, "/this-device", &format!("{fields}&{password}"))
+    };
+    for fields in ["enabled=local&local.port=0", "enabled=1&web.listen=", "enabled="] {
+        ensure!(save(fields)?.contains("Nothing was saved"), "{fields}");
+    }
+    save(&format!(
+        "enabled=local&local.port={port}&web.listen=0.0.0.0:{port}"
+    ))?;
+    ensure!(TcpStream::connect(("127.0.0.1", port)).is_ok());
+    ensure!(TcpStream::connect(("127.0.0.2", port)).is_err());
+    let page = browser.get("/this-device")?;
+    ensure!(page.contains(r#"value="local" checked"#), "{page}");
+    Ok(())
+}
+
+#[test]
+fn a_schedule_is_edited_period_by_period() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let browser = Browser::open(&anna)?;
+    let fields =
+        "upload=5&upload.unit=MB/s&upload.0=500&upload.0.unit=kB/s&upload.0.days=mon-fri&upload.0.from=08:30";
+    let refused = browser.send("/this-device", fields)?;
+    ensure!(refused.contains(r#"data-field="upload.0""#) && refused.contains(r#"value="08:30""#));
+    let fields = format!("{fields}&upload.0.to=18:00");
+    browser.answer("/this-device", &fields)?;
+    let rule = "500kB/s mon-fri 8:30-18, 5MB/s";
+    ensure!(anna.ctl_ok(["limit"])?.contains(rule));
+    let page = browser.get("/this-device")?;
+    for text in [
+        r#"value="mon-fri" selected"#,
+        r#"name="upload.0.to" value="18:00""#,
+        r#"name="upload.1""#,
+    ] {
+        ensure!(page.contains(text), "{text}: {page}");
+    }
+    browser.answer("/this-device", &format!("{fields}&upload.0.remove=1"))?;
+    let limits = anna.ctl_ok(["limit"])?;
+    ensure!(
+        limits.contains("5MB/s") && !limits.contains("mon-fri"),
+        "{limits}"
+    );
+    Ok(())
+}
+
+#[test]
 fn limits_are_kept_without_a_default_folder() -> Result<()> {
     // Drops the first four arguments, which name the default folder and its state.
     let wrapper = ["sh", "-c", r#"shift 4; exec "$0" "$@""#]

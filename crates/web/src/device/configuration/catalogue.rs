@@ -116,7 +116,11 @@ const OF_DEVICE: [(&str, &str, &str); 14] = [
         "Do not limit devices on the local network",
         "section-bandwidth-limits",
     ),
-    ("web.listen", "Address for remote access", "web.listen"),
+    (
+        "web.listen",
+        "Address for remote access",
+        "section-password-and-remote-access",
+    ),
     ("web.public_urls", "Public addresses", "web.public_urls"),
     ("web.trusted_proxies", "Trusted proxies", "web.trusted_proxies"),
 ];
