@@ -25,6 +25,7 @@ const BLOCKING: &[&str] = &[
 /// Codes that can wait. With nothing else, all is well.
 const RECOMMENDATIONS: &[&str] = &[
     "BLOCKED_ELSEWHERE",
+    "CHANGES_LOST",
     "CHANGES_REJECTED",
     "DEVICE_PAUSED",
     "EDIT_REVERTED",

@@ -75,6 +75,42 @@ fn a_file_that_was_also_moved_returns_under_its_new_name() {
     }
 }
 
+/// The ledger has no link between the deletion and the lost file that took over its content.
+#[test]
+fn a_file_that_was_deleted_together_with_a_lost_change_returns() {
+    for changes in [
+        "1 stop; 1 mv d/s/x d/y & 1 write d/y lost; 1 start",
+        "1 mv d/s/x d/y & 1 write d/y lost",
+        "1 mv d/s d/t & 1 write d/t/x lost & 1 mv d/t/x d/y & 1 rm d/t",
+        "1 rm d/s/x; 1 write d/y lost",
+        "1 write d/y lost; rest; 1 rm d/s",
+        "1 write d/y lost; rest; rest; rest; rest; 1 write d/y more & 1 rm d/s/x",
+        "1 write d/other merged; 1 rm d/s/x",
+        "1 write d/s/x two; 1 write d/s/x three; 1 mv d/s/x d/y & 1 write d/y lost",
+        "1 write d/tmp t; 1 rm d/tmp; 1 mv d/s/x d/y & 1 write d/y lost",
+    ] {
+        let before = "1 write d/s/x one; 0 write d/other other; rest; 0 pause";
+        let world = played(2, &format!("{before}; {changes}; {LOSE}; 0 resume; rest"));
+        assert_eq!(files(&world, 0), ["d/other=other", "d/s/x=one"], "{changes}");
+        assert_synced(&world, &["d/other=other", "d/s/x=one"]);
+    }
+}
+
+#[test]
+fn other_deletions_stay() {
+    for changes in [
+        "1 rm d/x; rest; 1 write d/y lost",
+        "1 write d/y lost; rest; rest; rest; rest; 1 rm d/x",
+        "1 write d/y lost; 1 rm d/x & 0 rm d/x",
+        "1 write d/y lost; 0 rm d/x",
+    ] {
+        let script = format!("1 write d/x one; rest; 0 pause; {changes}; {LOSE}; 0 resume; rest");
+        let world = played(2, &script);
+        assert!(files(&world, 0).is_empty(), "{changes}");
+        assert_synced(&world, &[]);
+    }
+}
+
 #[test]
 fn a_deleted_file_does_not_return_in_place_of_a_lost_one() {
     let script = "1 write d/x one; 1 mv d/x d/y; 1 rm d/y; rest; 0 pause; 1 write d/y new";
@@ -102,6 +138,10 @@ fn an_earlier_deletion_does_not_take_effect() {
     let after = |change| played(2, &format!("{survives}; 0 pause; {change}; {LOSE}; 0 resume"));
     assert_synced(&after("1 write d/x three"), &["d/x=two"]);
     assert_eq!(files(&after("1 write d/y three; 1 mv d/y d/x"), 0), ["d/x=two"]);
+    assert_synced(
+        &after("1 write d/x three; 1 mv d/x d/y & 1 write d/y four"),
+        &["d/x=two"],
+    );
 }
 
 #[test]

@@ -37,6 +37,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         // Its conflict is what Pending counts.
         "SAVED_UNDER_LOCK" => ("/questions#", "Compare"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
+        "CHANGES_LOST" => ("/log", "Show the log"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
         "PATH_STUCK" => ("/#stuck", "Show why"),
         "FOLDER_FAILED" | "DEVICE_REMOVED" | "JOIN_QUEUED" | "FOLDER_PAUSED" => ("/", "Overview"),

@@ -257,13 +257,15 @@ fn sentence(change: &Change) -> Sentence<'_> {
             | What::Del(v1::DelItem { path, .. })
             | What::Discard(v1::DiscardItem { path, .. }),
         ) if change.withdrawal == Some(Withdrawn::Lost) => {
-            let is_new = matches!(change.item.what, Some(What::Del(_)));
-            let verb = if is_new {
-                "lost "
-            } else {
-                "lost its last changes to "
+            let (verb, after) = match change.item.what {
+                Some(What::Put(_)) => (
+                    "returned ",
+                    " to an earlier version, because it lost unsent changes",
+                ),
+                Some(What::Del(_)) => ("lost ", "; no device has a copy"),
+                _ => ("lost its last changes to ", "; no device has a copy"),
             };
-            return Sentence(verb.to_owned(), path, "; no device has a copy".to_owned());
+            return Sentence(verb.to_owned(), path, after.to_owned());
         }
         Some(What::Put(put)) if change.withdrawal.is_some() => {
             return Sentence(

@@ -60,16 +60,24 @@ fn unsent_changes_of_a_deleted_folder_are_cancelled_and_shared_if_it_turns_up() 
     let group = Group::of(2)?;
     let (anna, ben) = (&group[0], &group[1]);
     anna.write("plan", "first")?;
+    anna.write("report", "draft")?;
     let before = group.settle()?;
     ben.ctl_ok(["pause"])?;
     anna.write("plan", "second")?;
+    fs::remove_file(anna.path("report"))?;
     anna.write("unsent", "new")?;
     anna.ctl_ok(["wait", "--for", "in-sync"])?;
     let browser = trash(anna)?;
     browser.answer(AGAIN, "")?;
     ben.ctl_ok(["resume"])?;
+    wait_for(&["lost its unsent changes to 2 files"], || browser.get("/"))?;
+    holds(&ben.path("report"), "draft")?;
     ensure!(group.settle()? == before);
-    let lost = ["lost its last changes to <a", "lost <a", "no device has a copy"];
+    let lost = [
+        "because it lost unsent changes",
+        "lost <a",
+        "no device has a copy",
+    ];
     wait_for(&lost, || browser.get("/log"))?;
     wait_for(&["Lost", "No device has it any more"], || {
         browser.get("/file?path=plan")

@@ -84,6 +84,7 @@ pub(super) struct Folder {
     orphans: BTreeSet<RelPath>,
     /// Ignored paths at which another device's change has met a withdrawn edit.
     overtaken: BTreeSet<RelPath>,
+    pub(super) lost: Option<publish::lost::LostChanges>,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
@@ -122,6 +123,7 @@ impl Folder {
             scrub: Scrub::recover(settings),
             orphans: BTreeSet::new(),
             overtaken: BTreeSet::new(),
+            lost: None,
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),

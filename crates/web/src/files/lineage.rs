@@ -96,7 +96,7 @@ pub(super) fn explanation(history: &v1::GetHistoryResponse, index: usize, mark: 
     let version = &history.versions[index];
     let text = match mark {
         Mark::Withdrawal(Withdrawn::Lost) => {
-            "Its author lost the later changes, and no device has a copy of them."
+            "Its author lost unsent changes, and took back the later versions."
         }
         Mark::Withdrawn(Withdrawn::Lost) => "No device has it any more.",
         Mark::Withdrawal(_) if version.kind() == v1::VersionKind::File => {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::engine::SyncEngine;
+use crate::engine::folder::publish::lost::LostChanges;
 use crate::engine::io::{CommandId, CopyDepth, CopyReport, FolderState, StateView};
 use crate::engine::peers::holders::Scope;
 use crate::ids::DeviceId;
@@ -45,6 +46,13 @@ impl SyncEngine {
     pub fn paths_lacked_by(&self, device: &DeviceId) -> Option<&BTreeSet<RelPath>> {
         let peers = &self.parts.peers;
         peers.get(device)?.receipt.as_ref()?.paths_at(peers.digest?)
+    }
+
+    /// Returns the changes that this device has cancelled because no member has their content.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub const fn lost_changes(&self) -> Option<&LostChanges> {
+        self.parts.folder.lost.as_ref()
     }
 
     /// Abandons a check.

@@ -71,7 +71,7 @@ impl Parts {
     pub(super) fn cancel_lost(&mut self, cx: &mut Context<'_>) {
         let stuck = stuck_here_too(&mut self.peers, &self.folder, &self.global, cx.store());
         if !stuck.is_empty() {
-            let drafts = lost::draft(&self.folder, &stuck, &self.global, cx.store());
+            let drafts = lost::draft(&mut self.folder, &stuck, &self.global, cx);
             self.publish_drafts(drafts, cx);
         }
     }

@@ -1,11 +1,13 @@
-//! Warnings about a rebuilt database and a recovering lock voter.
+//! Warnings about a rebuilt database, lost changes and a recovering lock voter.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
+
+use p2p_sync_proto::words::{counted, escape};
 
 use crate::sync::api::Warning;
 use crate::sync::event_loop::EventLoop;
 
-/// How long a rebuild is reported, unless the user deletes the damaged file.
+/// How long a rebuild or a loss is reported. Deleting the damaged database ends its report early.
 const REPORT_FOR: Duration = Duration::from_secs(24 * 3600);
 
 impl EventLoop {
@@ -34,6 +36,20 @@ impl EventLoop {
                 format!(
                     "The database was damaged or lost and has been rebuilt. Check the disk, then delete {}*",
                     path.display()
+                ),
+            );
+        }
+        if let Some(lost) = self.engine.lost_changes()
+            && let at = UNIX_EPOCH + Duration::from_millis(lost.wall_ms)
+            && at.elapsed().unwrap_or_default() < REPORT_FOR
+        {
+            warn(
+                "CHANGES_LOST",
+                format!(
+                    "This device lost its unsent changes to {} ({}{}). Check whether it also deleted files that you still need: syncctl log",
+                    counted(lost.files, "file", "files"),
+                    escape(lost.example.as_bytes()),
+                    if lost.files > 1 { ", \u{2026}" } else { "" }
                 ),
             );
         }

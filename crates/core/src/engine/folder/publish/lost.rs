@@ -3,37 +3,68 @@
 //! **A version is cancelled only if every member, including its author, reports that it has found no source for it.** The file
 //! returns to the newest version that one of them has, so no device loses a file or goes back to an older one.
 
+mod deletions;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::deletions::Undeletion;
 use super::withdrawing::{Start, check, trace_back};
-use crate::engine::context::Store;
+use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::lineage::former_versions;
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
-use crate::ids::ContentHash;
+use crate::ids::{ContentHash, Dot};
 use crate::ledger::annotation::withdrawal::Loss;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Node;
 
+/// The files whose changes were cancelled since the start.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct LostChanges {
+    /// Their number.
+    pub files: u64,
+    /// One of them.
+    pub example: RelPath,
+    /// The time of the last cancellation, in milliseconds since 1970.
+    pub wall_ms: u64,
+}
+
 /// Returns the events that cancel lost versions. `stuck` has the content that each member has at a path instead.
 pub(in crate::engine) fn draft(
-    folder: &Folder,
+    folder: &mut Folder,
     stuck: &BTreeMap<RelPath, Vec<Option<ContentHash>>>,
     global: &GlobalState,
-    store: Store<'_>,
+    cx: &Context<'_>,
 ) -> Vec<Draft> {
-    let replica = &global.replica;
+    let (replica, store) = (&global.replica, cx.store());
     if check(&folder.state, global).is_err() || replica.forks.forked(replica.me.short()) {
         return Vec::new();
     }
-    let items = stuck
-        .iter()
-        .filter_map(|(path, held)| cancellation(folder, path, held, global, store));
-    Draft::split(items, || {
+    let (mut items, mut series) = (Vec::new(), Vec::new());
+    for (path, held) in stuck {
+        if let Some(lost) = lost_version(folder, path, held, global, store)
+            && let held = held.iter().flatten().copied().collect::<Vec<_>>()
+            && let Some(item) = cancellation(path, &lost, &held, store)
+        {
+            items.push(item);
+            series.extend(deletions::lost_series(path, &lost, &held, store));
+            if !store.is_loss(lost.dot) {
+                folder.lost = Some(LostChanges {
+                    files: folder.lost.as_ref().map_or(0, |it| it.files) + 1,
+                    example: path.clone(),
+                    wall_ms: cx.now.wall_ms,
+                });
+            }
+        }
+    }
+    let undeletions = undeletions(folder, &series, &items, global, store);
+    // If only the first events become durable, the rest can still be drafted again.
+    Draft::split(undeletions.into_iter().chain(items), || {
         let mut draft = Draft::default();
         draft.annotate(&Loss);
         draft
@@ -44,22 +75,67 @@ fn content(version: &Version) -> Option<ContentHash> {
     version.node().and_then(Node::content)
 }
 
-fn cancellation(
+fn may_change(path: &RelPath, global: &GlobalState, store: Store<'_>) -> bool {
+    // Members keep a repository's old objects for as long as a new pack is missing.
+    GitDir::member(path, |entry| store.is_live(entry)).is_none()
+        && global.replica.may_write(path)
+        && global.open_lock_of_other(path, store).is_none()
+        && !global.lacks_lock(path, &store.path_state(path).unwrap_or_default())
+}
+
+/// Returns the item that returns a path to an earlier version, or deletes it if there is none.
+fn revert(path: RelPath, base: Vec<Dot>, earlier: Option<Version>) -> Item {
+    match earlier.and_then(|it| it.entry) {
+        Some(entry) => Item::Put(Put {
+            path,
+            entry,
+            base,
+            flags: PutFlags::default(),
+            moved_from: None,
+        }),
+        None => Item::Del {
+            path,
+            base,
+            moved_to: None,
+        },
+    }
+}
+
+/// Returns the items that undo the deletions around the lost versions, unless the folder keeps their content anyway.
+fn undeletions(
+    folder: &Folder,
+    lost: &[Version],
+    cancellations: &[Item],
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Vec<Item> {
+    let returned = cancellations.iter().filter_map(|item| match item {
+        Item::Put(put) => put.entry.node.content(),
+        _ => None,
+    });
+    let (returned, rules) = (returned.collect::<BTreeSet<_>>(), folder.ignoring.rules());
+    let is_gone = |it| !returned.contains(&it) && store.view.path_with_content(&it).is_none();
+    let deleted = deletions::around(lost, store).into_iter();
+    deleted
+        .filter(|(path, _, last)| {
+            last.node().is_some_and(|it| it.size() > 0)
+                && content(last).is_some_and(is_gone)
+                && !rules.is_ignored(path, false)
+                && may_change(path, global, store)
+        })
+        .map(|(path, heads, last)| revert(path, heads, Some(last)))
+        .collect()
+}
+
+/// Returns the version that every member lacks at a path, if this device wrote it and may cancel it.
+fn lost_version(
     folder: &Folder,
     path: &RelPath,
     held: &[Option<ContentHash>],
     global: &GlobalState,
     store: Store<'_>,
-) -> Option<Item> {
-    let (state, log) = (store.path_state(path)?, global.replica.me.short());
-    // Members keep a repository's old objects for as long as a new pack is missing.
-    if GitDir::member(path, |entry| store.is_live(entry)).is_some()
-        || !global.replica.may_write(path)
-        || global.open_lock_of_other(path, store).is_some()
-        || global.lacks_lock(path, &state)
-    {
-        return None;
-    }
+) -> Option<Version> {
+    let state = store.path_state(path)?;
     // A receipt names only the path. In a conflict, what the members have there shows which version they lack.
     let winner = state.winner()?;
     let lost = match state.copies()[..] {
@@ -67,10 +143,11 @@ fn cancellation(
         _ if held.contains(&content(winner)) || !folder.work.unsourced.contains(path) => return None,
         _ => winner,
     };
-    if lost.dot.device != log {
-        return None;
-    }
-    let held: Vec<ContentHash> = held.iter().flatten().copied().collect();
+    (lost.dot.device == global.replica.me.short() && may_change(path, global, store)).then(|| lost.clone())
+}
+
+fn cancellation(path: &RelPath, lost: &Version, held: &[ContentHash], store: Store<'_>) -> Option<Item> {
+    let state = store.path_state(path)?;
     // Other bytes are a damaged file, which may still be the best copy of the lost version.
     let kept = held.iter().map(|it| version_with(path, *it, store));
     let kept = kept.collect::<Option<Vec<_>>>()?;
@@ -82,7 +159,11 @@ fn cancellation(
     }
     dots.extend(state.heads_with(None));
     dots.sort();
-    let (kept, is_new) = match trace_back(&path, &held, log, store) {
+    if let Some(undeletion) = Undeletion::of(&path, lost, store).filter(|_| held.is_empty()) {
+        let earlier = undeletion.next(&path, store);
+        return (!undeletion.mixes_files(&path, store)).then(|| revert(path, dots, earlier));
+    }
+    let (kept, is_new) = match trace_back(&path, held, lost.dot.device, store) {
         Some(Start::Edited(earlier)) => (Some(*earlier), false),
         Some(Start::Created) => (None, true),
         // The members may have the two sides of a lost merge, and neither may replace the other.
@@ -93,20 +174,7 @@ fn cancellation(
         return None;
     }
     let earlier = kept.or_else(|| before_move(&path, lost, store).filter(|_| !is_new));
-    Some(match earlier.and_then(|it| it.entry) {
-        Some(entry) => Item::Put(Put {
-            path,
-            entry,
-            base: dots,
-            flags: PutFlags::default(),
-            moved_from: None,
-        }),
-        None => Item::Del {
-            path,
-            base: dots,
-            moved_to: None,
-        },
-    })
+    Some(revert(path, dots, earlier))
 }
 
 /// Returns whether a version's content has left another path. A swap may be recorded as two edits in one event.

@@ -1,0 +1,129 @@
+//! Finds the files that were deleted together with lost changes.
+//!
+//! A file that is renamed and edited between two scans is recorded as a deletion and an unrelated new file, as is one that its user
+//! copies, edits and deletes. Cancelling only the new file would remove it from every device. Only the user knows which deletions
+//! depend on a change, so **all that are close to it in time are undone**.
+
+use std::collections::BTreeSet;
+use std::iter::successors;
+
+use super::{content, is_moved_in, under_former_names};
+use crate::engine::context::Store;
+use crate::fold::Version;
+use crate::ids::{ContentHash, Dot};
+use crate::ledger::Item;
+use crate::rel_path::RelPath;
+
+/// How long before a lost change a deletion may be recorded. A deletion needs no hashing, so it can overtake the change.
+const BEFORE_MS: u64 = 60_000;
+/// How long after one.
+const AFTER_MS: u64 = 600_000;
+
+/// Returns the newest file version that a version replaces.
+fn replaced(path: &RelPath, version: &Version, store: Store<'_>) -> Option<Version> {
+    let base = version.base.iter().filter_map(|dot| store.version(path, *dot));
+    base.filter(|it| content(it).is_some()).max_by_key(Version::order)
+}
+
+/// Returns a lost version and its author's edits before it, back to one that a member has.
+pub(super) fn lost_series(
+    path: &RelPath,
+    lost: &Version,
+    held: &[ContentHash],
+    store: Store<'_>,
+) -> Vec<Version> {
+    let is_lost = |it: &Version| {
+        it.dot.device == lost.dot.device
+            && !store.is_loss(it.dot)
+            && content(it).is_some_and(|it| !held.contains(&it))
+    };
+    let all = successors(Some(lost.clone()), |it| replaced(path, it, store));
+    all.take_while(is_lost).collect()
+}
+
+/// Returns the files that the author of the lost versions deleted around them, each with its heads and last version. Files that
+/// were moved, or that have been created again or also deleted by another device, are left out.
+pub(super) fn around(lost: &[Version], store: Store<'_>) -> Vec<(RelPath, Vec<Dot>, Version)> {
+    let times: BTreeSet<_> = lost.iter().map(|it| it.hlc.wall_ms()).collect();
+    let (Some(first), Some(earliest), Some(latest)) =
+        (lost.iter().map(|it| it.dot).min(), times.first(), times.last())
+    else {
+        return Vec::new();
+    };
+    let event = |seq| {
+        let event = store.event_of(Dot { seq, ..first })?;
+        Some((seq, event.header.hlc.wall_ms(), event))
+    };
+    let before = (0..first.seq).rev().map_while(event);
+    let before = before.take_while(|(_, time, _)| time + BEFORE_MS >= *earliest);
+    let after = (first.seq..).map_while(event);
+    let after = after.take_while(|(_, time, _)| *time <= latest + AFTER_MS);
+    let mut found = Vec::new();
+    for (seq, time, event) in before.chain(after) {
+        let mut near = times.range(time.saturating_sub(AFTER_MS)..=time + BEFORE_MS);
+        if near.next().is_none() || event.is_withdrawal() {
+            continue;
+        }
+        for (item, change) in (0..).zip(&event.body.items) {
+            let dot = Dot { seq, item, ..first };
+            if let Item::Del {
+                path, moved_to: None, ..
+            } = change
+                && let Some(state) = store.path_state(path)
+                && let Some(deletion) = state.heads.iter().find(|it| it.dot == dot)
+                && let Some(last) = replaced(path, deletion, store)
+                // A deletion that once lost against an edit remains a head.
+                && let mut others = state.heads.iter().filter(|it| it.dot != dot)
+                && others.all(|it| it.entry.is_none() && !it.base.contains(&last.dot))
+            {
+                found.push((path.clone(), state.heads_with(None), last));
+            }
+        }
+    }
+    found
+}
+
+/// The attempts so far to return a deleted file.
+pub(super) struct Undeletion {
+    deletion: Version,
+    /// The contents for which no source was found.
+    tried: BTreeSet<Option<ContentHash>>,
+}
+
+impl Undeletion {
+    /// Returns `None` unless the lost version is such an attempt.
+    pub(super) fn of(path: &RelPath, lost: &Version, store: Store<'_>) -> Option<Self> {
+        let all = successors(Some(lost.clone()), |it| replaced(path, it, store));
+        let attempts: Vec<_> = all.take_while(|it| store.is_loss(it.dot)).collect();
+        let first = attempts.last().filter(|it| replaced(path, it, store).is_none())?;
+        let own = first.base.iter().filter(|dot| dot.device == lost.dot.device);
+        Some(Self {
+            deletion: store.version(path, *own.max()?)?,
+            tried: attempts.iter().map(content).collect(),
+        })
+    }
+
+    fn versions<'a>(&self, path: &'a RelPath, store: Store<'a>) -> impl Iterator<Item = Version> + use<'a> {
+        let last = replaced(path, &self.deletion, store);
+        successors(last, move |it| replaced(path, it, store))
+    }
+
+    /// Returns whether a tried version was moved over another file, to which the earlier versions belong.
+    pub(super) fn mixes_files(&self, path: &RelPath, store: Store<'_>) -> bool {
+        let mut tried = self
+            .versions(path, store)
+            .take_while(|it| self.tried.contains(&content(it)));
+        tried.any(|it| replaced(path, &it, store).is_some() && is_moved_in(&it, store))
+    }
+
+    /// Returns the newest version that has not been tried. Members have a deleted file only as an old version, which no receipt names.
+    pub(super) fn next(&self, path: &RelPath, store: Store<'_>) -> Option<Version> {
+        let is_untried = |it: &Version| content(it).is_some() && !self.tried.contains(&content(it));
+        let all: Vec<_> = self.versions(path, store).collect();
+        let was_moved = all.last().is_some_and(|it| is_moved_in(it, store));
+        all.into_iter().find(is_untried).or_else(|| {
+            let former = under_former_names(path, store).filter(|it| was_moved && is_untried(it));
+            former.max_by_key(Version::order)
+        })
+    }
+}
