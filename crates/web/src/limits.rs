@@ -4,7 +4,7 @@ mod fields;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, listed};
+use p2p_sync_proto::words::{device_text, listed, rate_limit};
 use tonic::{Request, Status};
 
 use self::fields::NONE;
@@ -98,9 +98,15 @@ fn changed(form: &Query, name: &str, limit: Option<&v1::SpeedLimit>) -> Result<O
 
 /// Checks the edited limits, and returns their requests.
 pub(super) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::SetLimitsRequest>, Status> {
-    let checked = |name| {
+    let checked = |name: &str| {
         let text = fields::to_rule(form, name)?;
-        device.check_limit(&text).map_err(|why| invalid(name, why))?;
+        for (rule, field) in fields::entries(form, name)?
+            .into_iter()
+            .chain([(text.clone(), name.to_owned())])
+        {
+            let refused = |why: String| invalid(&field, why.replace("run: syncctl pause", "use Pause"));
+            device.check_limit(&rule).map_err(refused)?;
+        }
         let before = Some(form.text(&original(name))).filter(|it| !it.is_empty());
         Ok::<_, Status>(Some(text).filter(|text| text != before.as_deref().unwrap_or(NONE)))
     };
@@ -166,7 +172,18 @@ pub(super) async fn device_fields(site: &Site, id: &str, entered: Option<&Query>
 pub(super) fn describe(limits: &v1::Limits, id: &str) -> Option<String> {
     let both = ["download", "upload"].into_iter().zip(of_device(limits, id));
     listed(
-        both.filter_map(|(name, limit)| Some(format!("{name} {}", limit.filter(|it| it.rule != NONE)?.rule)))
+        both.filter_map(|(name, limit)| Some(format!("{name} {}", current_text(&limit?)?)))
             .collect(),
     )
+}
+
+/// Returns a plain rate, or the one that a schedule sets now; `None` if there is no limit.
+fn current_text(limit: &v1::SpeedLimit) -> Option<String> {
+    if !limit.rule.contains(',') {
+        return Some(limit.rule.clone()).filter(|rule| rule != NONE);
+    }
+    let now = limit
+        .bytes_per_second
+        .map_or_else(|| "unlimited".to_owned(), rate_limit);
+    Some(format!("{now} now, by a schedule"))
 }

@@ -113,6 +113,11 @@ fn a_schedule_is_edited_period_by_period() -> Result<()> {
     let refused = browser.send("/this-device", fields)?;
     ensure!(refused.contains(r#"data-field="upload.0""#) && refused.contains(r#"value="08:30""#));
     let fields = format!("{fields}&upload.0.to=18:00");
+    let slow = browser.send("/this-device", &fields.replace("=500", "=1"))?;
+    ensure!(
+        slow.contains(r#"data-field="upload.0""#) && slow.contains("use Pause"),
+        "{slow}"
+    );
     browser.answer("/this-device", &fields)?;
     let rule = "500kB/s mon-fri 8:30-18, 5MB/s";
     ensure!(anna.ctl_ok(["limit"])?.contains(rule));
@@ -121,6 +126,7 @@ fn a_schedule_is_edited_period_by_period() -> Result<()> {
         r#"value="mon-fri" selected"#,
         r#"name="upload.0.to" value="18:00""#,
         r#"name="upload.1""#,
+        "Monday to Friday, 08:30 to 18:00: 500 kB/s",
     ] {
         ensure!(page.contains(text), "{text}: {page}");
     }

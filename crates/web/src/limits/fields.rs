@@ -121,12 +121,40 @@ fn entry(form: &Query, period: &str) -> Result<String, Status> {
     Ok(words.join(" "))
 }
 
-/// Returns the rule that a form states. The daemon checks its rates.
-pub(super) fn to_rule(form: &Query, name: &str) -> Result<String, Status> {
+/// Returns the entries of the rule that a form states, each with the name of its field.
+pub(super) fn entries(form: &Query, name: &str) -> Result<Vec<(String, String)>, Status> {
     let kept = periods(form, name).into_iter();
     let kept = kept.filter(|period| form.get(&part(period, "remove")).is_none());
-    let entries = kept.map(|period| entry(form, &period)).chain([rate(form, name)]);
-    Ok(entries.collect::<Result<Vec<_>, _>>()?.join(", "))
+    let fallback = rate(form, name).map(|rate| (rate, name.to_owned()));
+    kept.map(|period| Ok((entry(form, &period)?, period)))
+        .chain([fallback])
+        .collect()
+}
+
+/// Returns the rule that a form states. The daemon checks its rates.
+pub(super) fn to_rule(form: &Query, name: &str) -> Result<String, Status> {
+    let entries: Vec<_> = entries(form, name)?.into_iter().map(|(entry, _)| entry).collect();
+    Ok(entries.join(", "))
+}
+
+/// Returns a text such as `Weekend, 08:00 to 18:00: 1 MB/s`.
+fn describe_period(form: &Query, period: &str) -> String {
+    let [days, from, to, unit] =
+        ["days", "from", "to", "unit"].map(|suffix| form.text(&part(period, suffix)));
+    let days = DAYS
+        .iter()
+        .find(|(key, _)| *key == days)
+        .map_or(&*days, |it| it.1);
+    let hours = if from.is_empty() {
+        from
+    } else {
+        format!(", {from} to {to}")
+    };
+    match form.text(period) {
+        rate if rate.is_empty() => format!("{days}{hours}: unlimited"),
+        rate if is_number(&rate) => format!("{days}{hours}: {rate} {unit}"),
+        rate => format!("{days}{hours}: {rate}"),
+    }
 }
 
 /// Shows the fields of `source` under the name `name`.
@@ -175,11 +203,17 @@ pub(super) fn view(form: &Query, name: &str, label: &str) -> Markup {
         label for=(name) { (label) @if !periods.is_empty() { ", outside the periods below" } }
         (rate_input(form, name, name, label))
         @for (number, period) in periods.iter().enumerate() {
-            div.period { (period_inputs(form, period, &part(name, number), label)) }
+            details.schedule open[form.get(&format!("error.{period}")).is_some()] {
+                summary { (describe_period(form, period)) }
+                div.period { (period_inputs(form, period, &part(name, number), label)) }
+            }
         }
         details.schedule {
             summary { @if periods.is_empty() { "Schedule another limit" } @else { "Add a period" } }
-            div.period { (period_inputs(form, "", &part(name, periods.len()), label)) }
+            div.period {
+                (period_inputs(form, "", &part(name, periods.len()), label))
+                p.hint { "Leave the times empty for the whole day. Where periods overlap, the lowest limit applies." }
+            }
         }
     }
 }
