@@ -319,8 +319,14 @@ impl Standing {
     }
 
     fn progress(&self) -> Markup {
+        // Its reports advance by whole chunks, so a slow transfer can seem to stand still.
+        let is_sending = self.rates.is_some_and(|(_, up)| up > 0);
+        let lacks = self.lacks.map(|it| v1::Amount {
+            bytes_per_second: it.bytes_per_second.filter(|rate| *rate > 0 || !is_sending),
+            ..it
+        });
         html! {
-            @if let Some(lacks) = &self.lacks { (amount("Needs", lacks)) }
+            @if let Some(lacks) = &lacks { (amount("Needs", lacks)) }
             @if self.state == BLOCKED { p { "It has a question for its user, or a problem. Open p2p-sync on that device to see which." } }
         }
     }

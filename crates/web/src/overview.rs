@@ -31,9 +31,14 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         return verdict(report, about, &html! {});
     };
     let folder = now.folder();
+    // Then the headline and the list of devices say it.
+    let is_only_offline = folder.state() == FolderState::InSync
+        && !now.needs_attention()
+        && !now.has_pause()
+        && !now.overview.peers.iter().any(|it| it.online_elsewhere);
     let rows_of = |kind| -> Vec<Markup> {
         now.findings(kind)
-            .filter(|it| it.code != JOIN_QUEUED)
+            .filter(|it| it.code != JOIN_QUEUED && !(is_only_offline && it.code == "ALL_PEERS_OFFLINE"))
             .map(|it| attention::finding(visitor, None, it))
             .collect()
     };
@@ -76,10 +81,12 @@ pub(super) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
             div {
                 (transfers(now))
                 (members(now, visitor))
-                (facts::of_device(list, &[now]))
                 (merges::recent(visitor, &now.status.merges))
-                @if !advice.is_empty() && list.awaited_by(listed).is_none() {
-                    section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } }
+                div.later {
+                    @if !advice.is_empty() && list.awaited_by(listed).is_none() {
+                        section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } }
+                    }
+                    (facts::of_device(list, &[now]))
                 }
             }
             div {
