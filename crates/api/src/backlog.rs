@@ -4,10 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::fold::Version;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
-use p2p_sync_core::tree::Node;
 
 #[derive(Debug)]
 pub struct BacklogQuery {
@@ -25,7 +23,7 @@ pub struct Backlogs {
     pub unsent: Backlog,
 }
 
-/// Counts each path once, by its newest unconfirmed version. A moved entry counts only under its new name.
+/// Counts each path at most once, by the net effect of its unconfirmed versions.
 #[derive(Debug, Clone, Default)]
 pub struct Backlog {
     pub files: u64,
@@ -34,6 +32,7 @@ pub struct Backlog {
     pub directories: u64,
     pub links: u64,
     pub renames: u64,
+    pub attributes: u64,
     /// After an unfinished sync, the paths and bytes that remain: the member's last report, plus the later changes.
     pub remaining: Option<(u64, u64)>,
     /// The newest changes, the oldest of them first.
@@ -42,17 +41,23 @@ pub struct Backlog {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Change {
-    File { size: u64 },
+    File {
+        size: u64,
+    },
     Directory,
     Link,
     Deletion,
-    Rename { from: RelPath },
+    Rename {
+        from: RelPath,
+    },
+    /// Only the permissions or the modification time.
+    Attributes,
 }
 
 impl Backlog {
     #[must_use]
     pub const fn paths(&self) -> u64 {
-        self.files + self.deletions + self.directories + self.links + self.renames
+        self.files + self.deletions + self.directories + self.links + self.renames + self.attributes
     }
 
     /// Returns the best estimate of the paths and bytes that remain.
@@ -69,23 +74,23 @@ impl Backlog {
         }
     }
 
-    /// `renamed_from` is the name under which the member has the same entry.
-    pub fn add(&mut self, path: &RelPath, version: &Version, renamed_from: Option<RelPath>, named: usize) {
-        let (count, change) = match (renamed_from, version.node()) {
-            (Some(from), _) => (&mut self.renames, Change::Rename { from }),
-            (_, Some(&Node::File { size, .. })) => {
+    pub fn add(&mut self, path: &RelPath, time: Hlc, change: Change, named: usize) {
+        let count = match change {
+            Change::File { size } => {
                 self.bytes = self.bytes.saturating_add(size);
-                (&mut self.files, Change::File { size })
+                &mut self.files
             }
-            (_, Some(Node::Dir)) => (&mut self.directories, Change::Directory),
-            (_, Some(Node::Link { .. })) => (&mut self.links, Change::Link),
-            (_, None) => (&mut self.deletions, Change::Deletion),
+            Change::Directory => &mut self.directories,
+            Change::Link => &mut self.links,
+            Change::Deletion => &mut self.deletions,
+            Change::Rename { .. } => &mut self.renames,
+            Change::Attributes => &mut self.attributes,
         };
         *count += 1;
         if named == 0 {
             return;
         }
-        self.newest.insert((version.hlc, path.clone(), change));
+        self.newest.insert((time, path.clone(), change));
         if self.newest.len() > named {
             self.newest.pop_first();
         }

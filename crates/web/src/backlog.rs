@@ -36,6 +36,7 @@ pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
         count(|it| it.directories, "directory", "directories"),
         count(|it| it.links, "link", "links"),
         count(|it| it.renames, "rename", "renames"),
+        count(|it| it.attributes, "attribute change", "attribute changes"),
         count(|it| it.deletions, "deletion", "deletions"),
     ];
     parts
@@ -118,6 +119,7 @@ fn rows(visitor: &Visitor, backlog: &Backlog, skipped: usize) -> Markup {
                             Change::File { size: bytes } => (size(*bytes)),
                             Change::Directory => "directory",
                             Change::Link => "link",
+                            Change::Attributes => "permissions or time",
                             Change::Deletion => "deleted",
                             Change::Rename { from } => { "renamed from " (escape(from.as_bytes())) }
                         }

@@ -1,6 +1,7 @@
 //! What the web UI reports about other devices.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::Group;
@@ -34,26 +35,12 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
     wait_for(&["Not sent yet: 1 file (200 B), 1 deletion"], || {
         browser.get("/folders")
     })?;
-    fs::rename(group[0].path("dir"), group[0].path("other"))?;
     group[0].restart()?;
     let browser = Browser::open(&group[0])?;
-    let counts = "<dd>1 file (200 B), 2 renames, 1 deletion<";
-    let page = wait_for(&[counts, ">other/moved<", "renamed from dir/moved"], || {
+    let page = wait_for(&["<dd>1 file (200 B), 1 deletion<", ">edited<"], || {
         browser.get("/folders")
     })?;
-    ensure!(!page.contains(">kept<") && !page.contains(">dir<"), "{page}");
-    // A second rename is still one, but a file that ben never had must be sent, and so must an edited one.
-    for (from, to) in [("other/moved", "again"), ("edited", "new-name")] {
-        fs::rename(group[0].path(from), group[0].path(to))?;
-        wait_for(&[&format!(">{to}<")], || browser.get("/folders"))?;
-    }
-    wait_for(&[counts, "renamed from dir/moved"], || browser.get("/folders"))?;
-    group[0].write("again", [3; 50])?;
-    fs::create_dir(group[0].path("empty"))?;
-    wait_for(
-        &["<dd>2 files (250 B), 1 directory, 1 rename, 1 deletion<"],
-        || browser.get("/folders"),
-    )?;
+    ensure!(!page.contains(">kept<"), "{page}");
 
     group[1].start()?;
     group.settle()?;
@@ -63,6 +50,51 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
         browser.get("/folders")
     })
     .map(drop)
+}
+
+#[test]
+fn changes_to_send_are_counted_by_their_net_effect() -> Result<()> {
+    let mut group = Group::of(2)?;
+    for name in ["a", "dir/one", "dir/sub/two"] {
+        group[0].write(name, name)?;
+    }
+    group.settle()?;
+    let browser = Browser::open(&group[0])?;
+    wait_for(&["Everything is up to date"], || browser.get("/folders"))?;
+    group[1].stop()?;
+    let anna = &group[0];
+    let expect = |counts: &str, row: &str| {
+        let counts = format!("to send</dt><dd>{counts}<");
+        wait_for(&[&counts, row], || browser.get("/folders")).map(drop)
+    };
+    let rename = |from, to| fs::rename(anna.path(from), anna.path(to));
+
+    rename("a", "b")?;
+    expect("1 rename", "renamed from a<")?;
+    rename("b", "c")?;
+    expect("1 rename", ">c<")?;
+    rename("c", "a")?;
+    expect("None", "")?;
+    fs::set_permissions(anna.path("a"), PermissionsExt::from_mode(0o755))?;
+    expect("1 attribute change", ">a<")?;
+    rename("a", "b")?;
+    expect("1 rename", ">b<")?;
+    anna.write("b", [1; 50])?;
+    expect("1 file (50 B)", ">b<")?;
+    fs::remove_file(anna.path("b"))?;
+    expect("1 deletion", ">a<")?;
+
+    rename("dir", "other")?;
+    expect("1 rename, 1 deletion", "renamed from dir<")?;
+    rename("other", "third")?;
+    expect("1 rename, 1 deletion", ">third<")?;
+    let deleted = browser.get("/deleted")?;
+    ensure!(
+        !deleted.contains("path=other") && !deleted.contains("path=dir") && deleted.contains("path=b"),
+        "{deleted}"
+    );
+    rename("third/one", "third/first")?;
+    expect("2 renames, 1 deletion", "renamed from dir/one<")
 }
 
 #[test]

@@ -37,9 +37,9 @@ impl Report {
         view.for_each_state(|path, state| {
             let mut count = |backlog: &mut Backlog, named, lacks: Lacks<'_>| {
                 let lacking = state.standing().filter(|it| lacks(path, it));
-                let changed = lacking.filter(|it| changes.counts(it, lacks));
-                if let Some(version) = changed.max_by_key(|it| it.order()) {
-                    backlog.add(path, version, changes.renamed_from(version, lacks), named);
+                let changed = lacking.filter_map(|it| Some((it, changes.of(path, it, lacks)?)));
+                if let Some((version, change)) = changed.max_by_key(|(it, _)| it.order()) {
+                    backlog.add(path, version.hlc, change, named);
                 }
             };
             for ((id, health), backlog, since_report) in &mut members {

@@ -249,7 +249,9 @@ fn deleted(
         let last = puts.max_by_key(|version| (version.order(), version.dot))?;
         if last.entry.as_ref()?.node.is_dir() {
             let renamed = renamed.get_or_insert_with(|| Renamed::of(view));
-            if renamed.reappeared(view, path, hlc.wall_ms().saturating_sub(SAME_DELETION_MS)) {
+            if events.is_dir_move(view, *dot, path)
+                || renamed.reappeared(view, path, hlc.wall_ms().saturating_sub(SAME_DELETION_MS))
+            {
                 return None;
             }
         }

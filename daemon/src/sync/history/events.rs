@@ -48,6 +48,14 @@ impl Events {
         )
     }
 
+    /// Returns whether a directory's deletion is the old end of a rename within the synced paths.
+    pub(super) fn is_dir_move(&mut self, view: &StoreView, dot: Dot, dir: &RelPath) -> bool {
+        let event = self.get(view, dot.device, dot.seq);
+        let moves = event.map(|event| event.dir_moves()).unwrap_or_default();
+        let mut targets = moves.iter().filter_map(|it| dir.rebased(&it.from, &it.to));
+        targets.any(|to| !view.versions_of(&to).is_empty())
+    }
+
     pub(super) fn is_withdrawal(&mut self, view: &StoreView, dot: Dot) -> bool {
         self.get(view, dot.device, dot.seq)
             .is_some_and(|event| event.is_withdrawal())

@@ -1,4 +1,4 @@
-//! Tells renames and cancellations from other changes, which takes their events.
+//! Compares a path's version with what the members have confirmed, so that a series of changes counts by its net effect.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,8 @@ use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::ledger::{Item, VerifiedEvent};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
+use p2p_sync_daemon_api::backlog::Change;
 
 use crate::store::StoreView;
 
@@ -47,11 +49,45 @@ impl Summary {
     }
 }
 
+fn newest<'v>(versions: impl Iterator<Item = &'v Version>) -> Option<&'v Version> {
+    versions.max_by_key(|it| it.order())
+}
+
 impl<'a> Changes<'a> {
     pub(super) const fn new(view: &'a StoreView) -> Self {
         Self {
             view,
             events: BTreeMap::new(),
+        }
+    }
+
+    /// Returns what a lacking version changes for the members. A move counts at its destination, and the entries of a renamed
+    /// directory count with it.
+    pub(super) fn of(&mut self, path: &RelPath, version: &Version, lacks: Lacks<'_>) -> Option<Change> {
+        // A cancellation leaves the members' files as they are.
+        if !version.base.is_empty() && self.event(version.dot).is_cancellation {
+            return None;
+        }
+        let Some(node) = version.node() else {
+            let all = self.view.versions_of(path);
+            let is_there =
+                newest(all.iter().filter(|it| !lacks(path, it))).is_some_and(|it| it.entry.is_some());
+            return (is_there && !self.lives_elsewhere(version, lacks)).then_some(Change::Deletion);
+        };
+        match (self.confirmed_copy(path, version, lacks), node) {
+            (Some((from, copy)), _) if from == *path => {
+                let mode = |it: &Version| it.entry.as_ref().map(|it| it.mode);
+                // A directory's time follows its entries.
+                let is_changed =
+                    mode(&copy) != mode(version) || (!node.is_dir() && copy.entry != version.entry);
+                is_changed.then_some(Change::Attributes)
+            }
+            (Some((from, _)), _) => {
+                (!self.follows_parent(&from, path, lacks)).then_some(Change::Rename { from })
+            }
+            (None, &Node::File { size, .. }) => Some(Change::File { size }),
+            (None, Node::Dir) => Some(Change::Directory),
+            (None, Node::Link { .. }) => Some(Change::Link),
         }
     }
 
@@ -67,33 +103,56 @@ impl<'a> Changes<'a> {
         self.event(version.dot).moves.get(&version.dot.item).cloned()
     }
 
-    /// Returns whether a lacking version is a change of its own. A cancellation leaves the members' files as they are, and a move
-    /// counts at its destination.
-    pub(super) fn counts(&mut self, version: &Version, lacks: Lacks<'_>) -> bool {
-        if !version.base.is_empty() && self.event(version.dot).is_cancellation {
-            return false;
-        }
-        let Some(to) = self.other_end(version).filter(|_| version.entry.is_none()) else {
-            return true;
-        };
-        let state = self.view.path_state(&to).unwrap_or_default();
-        !state.standing().any(|it| lacks(&to, it))
-    }
-
-    /// Follows a lacking version back through its moves, to the name under which the members have the same entry.
-    pub(super) fn renamed_from(&mut self, version: &Version, lacks: Lacks<'_>) -> Option<RelPath> {
-        let node = version.node()?;
-        let mut moved = version.clone();
-        loop {
-            let from = self.other_end(&moved)?;
-            let earlier = self.view.versions_of(&from).into_iter();
-            let earlier = earlier.filter(|it| it.entry.is_some() && it.order() < moved.order());
-            moved = earlier
-                .max_by_key(Version::order)
-                .filter(|it| it.node() == Some(node))?;
-            if !lacks(&from, &moved) {
-                return Some(from);
+    /// Returns whether a deletion begins a series of moves that ends in an entry which the members lack.
+    fn lives_elsewhere(&mut self, deletion: &Version, lacks: Lacks<'_>) -> bool {
+        let mut last = deletion.clone();
+        while let Some(to) = self.other_end(&last) {
+            let state = self.view.path_state(&to).unwrap_or_default();
+            match newest(state.standing().filter(|it| lacks(&to, it))) {
+                Some(next) if next.entry.is_some() => return true,
+                Some(next) if next.order() > last.order() => last = next.clone(),
+                _ => break,
             }
         }
+        false
+    }
+
+    /// Follows a lacking version back through its moves, to the path at which the members have the same content.
+    fn confirmed_copy(
+        &mut self,
+        path: &RelPath,
+        version: &Version,
+        lacks: Lacks<'_>,
+    ) -> Option<(RelPath, Version)> {
+        if version.base.is_empty() {
+            self.other_end(version)?;
+        }
+        let (mut path, mut until) = (path.clone(), None);
+        loop {
+            let all = self.view.versions_of(&path);
+            let confirmed = newest(all.iter().filter(|it| !lacks(&path, it)));
+            if let Some(copy) = confirmed.filter(|it| it.node() == version.node()) {
+                return Some((path, copy.clone()));
+            }
+            let is_earlier = |it: &Version| until.is_none_or(|until| it.order() < until);
+            let same = all
+                .iter()
+                .filter(|it| it.node() == version.node() && is_earlier(it) && lacks(&path, it));
+            let moves = same.filter_map(|it| Some((it.order(), self.other_end(it)?)));
+            let (order, from) = moves.max()?;
+            (path, until) = (from, Some(order));
+        }
+    }
+
+    /// Returns whether the rename of a directory explains that of an entry in it.
+    fn follows_parent(&mut self, from: &RelPath, to: &RelPath, lacks: Lacks<'_>) -> bool {
+        let Some(parent) = to.parent().filter(|_| from.file_name() == to.file_name()) else {
+            return false;
+        };
+        let state = self.view.path_state(&parent).unwrap_or_default();
+        let origin = state
+            .winner()
+            .and_then(|it| self.confirmed_copy(&parent, it, lacks));
+        origin.is_some_and(|(origin, _)| Some(origin) == from.parent())
     }
 }
