@@ -43,6 +43,8 @@ use std::collections::BTreeSet;
 pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
+#[doc(hidden)] // Internal.
+pub use folder::publish::lost::LostChanges;
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::publish::withdrawing::WithdrawalReport;
 pub use folder::selection::SelectionError;

@@ -48,13 +48,6 @@ impl SyncEngine {
         peers.get(device)?.receipt.as_ref()?.paths_at(peers.digest?)
     }
 
-    /// Returns the changes that this device has cancelled because no member has their content.
-    #[must_use]
-    #[doc(hidden)] // Internal.
-    pub const fn lost_changes(&self) -> Option<&LostChanges> {
-        self.parts.folder.lost.as_ref()
-    }
-
     /// Abandons a check.
     pub fn cancel_copy_check(&mut self, id: CommandId) {
         self.parts.peers.cancel_check(id);
@@ -70,5 +63,13 @@ impl SyncEngine {
     pub fn is_syncing(&self) -> bool {
         let state = (self.parts.peers).folder_state(false, &self.parts.global, &self.parts.folder);
         matches!(state, FolderState::Scanning | FolderState::Syncing)
+    }
+}
+
+impl LostChanges {
+    /// Returns the changes that a device has cancelled because no member has their content.
+    #[must_use]
+    pub const fn of(engine: &SyncEngine) -> Option<&Self> {
+        engine.parts.folder.lost.as_ref()
     }
 }

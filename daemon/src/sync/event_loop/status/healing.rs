@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use p2p_sync_core::engine::LostChanges;
 use p2p_sync_proto::words::{counted, escape};
 
 use crate::sync::api::Warning;
@@ -39,7 +40,7 @@ impl EventLoop {
                 ),
             );
         }
-        if let Some(lost) = self.engine.lost_changes()
+        if let Some(lost) = LostChanges::of(&self.engine)
             && let at = UNIX_EPOCH + Duration::from_millis(lost.wall_ms)
             && at.elapsed().unwrap_or_default() < REPORT_FOR
         {
