@@ -27,7 +27,9 @@ fn an_offline_device_is_shown_with_the_changes_that_it_missed() -> Result<()> {
 
     group[0].ctl_ok(["pause"])?;
     group[0].write("edited", [1; 100])?;
-    ensure!(!browser.get("/folders")?.contains("to send</dt><dd>None"));
+    // While a folder is slow to answer, the dashboard shows its previous report.
+    let paused = wait_for(&["Paused: folder"], || browser.get("/folders"))?;
+    ensure!(!paused.contains("to send</dt><dd>None"), "{paused}");
     group[0].ctl_ok(["resume"])?;
     wait_for(&["1 file (100 B)"], || browser.get("/folders"))?;
     group[0].write("edited", [2; 200])?;
