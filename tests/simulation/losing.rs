@@ -82,9 +82,10 @@ fn a_file_that_was_deleted_together_with_a_lost_change_returns() {
         "1 stop; 1 mv d/s/x d/y & 1 write d/y lost; 1 start",
         "1 mv d/s/x d/y & 1 write d/y lost",
         "1 mv d/s d/t & 1 write d/t/x lost & 1 mv d/t/x d/y & 1 rm d/t",
-        "1 rm d/s/x; 1 write d/y lost",
+        "1 lose d/y & 1 mv d/s/x d/y & 1 write d/y lost; wait 20000; 1 stop; 1 start",
         "1 write d/y lost; rest; 1 rm d/s",
         "1 write d/y lost; rest; rest; rest; rest; 1 write d/y more & 1 rm d/s/x",
+        "1 mv d/s/x d/y & 1 write d/y lost; 1 mv d/y d/z & 1 write d/z more",
         "1 write d/other merged; 1 rm d/s/x",
         "1 write d/s/x two; 1 write d/s/x three; 1 mv d/s/x d/y & 1 write d/y lost",
         "1 write d/tmp t; 1 rm d/tmp; 1 mv d/s/x d/y & 1 write d/y lost",
@@ -99,7 +100,7 @@ fn a_file_that_was_deleted_together_with_a_lost_change_returns() {
 #[test]
 fn other_deletions_stay() {
     for changes in [
-        "1 rm d/x; rest; 1 write d/y lost",
+        "1 rm d/x; 1 write d/y lost",
         "1 write d/y lost; rest; rest; rest; rest; 1 rm d/x",
         "1 write d/y lost; 1 rm d/x & 0 rm d/x",
         "1 write d/y lost; 0 rm d/x",

@@ -253,7 +253,8 @@ impl Subject<'_> {
                 }
                 li {
                     strong { "Files that were deleted while the folder was still syncing stay deleted" }
-                    ", also on devices that are offline or paused now. Restore them afterwards under Files > Deleted."
+                    ", also on devices that are offline or paused now. Restore them afterwards under Files > Deleted. "
+                    "Only those deleted within ten minutes after an unsent change return by themselves, since it may have replaced them."
                 }
                 li { "Nothing else is deleted. What only this device had does not come back: ignored files, old versions and unsent changes. The Log names the changes that were lost." }
                 li { strong { "If its disk is only unplugged, connect that instead. " } "Afterwards, the original directory no longer counts as this folder." }

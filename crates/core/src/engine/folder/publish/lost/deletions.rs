@@ -2,7 +2,7 @@
 //!
 //! A file that is renamed and edited between two scans is recorded as a deletion and an unrelated new file, as is one that its user
 //! copies, edits and deletes. Cancelling only the new file would remove it from every device. Only the user knows which deletions
-//! depend on a change, so **all that are close to it in time are undone**.
+//! depend on a change, so **all that soon follow it are undone**.
 
 use std::collections::BTreeSet;
 use std::iter::successors;
@@ -14,9 +14,9 @@ use crate::ids::{ContentHash, Dot};
 use crate::ledger::Item;
 use crate::rel_path::RelPath;
 
-/// How long before a lost change a deletion may be recorded. A deletion needs no hashing, so it can overtake the change.
-const BEFORE_MS: u64 = 60_000;
-/// How long after one.
+/// How long before a lost change a deletion counts as simultaneous; the coarsest resolution of modification times.
+const BEFORE_MS: u64 = 2_000;
+/// How long after a lost change a deletion may depend on it.
 const AFTER_MS: u64 = 600_000;
 
 /// Returns the newest file version that a version replaces.
@@ -25,7 +25,8 @@ fn replaced(path: &RelPath, version: &Version, store: Store<'_>) -> Option<Versi
     base.filter(|it| content(it).is_some()).max_by_key(Version::order)
 }
 
-/// Returns a lost version and its author's edits before it, back to one that a member has.
+/// Returns a lost version and its author's edits before it, back to one that a member has. For a failed attempt to return to
+/// a version, returns that version: it has turned out to be lost too, and other deletions may depend on it.
 pub(super) fn lost_series(
     path: &RelPath,
     lost: &Version,
@@ -37,14 +38,33 @@ pub(super) fn lost_series(
             && !store.is_loss(it.dot)
             && content(it).is_some_and(|it| !held.contains(&it))
     };
+    if store.is_loss(lost.dot) {
+        let all = store
+            .versions_of(path)
+            .into_values()
+            .chain(under_former_names(path, store));
+        return all
+            .filter(|it| is_lost(it) && content(it) == content(lost))
+            .collect();
+    }
     let all = successors(Some(lost.clone()), |it| replaced(path, it, store));
     all.take_while(is_lost).collect()
+}
+
+/// Returns when a version was recorded and, if that was soon afterwards, written. A deletion needs no hashing, so it can be
+/// recorded in between.
+fn times_of(version: &Version) -> impl Iterator<Item = u64> {
+    let recorded = version.hlc.wall_ms();
+    let entry = version.entry.as_ref();
+    let written = entry.and_then(|it| u64::try_from(it.mtime_ns / 1_000_000).ok());
+    let written = written.filter(|it| (recorded.saturating_sub(AFTER_MS)..recorded).contains(it));
+    written.into_iter().chain([recorded])
 }
 
 /// Returns the files that the author of the lost versions deleted around them, each with its heads and last version. Files that
 /// were moved, or that have been created again or also deleted by another device, are left out.
 pub(super) fn around(lost: &[Version], store: Store<'_>) -> Vec<(RelPath, Vec<Dot>, Version)> {
-    let times: BTreeSet<_> = lost.iter().map(|it| it.hlc.wall_ms()).collect();
+    let times: BTreeSet<_> = lost.iter().flat_map(times_of).collect();
     let (Some(first), Some(earliest), Some(latest)) =
         (lost.iter().map(|it| it.dot).min(), times.first(), times.last())
     else {
