@@ -99,7 +99,7 @@ fn an_offline_member_keeps_its_last_seen_time_and_backlog_across_a_restart() -> 
     wait_for(
         &[
             "ffline since ",
-            "Changes to send</dt><dd>up to ",
+            "Changes to send</dt><dd>1 file (3 B), 1 deletion<",
             "Connection refused",
         ],
         || browser.get("/members"),
