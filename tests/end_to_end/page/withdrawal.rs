@@ -192,7 +192,7 @@ fn a_rule_alone_stops_unsent_changes_and_withdrawing_them_frees_the_others() -> 
         wait_for(&["not available on any"], || Ok(ben.ctl(["why", file])?.stdout))?;
     }
     until("the shared file", || Ok(ben.path("public").exists()))?;
-    // Until ben's receipt arrives, a withdrawal also takes back what he has just received.
+    // Wait for the receipt: a withdrawal also cancels changes that were delivered but not yet confirmed.
     wait_for(&["waiting for 3 ignored files"], || anna.ctl_ok(["status"]))?;
     anna.ctl_ok(["ignore", "withdraw", "--yes"])?;
     catch_up(anna, ben, "marker")?;
