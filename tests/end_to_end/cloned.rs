@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, settle};
 use serde_json::Value;
 
-use crate::roles::wait_state;
+use crate::roles::{wait_role, wait_state};
 
 fn copy(from: &Path, to: &Path) -> Result<()> {
     let copied = Command::new("cp").arg("-a").arg(from).arg(to).status();
@@ -204,6 +204,8 @@ fn an_owner_removes_the_key_and_both_machines_are_out() -> Result<()> {
     let devices = [&group[0], &group[2]];
     settle(&devices)?;
     for device in devices {
+        // The removal changes no file, so the devices can settle before both have it.
+        wait_role(device, &name, None)?;
         ensure!(fs::read_to_string(device.path("copy"))? == "copy");
         ensure!(fs::read_to_string(device.path("original"))? == "original");
         ensure!(!is_warned(device)?, "{}", device.status()?.0);

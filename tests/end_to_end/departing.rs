@@ -79,6 +79,10 @@ fn automatic_voters_outlast_the_founder_and_status_explains_lock_trouble() -> Re
         list["automatic"] == true && list["voters"].as_array().is_some_and(|voters| voters.len() == 3)
     })?;
     group[2].ctl_ok(["lock", "plan.txt", "--wait", "1m"])?;
+    // Anna can break only a lock that has reached her ledger.
+    wait_json(&group[0], &["locks"], |list| {
+        list["locks"][0]["paths"][0]["path"] == "plan.txt"
+    })?;
     group.settle()?;
     group[0].ctl_ok(["unlock", "plan.txt", "--force", "--reason", "holiday"])?;
     wait_warning(

@@ -103,6 +103,8 @@ fn an_offline_voter_needs_attention_only_where_locks_are_required() -> Result<()
     ensure!(group[1].ctl(["doctor"])?.code == Some(1));
     group[0].start()?;
     group[0].ctl_ok(["policy", "set", "cad", "required"])?;
+    // The policy changes no file, so the group can settle before ben has it.
+    wait_for(&["cad", "required"], || group[1].ctl_ok(["policy", "list"]))?;
     group.settle()?;
     group[0].stop()?;
     wait_for(&["1 problem needs attention", "cannot be edited"], || {

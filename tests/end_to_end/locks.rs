@@ -155,6 +155,8 @@ fn a_lock_outlasts_its_holder_and_its_voter_until_an_admin_breaks_it() -> Result
     group[1].write("plan.txt", "first")?;
     settle_as_left(&group, 1)?;
     group[1].ctl_ok(["lock", "plan.txt"])?;
+    // Anna can break the lock only if its event reaches her before ben stops.
+    wait_for(&group[0], "the lock to be known", |locks| !locks.is_empty())?;
     group[1].stop()?;
     group[0].restart()?;
     ensure!(

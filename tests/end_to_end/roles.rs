@@ -255,7 +255,10 @@ fn each_role_gives_what_it_may() -> Result<()> {
                 continue;
             }
             wait_role(&vic, "vic", Some(role))?;
-            wait_role(&devices[0], "vic", Some(role))?;
+            // On all, or the next actor could take the earlier "viewer" for the demotion below.
+            for other in &devices {
+                wait_role(other, "vic", Some(role))?;
+            }
             if role != "viewer" {
                 devices[0].ctl_ok(["member", "role", "vic", "viewer"])?;
                 wait_role(&vic, "vic", Some("viewer"))?;

@@ -220,8 +220,8 @@ fn offers_are_accepted_and_declined_in_the_browser() -> Result<()> {
     until("the offer to go", || {
         Ok(!browser.get("/")?.contains("offers this"))
     })?;
-    ensure!(browser.get("/")?.contains("Receive only"));
-    Ok(())
+    // The dashboard shows a folder's direction only once the folder has answered.
+    browser.wait_for("/", "Receive only").map(drop)
 }
 
 #[test]

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::Group;
 
 use super::{back_up, put_back};
+use crate::folders::until;
 use crate::settle_as_left;
 
 #[test]
@@ -54,6 +55,11 @@ fn a_voter_that_is_an_old_copy_of_itself_grants_no_lock_until_voters_are_chosen_
     let refused = group[1].ctl(["voters", "set", &name])?;
     ensure!(refused.code != Some(0), "nobody can make room: {refused:?}");
     group[1].ctl_ok(["voters", "set", &name, "--force"])?;
+    // Until the event arrives, cleo asks the old voter, which refuses.
+    let voters = group[1].ctl_json(["voters", "list", "--json"])?;
+    until("cleo to know the new voter", || {
+        Ok(group[2].ctl_json(["voters", "list", "--json"])?["epoch"] == voters["epoch"])
+    })?;
     group.settle()?;
     group[2].ctl_ok(["lock", "other", "--wait", "20s"])?;
     let refused = group[2].ctl(["lock", "plan"])?;
