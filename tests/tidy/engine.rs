@@ -19,7 +19,7 @@ const LAYERS: [&[&str]; 8] = [
     &["Parts"],
 ];
 
-const ENGINE: &str = "crates/core/src/engine";
+pub(crate) const ENGINE: &str = "crates/core/src/engine";
 
 /// The engine's top-level modules from the lowest to the highest; those of one rank do not import each other.
 const MODULES: [&[&str]; 11] = [

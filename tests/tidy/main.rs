@@ -1,8 +1,9 @@
-//! Project rules that the compiler cannot check: dependencies, the core's isolation, file sizes and forbidden
+//! Project rules that the compiler cannot check: dependencies, the core's isolation, size limits and forbidden
 //! text.
 
 mod commands;
 mod engine;
+mod growth;
 mod layering;
 mod manifests;
 mod platform;

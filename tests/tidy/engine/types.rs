@@ -1,21 +1,12 @@
-//! The engine's types: their number of methods, their names, and the privacy of their fields.
+//! The engine's types: their names, and the privacy of their fields.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::Result;
 
-use super::{ENGINE, begun, check, first_word};
+use super::{begun, check, first_word};
 use crate::source::{self, none};
 
-const MAX_METHODS: usize = 100;
-/// The types with more methods. Their numbers may only fall, except that `SyncEngine` grows with the public API.
-const LARGE: [(&str, usize); 5] = [
-    ("SyncEngine", 157),
-    ("Replica", 143),
-    ("Folder", 122),
-    ("Peers", 114),
-    ("Work", 107),
-];
 /// The types whose fields only their own module can reach.
 const ENCAPSULATED: [&str; 10] = [
     "DeletionGuard",
@@ -29,28 +20,6 @@ const ENCAPSULATED: [&str; 10] = [
     "Scrub",
     "Unpublished",
 ];
-
-#[test]
-fn no_type_has_too_many_methods() -> Result<()> {
-    let mut counts = BTreeMap::new();
-    count_methods(&source::read(format!("{ENGINE}.rs").as_ref())?, &mut counts);
-    check(|_, text| {
-        count_methods(text, &mut counts);
-        Vec::new()
-    })?;
-    let wrong = counts.iter().filter(
-        |(name, count)| match LARGE.iter().find(|(large, _)| large == name) {
-            Some((_, listed)) => listed != *count,
-            None => **count > MAX_METHODS,
-        },
-    );
-    none(
-        "Split a type that has grown; lower the number in LARGE for one that has shrunk",
-        &wrong
-            .map(|(name, count)| format!("{name}: {count}"))
-            .collect::<Vec<_>>(),
-    )
-}
 
 #[test]
 fn the_parts_keep_their_fields_private() -> Result<()> {
@@ -82,11 +51,8 @@ fn no_two_types_have_one_name() -> Result<()> {
 }
 
 #[test]
-fn methods_and_visible_fields_are_found() {
+fn visible_fields_are_found() {
     let text = "struct A {\n    pub(super) x: u8,\n    y: u8,\n}\nimpl A {\n    pub const fn f() {\n        fn g() {}\n    }\n}\nfn h() {}";
-    let mut counts = BTreeMap::new();
-    count_methods(text, &mut counts);
-    assert_eq!(counts, [("A".to_owned(), 1)].into());
     assert_eq!(
         members(text)
             .iter()
@@ -98,12 +64,6 @@ fn methods_and_visible_fields_are_found() {
 
 fn is_visible_field(line: &str) -> bool {
     first_word(line) == "pub" && !line.contains("fn ") && !line.contains("const ")
-}
-
-fn count_methods(text: &str, counts: &mut BTreeMap<String, usize>) {
-    for (_, name, line) in members(text) {
-        *counts.entry(name.to_owned()).or_default() += usize::from(line.contains("fn "));
-    }
 }
 
 /// Returns the lines directly inside structs and `impl` blocks, with their numbers and the names of their types.
