@@ -3,7 +3,7 @@
 //! `released/COMMIT.tar.gz` holds the folders and state directories of three stopped devices, with times to the nanosecond:
 //! versions of docs/plan.txt and a lock on it, a conflict copy, a policy, a removed member, a link, an empty directory and a
 //! name that is not UTF-8. f20f8cf adds a person; a19c34f adds three voters, ignore rules, an excluded directory and a
-//! bandwidth limit; 9e5bcf7 and 850260f have the same as a19c34f. `released/COMMIT.json` holds what the devices reported,
+//! bandwidth limit; later releases have the same as a19c34f. `released/COMMIT.json` holds what the devices reported,
 //! without values that change by themselves.
 //! Archives are never regenerated: a release that stores something new adds one.
 
@@ -54,6 +54,13 @@ fn what_9e5bcf7_stored_opens_whole() -> Result<()> {
 fn what_850260f_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/850260f.json");
     let devices = open_with_settings(include_bytes!("released/850260f.tar.gz"), said, 33, 0)?;
+    video_comes_back(&devices)
+}
+
+#[test]
+fn what_2dd3333_stored_opens_whole() -> Result<()> {
+    let said = include_str!("released/2dd3333.json");
+    let devices = open_with_settings(include_bytes!("released/2dd3333.tar.gz"), said, 34, 0)?;
     video_comes_back(&devices)
 }
 

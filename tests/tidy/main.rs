@@ -7,6 +7,7 @@ mod growth;
 mod layering;
 mod manifests;
 mod platform;
+mod releases;
 mod sizes;
 mod source;
 mod text;
