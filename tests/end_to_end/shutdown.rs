@@ -49,5 +49,8 @@ fn a_second_signal_abandons_an_upload() -> Result<()> {
     })?;
     group[0].stop()?;
     ensure!(!group[1].path("video").exists());
+    // The daemon logs this when it has used up the grace period.
+    let log = fs::read_to_string(group[0].log_path())?;
+    ensure!(!log.contains("Some changes were not sent"), "{log}");
     Ok(())
 }

@@ -372,10 +372,7 @@ fn a_reload_renews_the_certificate_without_ending_sessions_and_moves_the_listene
     client.expect(200, "GET /", "")?;
 
     let other = free_port()?;
-    // A child of another test may still hold the socket that `free_port` probed with.
-    let taken = wait_until("the port", PATIENCE, || {
-        Ok(TcpListener::bind(("127.0.0.1", other)).map_err(|error| error.to_string()))
-    })?;
+    let taken = TcpListener::bind(("127.0.0.1", other))?;
     configure(&device, other, &keys)?;
     device.reload()?;
     wait_for_access(&device, "free the port")?;

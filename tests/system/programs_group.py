@@ -1,7 +1,6 @@
 """The three daemons of suite-programs."""
 
 import itertools
-import os
 import socket
 import threading
 from collections.abc import Iterator
@@ -14,7 +13,7 @@ from twohosts import Failed, Host, differences, eventually, pair, try_tree
 # Appends an option to the daemon's command line.
 NO_RELAY = ("sh", "-c", 'exec "$@" --no-relay', "sh")
 # Below the ephemeral range, so that no outgoing connection takes the port of a stopped daemon.
-PORTS = itertools.count(10000 + os.getpid() % 90 * 100)
+PORTS = itertools.count(10000)
 
 
 class Skipped(Exception):
@@ -22,8 +21,14 @@ class Skipped(Exception):
 
 
 def free_port() -> int:
+    """Reserves a port until this process ends, in the same way as tests/src/harness/port.rs."""
     while True:
-        with suppress(OSError), socket.create_server(("127.0.0.1", port := next(PORTS))):
+        port, reservation = next(PORTS), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        with suppress(OSError), reservation, socket.socket() as probe:
+            reservation.bind(f"\0p2p-sync-tests/port/{port}")
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe.bind(("127.0.0.1", port))
+            reservation.detach()
             return port
 
 

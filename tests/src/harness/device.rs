@@ -6,10 +6,8 @@ mod signals;
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -18,18 +16,12 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use super::port::Port;
 use super::tree::write_anew;
 use super::{Binaries, PATIENCE, Status, Tree, Usage, wait_until};
 
-/// How long a daemon may take to stop after SIGTERM.
-const STOP_MOST: Duration = Duration::from_secs(5);
 /// Lines of a daemon's log that an error shows.
 const LOG_TAIL: usize = 40;
-/// Ports are taken from here to below the kernel's own range for outgoing connections, so that a daemon that is started
-/// again finds its port free.
-const PORT_FIRST: u32 = 23_000;
-/// Number of ports to choose from.
-const PORTS: u32 = 9_000;
 
 /// How a device is set up.
 #[derive(Debug, Clone, Default)]
@@ -65,7 +57,7 @@ pub struct Device {
     pub name: String,
     binaries: Binaries,
     home: TempDir,
-    port: u16,
+    port: Port,
     args: Vec<String>,
     wrapper: Vec<String>,
     log: Option<String>,
@@ -125,7 +117,7 @@ impl Device {
             name: name.to_owned(),
             binaries,
             home,
-            port: free_port()?,
+            port: Port::reserve()?,
             args,
             wrapper,
             log,
@@ -170,7 +162,7 @@ impl Device {
     /// Returns the address at which the daemon listens.
     #[must_use]
     pub fn address(&self) -> String {
-        format!("/ip4/127.0.0.1/tcp/{}", self.port)
+        format!("/ip4/127.0.0.1/tcp/{}", self.port.number)
     }
 
     /// Starts the daemon and waits until it answers.
@@ -244,7 +236,7 @@ impl Device {
     /// Stops the daemon in order, but skips its grace period with a second signal.
     ///
     /// # Errors
-    /// Fails if it does not end within five seconds with success.
+    /// Fails if it does not exit successfully.
     pub fn stop(&mut self) -> Result<()> {
         let status = self.stop_with_any_code()?;
         if !status.success() {
@@ -256,20 +248,20 @@ impl Device {
     /// Stops the daemon like [`Device::stop`] and returns how it ended.
     ///
     /// # Errors
-    /// Fails if it does not end within five seconds.
+    /// Fails if it does not end in time.
     pub fn stop_with_any_code(&mut self) -> Result<ExitStatus> {
         self.signal(Signal::INT)?;
-        self.terminate(STOP_MOST)
+        self.terminate()
     }
 
-    fn terminate(&mut self, patience: Duration) -> Result<ExitStatus> {
+    fn terminate(&mut self) -> Result<ExitStatus> {
         let Some(mut child) = self.daemon.take() else {
             bail!("{} is not running", self.name)
         };
         let pid = Pid::from_child(&child);
         kill_process(pid, Signal::TERM).context("Sending SIGTERM")?;
         let asked = Instant::now();
-        let ended = wait_until("the daemon to stop", patience, || {
+        let ended = wait_until("the daemon to stop", PATIENCE, || {
             Ok(child
                 .try_wait()
                 .context("Waiting for the daemon")?
@@ -570,22 +562,4 @@ fn reap(child: &mut Child) {
     // Either fails only if the process is gone, which is what is wanted.
     let _ = child.kill();
     let _ = child.wait();
-}
-
-/// Returns a port that nobody listens on. Processes start at different places, so that suites running side by side
-/// do not choose the same.
-///
-/// # Errors
-/// Fails if all ports of the range are taken.
-pub fn free_port() -> Result<u16> {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    for _ in 0..PORTS {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = PORT_FIRST + (std::process::id().wrapping_mul(97).wrapping_add(step)) % PORTS;
-        let port = u16::try_from(port).context("The range ends below 65536")?;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return Ok(port);
-        }
-    }
-    bail!("No port is free");
 }

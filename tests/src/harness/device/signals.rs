@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::Device;
 
@@ -14,7 +14,7 @@ impl Device {
     /// # Errors
     /// Fails if it does not exit successfully.
     pub fn shut_down(&mut self) -> Result<()> {
-        let status = self.terminate(crate::harness::PATIENCE)?;
+        let status = self.terminate()?;
         anyhow::ensure!(status.success(), "{status}{}", self.log_tail());
         Ok(())
     }
@@ -24,7 +24,11 @@ impl Device {
     /// # Errors
     /// Fails if it is not running.
     pub fn hold(&self) -> Result<()> {
-        self.signal(Signal::STOP)
+        self.signal(Signal::STOP)?;
+        let child = self.daemon.as_ref().context("It is running")?;
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(Pid::from_child(child)), options).context("Waiting for the daemon to be held")?;
+        Ok(())
     }
 
     /// Lets a daemon that was held go on (SIGCONT).
