@@ -3,11 +3,14 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
-use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE};
+use anyhow::{Result, ensure};
+use p2p_sync_tests::harness::{Device, DeviceOptions, Group, PATIENCE, wait_closely, wait_until};
 
 use super::{IGNORE_FILE, exchange, wait_for, wait_warned, with_deleted_rules};
 use crate::history::between;
+
+/// The daemon takes a pause of this length for the end of a burst of new files.
+const BURST_PAUSE: Duration = Duration::from_millis(100);
 
 /// Waits until a device withholds exactly these entries, and checks that no secret has reached the other one.
 fn expect_withheld(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
@@ -200,22 +203,28 @@ fn an_older_or_mistyped_pattern_file_withholds_and_a_later_edit_publishes() -> R
 fn rules_apply_to_the_burst_that_they_end() -> Result<()> {
     let mut group = Group::of(2)?;
     exchange(&mut group, 0, 1, "first")?;
-    for attempt in 0..20 {
+    let mut attempt = 0;
+    let secret = wait_until("a burst without a pause", PATIENCE, || {
+        attempt += 1;
         let secret = format!("secret{attempt}");
+        // A held daemon sees all these files at once, however long it takes to write them.
+        group[0].hold()?;
         let names = (0..100).map(|number| format!("{attempt}-{number}.js"));
-        let mut names = [secret.clone()]
-            .into_iter()
-            .chain(names)
-            .chain([".p2psyncignore".to_owned()]);
-        // The whole burst is shorter than the pause that ends one, unless this thread was kept from running.
-        let began = Instant::now();
+        let mut names = [secret.clone()].into_iter().chain(names);
         names.try_for_each(|name| fs::write(group[0].path(&name), &secret))?;
-        if began.elapsed() < Duration::from_millis(90) {
-            return expect_private(&mut group, 0, &[&secret]);
+        let began = Instant::now();
+        group[0].let_go()?;
+        wait_closely("the scan to begin", PATIENCE, || {
+            Ok(began.elapsed() > BURST_PAUSE * 2 / 3)
+        })?;
+        fs::write(group[0].path(".p2psyncignore"), &secret)?;
+        if began.elapsed() < BURST_PAUSE {
+            return Ok(Ok(secret));
         }
         exchange(&mut group, 0, 1, &format!("again{attempt}"))?;
-    }
-    bail!("The machine is too busy to write a burst")
+        Ok(Err("the rules were written after the burst had ended".to_owned()))
+    })?;
+    expect_private(&mut group, 0, &[&secret])
 }
 
 #[test]
