@@ -24,6 +24,20 @@ const MOST_BETWEEN: u64 = 6 << 20;
 /// How long the next one waits for them: perhaps nobody can send anything.
 const QUIET: Duration = Duration::from_millis(60);
 
+/// The timeouts of impatient devices, which end the streams that stall. On a busy machine they end healthy ones too, so they
+/// count among the faults, and end with them.
+const IMPATIENT: FetchTiming = FetchTiming {
+    hello: Duration::from_millis(100),
+    stall: Duration::from_millis(100),
+    retry: PATIENT.retry,
+};
+/// A fetcher that waits for one of these timeouts fails the run.
+const PATIENT: FetchTiming = FetchTiming {
+    hello: PATIENCE.saturating_mul(2),
+    stall: PATIENCE.saturating_mul(2),
+    retry: Duration::from_millis(10),
+};
+
 /// Something that happens when so many bytes were sent since what was before it.
 #[derive(Debug)]
 struct Step {
@@ -132,17 +146,16 @@ pub(crate) async fn with_faults(seed: u64) -> Result<()> {
     let last = versions[versions.len() - 1].content();
     group.take(draw_steps(devices, versions, &mut rng)).await;
     net.heal();
-    (0..devices).for_each(|device| group.order(device, Order::Start));
+    for device in 0..devices {
+        group.order(device, Order::Retime(PATIENT));
+        group.order(device, Order::Start);
+    }
     group.finish(last).await.map(drop)
 }
 
 fn draw_traits(number: usize, rng: &mut Rng) -> Traits {
     Traits {
-        timing: FetchTiming {
-            hello: Duration::from_secs(1),
-            stall: Duration::from_secs(1),
-            retry: Duration::from_millis(10),
-        },
+        timing: if rng.percent(30) { IMPATIENT } else { PATIENT },
         interval: Duration::from_millis(200),
         rate: rng.between(10, 200) << 20,
         // Somebody has to have the right bytes.

@@ -36,6 +36,8 @@ pub(crate) enum Order {
     Start,
     /// Ends it, at once or in order.
     Stop { is_kill: bool },
+    /// Sets the timeouts of the next start, and stops the daemon if its own differ.
+    Retime(FetchTiming),
     /// Another version is published: it is written into the file, or put in its place.
     Save { version: Arc<Version>, in_place: bool },
     /// A program writes to the file, if it is not the newest version.
@@ -137,6 +139,10 @@ impl Device {
         match order {
             Order::Start if self.run.is_none() => self.start()?,
             Order::Stop { is_kill } => self.stop(is_kill).await?,
+            Order::Retime(timing) if timing.stall != self.traits.timing.stall => {
+                self.stop(false).await?;
+                self.traits.timing = timing;
+            }
             Order::Save { version, in_place } => {
                 if self.run.is_none() {
                     self.start()?;
@@ -158,7 +164,7 @@ impl Device {
                     fs::remove_file(self.path(FILE))?;
                 }
             }
-            Order::Start | Order::Scribble => {}
+            Order::Start | Order::Retime(_) | Order::Scribble => {}
         }
         Ok(())
     }
