@@ -56,6 +56,13 @@ control.click();
 return true;
 """
 )
+# The last variant is the one that the tests continue in.
+VARIANTS = [(PHONE, "light"), (PHONE, "dark"), (DESKTOP, "dark"), (DESKTOP, "light")]
+# Lists the kinds of visible elements, as far as the style sheet can tell them apart.
+COMPONENTS = """
+return [...new Set([...document.body.querySelectorAll("*")].filter((it) => it.checkVisibility())
+  .map((it) => [it.localName, it.getAttribute("type"), it.getAttribute("role"), ...it.classList].join(" ")))];
+"""
 # The dark scheme changes only colours, so it needs only the rules about them.
 AUDIT = """
 const [isDark, width, done] = arguments;
@@ -77,6 +84,7 @@ class Browser:
     def __init__(self, work: Path, axe: Path, screenshots: Path | None) -> None:
         self.work, self.axe, self.screenshots = work, axe.read_text(), screenshots
         self.port, self.session, self.audited = free_port(), "", 0
+        self.fully_audited, self.components = 0, set[str]()
         environment = os.environ | {"HOME": str(work), "XDG_CONFIG_HOME": str(work), "XDG_CACHE_HOME": str(work)}
         command = ["chromedriver", f"--port={self.port}", "--silent"]
         self.driver = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, start_new_session=True)
@@ -187,9 +195,16 @@ class Browser:
         self.call("POST", "/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": actions}]})
 
     def audit(self, name: str) -> None:
-        """Fails on serious accessibility violations at either width in either scheme, and on script or policy errors."""
+        """Fails on serious accessibility violations, and on script or policy errors.
+
+        A view that shows a new component is audited in all variants, and any other only at the narrow width.
+        """
+        components = set(self.script(COMPONENTS))
+        is_full = bool(components - self.components or self.screenshots or os.environ.get("AUDIT_ALL"))
+        self.components |= components
         self.audited += 1
-        for size, scheme in (PHONE, "light"), (PHONE, "dark"), (DESKTOP, "dark"), (DESKTOP, "light"):
+        self.fully_audited += is_full
+        for size, scheme in VARIANTS if is_full else VARIANTS[:1]:
             self.emulate(size, scheme)
             # A live update during a run can cause a false finding; a real one is found each time.
             findings = self.findings(size, scheme) and self.findings(size, scheme) and self.findings(size, scheme)
@@ -197,6 +212,7 @@ class Browser:
                 self.screenshot(self.screenshots / f"{name}-{size[0]}-{scheme}.png", size, scheme)
             if findings:
                 raise Failed(f"{name} at {size[0]} px, {scheme}: " + "\n".join(findings))
+        self.emulate(*VARIANTS[-1])
         # Failed requests are expected, for example for the sign-in page and for files that have no thumbnail.
         errors = [entry for entry in self.call("POST", "/se/log", {"type": "browser"}) if entry["source"] != "network"]
         if errors:
