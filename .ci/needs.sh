@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installs what the steps of .ci/run need. Sourced by it.
+# Installs what the steps of .ci/run and .ci/release need. Sourced by them.
 #
 # A step is skipped if this machine or user cannot run it. If an installation is tried and fails, the step fails.
 
@@ -8,8 +8,10 @@ WEB_TOOLS=$CARGO_TARGET_DIR/web-tools
 SMB_CLIENT=$CARGO_TARGET_DIR/smb-client
 # Servers are unpacked here, because installing their packages would start them on all interfaces.
 SERVERS=$CARGO_TARGET_DIR/servers
-PREVIOUS_RELEASE=a19c34f
-PATH=$PATH:$SERVERS/usr/bin:$SERVERS/usr/sbin
+TOOLS=$CARGO_TARGET_DIR/release-tools
+mapfile -t RELEASES < tests/releases.txt
+LAST_RELEASE=${RELEASES[-1]}
+PATH=$PATH:$SERVERS/usr/bin:$SERVERS/usr/sbin:$TOOLS/bin
 
 has() { command -v "$1" > /dev/null; }
 is_root() { [ "$(id -u)" = 0 ]; }
@@ -62,6 +64,9 @@ need_venv() {
   "$1/bin/pip" install --quiet --disable-pip-version-check "${@:2}"
 }
 
+# need_tool CRATE VERSION: unoptimised, because building takes longer than running.
+need_tool() { has "$1" || CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --debug --root "$TOOLS" --target-dir "$TOOLS" "$1@$2"; }
+
 need_linters() {
   need shellcheck
   need_venv "$LINTERS" ruff==0.17.8 mypy==2.5.0
@@ -91,9 +96,10 @@ need_systemd() {
 needs() {
   case $1 in
     toolchain) has cc || install_packages gcc libc6-dev ;;
+    self-test) need git ;;
     scripts) need_linters ;;
     web-scripts) need_web_tools ;;
-    tests) want git sqlite3 ;;
+    tests | end-to-end) want git sqlite3 ;;
     systemd) need_systemd ;;
     samba)
       need_systemd
@@ -146,9 +152,12 @@ needs() {
       need python3
       { has chromium && has chromedriver; } || install_packages chromium chromium-driver fonts-dejavu-core
       ;;
-    old-release | releases)
+    old-releases | releases | api)
       need git python3
-      git cat-file -e "$PREVIOUS_RELEASE^{commit}" || skip "needs the git history"
+      git cat-file -e "$LAST_RELEASE^{commit}" || skip "needs the git history"
       ;;
+    licences) need_tool cargo-deny 0.19.0 ;;
+    notices) need python3 dpkg-deb:dpkg rpmbuild:rpm bsdtar:libarchive-tools jq readelf:binutils ;;
+    fuzz) need c++:g++ ;;
   esac
 }

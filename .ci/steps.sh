@@ -15,6 +15,7 @@ begin() {
 
 is_selected() { [[ " ${SELECTED[*]} " = *" $1 "* ]]; }
 is_pending() { is_selected "$1" && [ ! -e "$RESULTS/$1.result" ]; }
+leave_out() { echo "left-out 0 0 $2" > "$RESULTS/$1.result"; }
 has_passed() { grep -qs '^passed' "$RESULTS/$1.result"; }
 
 skip() {
@@ -30,7 +31,7 @@ attempt() {
   ) >> "$RESULTS/$2.log" 2>&1 < /dev/null
 }
 
-# record NAME EXIT_CODE SECONDS: stores a step's result, and prints its output in one piece.
+# record NAME EXIT_CODE SECONDS CPU_SECONDS: stores a step's result, and prints its output in one piece.
 record() {
   local log=$RESULTS/$1.log result=FAILED note="exit code $2" parts
   if [ "$2" = 77 ]; then
@@ -39,7 +40,7 @@ record() {
     result=passed note=
     if parts=$(grep -acE '(^|\.\.\. )(left out|skipped)' "$log"); then note="$parts of its tests skipped"; fi
   fi
-  echo "$result $3 $note" > "$RESULTS/$1.result"
+  echo "$result $3 $4 $note" > "$RESULTS/$1.result"
   {
     flock 9
     printf '\n== %s: %s after %s s\n' "$1" "$result" "$3"
@@ -54,27 +55,29 @@ prepare() {
     is_pending "$name" || continue
     attempt needs "$name"
     code=$?
-    [ "$code" = 0 ] || record "$name" "$code" 0
+    [ "$code" = 0 ] || record "$name" "$code" 0 0
   done
 }
 
 # run STEP...: runs the steps in order, except those that another job has taken.
 run() {
-  local name began
+  local name code seconds user system TIMEFORMAT='%0R %0U %0S'
   for name in "$@"; do
     is_pending "$name" || continue
     mkdir "$RESULTS/$name.taken" 2> /dev/null || continue
     echo "== $name: started; its output is in $RESULTS/$name.log until it ends"
-    began=$SECONDS
-    attempt step "$name"
-    record "$name" $? $((SECONDS - began))
+    { time attempt step "$name"; } 2> "$RESULTS/$name.time"
+    code=$?
+    read -r seconds user system < <(tail -n 1 "$RESULTS/$name.time")
+    record "$name" "$code" "$seconds" $((user + system))
   done
 }
 
 # job COMMAND...: starts a background job in its own process group. Without job control it would ignore SIGINT.
+# It does not inherit the lock of cargo.sh, which a stray process could hold forever.
 job() {
   set -m
-  "$@" &
+  "$@" 8>&- &
   set +m
 }
 
@@ -88,21 +91,22 @@ interrupt() {
 
 # Repeats the failures and prints the table. Fails if a step failed or never ended.
 report() {
-  local name result seconds note code=0
+  local name result seconds cpu note all_cpu=0 code=0
   for name in "${SELECTED[@]}"; do
     grep -qs '^FAILED' "$RESULTS/$name.result" || continue
     printf '\n== Failures of %s\n' "$name"
     grep -aE -m 20 -A 4 '^---- .* ----$|FAILED:|^FAILED|^error' "$RESULTS/$name.log" || tail -n 15 "$RESULTS/$name.log"
   done
-  printf '\n%-14s %-10s %6s\n' Step Result Time
+  printf '\n%-14s %-10s %6s %6s\n' Step Result Time CPU
   for name in "${SELECTED[@]}"; do
-    result=UNFINISHED seconds=0 note=
-    is_pending "$name" || read -r result seconds note < "$RESULTS/$name.result"
-    [[ $result = passed || $result = skipped ]] || code=1
-    table_row "$name" "$result" "$seconds" "$note"
+    result=UNFINISHED seconds=0 cpu=0 note=
+    is_pending "$name" || read -r result seconds cpu note < "$RESULTS/$name.result"
+    [[ $result = passed || $result = skipped || $result = left-out ]] || code=1
+    all_cpu=$((all_cpu + cpu))
+    table_row "$name" "${result/-/ }" "$seconds" "$cpu" "$note"
   done
-  table_row total "$([ "$code" = 0 ] && echo passed || echo FAILED)" "$SECONDS" ""
+  table_row total "$([ "$code" = 0 ] && echo passed || echo FAILED)" "$SECONDS" "$all_cpu" ""
   return "$code"
 }
 
-table_row() { printf '%-14s %-10s %3d:%02d%s\n' "$1" "$2" $(($3 / 60)) $(($3 % 60)) "${4:+  $4}"; }
+table_row() { printf '%-14s %-10s %3d:%02d %3d:%02d%s\n' "$1" "$2" $(($3 / 60)) $(($3 % 60)) $(($4 / 60)) $(($4 % 60)) "${5:+  $5}"; }
