@@ -64,8 +64,11 @@ need_venv() {
   "$1/bin/pip" install --quiet --disable-pip-version-check "${@:2}"
 }
 
-# need_tool CRATE VERSION: unoptimised, because building takes longer than running.
-need_tool() { has "$1" || CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --debug --root "$TOOLS" --target-dir "$TOOLS" "$1@$2"; }
+# need_tool CRATE VERSION: unoptimised, whatever its manifest says, because building takes longer than running.
+need_tool() {
+  has "$1" || CARGO_PROFILE_DEV_DEBUG=0 cargo install --locked --debug --config 'profile.dev.package."*".opt-level=0' \
+    --root "$TOOLS" --target-dir "$TOOLS" "$1@$2"
+}
 
 need_linters() {
   need shellcheck
