@@ -153,8 +153,13 @@ fn group_rules_survive_a_mass_deletion_that_is_restored() -> Result<()> {
     }
     settle_as_left(&group, 0)?;
     group[0].write("my.secret", "private")?;
-    fs::remove_file(group[1].path(".p2psyncignore"))?;
+    // A change of the rules starts a full scan. Photos that it finds missing before the watcher does would be held on this device.
+    group[1].ctl_ok(["pause"])?;
     fs::remove_dir_all(group[1].path("photos"))?;
+    wait_for_output(&group[1], &["progress", "--json"], "unpublished\":151")?;
+    fs::remove_file(group[1].path(".p2psyncignore"))?;
+    wait_for_output(&group[1], &["progress", "--json"], "unpublished\":152")?;
+    group[1].ctl_ok(["resume"])?;
     wait_for_output(&group[0], &["status"], "confirm-deletes")?;
     group[0].restart()?;
     group[0].write("marker", "m")?;
