@@ -209,7 +209,9 @@ impl Installer {
         let own = OwnDirs::open(&root)?;
         let volume = match root.is_read_only() {
             true => Volume::infer(root.dir()).map_err(PathError::of("read", root.path()))?,
-            false => Volume::probe(root.dir(), &own.tmp).map_err(PathError::of("write to", root.path()))?,
+            false => {
+                Volume::probe(root.dir(), &own.tmp.get()).map_err(PathError::of("write to", root.path()))?
+            }
         };
         let root = root.with_volume(volume);
         let root_id = root.read_root_id()?;
@@ -323,7 +325,7 @@ impl Installer {
     /// Moves a slot without a known fingerprint to the versions. If it was taken from a path a moment ago, it is watched there,
     /// because a program may have it open.
     fn keep_unknown(&self, slot: &str, tx: Tx, path: Option<&RelPath>) -> io::Result<()> {
-        let stat = lstat_at(&self.own.tmp, slot.as_bytes())?;
+        let stat = lstat_at(&self.own.tmp.get(), slot.as_bytes())?;
         let fingerprint = stat.map(|stat| stat.fingerprint()).unwrap_or_default();
         let item = Keep {
             slot,
@@ -333,7 +335,7 @@ impl Installer {
             content: None,
             noted_on: None,
         };
-        let kept = self.own.kept.keep(&self.own.tmp, &[item])?;
+        let kept = self.own.kept.keep(&self.own.tmp.get(), &[item])?;
         for place in kept.places {
             if let (Some(version), Some(path)) = (place?, path)
                 && FileType::from_raw_mode(fingerprint.mode) == FileType::RegularFile
@@ -361,7 +363,7 @@ impl Installer {
     pub fn drop_content(&self, content: &ContentHash) -> Result<(), InstallerError> {
         let hex = content.to_hex();
         for name in [format!("{hex}.part"), hex] {
-            match self.own.tmp.remove(&name) {
+            match self.own.tmp.get().remove(&name) {
                 Ok(()) | Err(p2p_sync_platform::Errno::NOENT) => {}
                 Err(error) => {
                     let path = own_dir::resolve(self.root.path(), ".p2p-sync/tmp").join(name);
@@ -374,7 +376,7 @@ impl Installer {
 
     fn sweep(&self) -> io::Result<Vec<ContentHash>> {
         let mut contents = Vec::new();
-        for name in self.own.tmp.names()? {
+        for name in self.own.tmp.get().names()? {
             let text = std::str::from_utf8(&name).unwrap_or_default();
             match Tx::of_name(text) {
                 Some(tx) if self.journal.is_open(tx) => {}
@@ -382,10 +384,10 @@ impl Installer {
                 Some(tx) if self.journal.was_damaged() => {
                     self.keep_unknown(text, tx, None)?;
                 }
-                Some(_) => stage::remove_tmp(&self.own.tmp, &name)?,
+                Some(_) => stage::remove_tmp(&self.own.tmp.get(), &name)?,
                 None => match ContentHash::from_hex(text.strip_suffix(".part").unwrap_or(text)) {
                     Ok(content) => contents.push(content),
-                    Err(_) => stage::remove_tmp(&self.own.tmp, &name)?,
+                    Err(_) => stage::remove_tmp(&self.own.tmp.get(), &name)?,
                 },
             }
         }

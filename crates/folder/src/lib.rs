@@ -26,6 +26,8 @@ pub mod stignore;
 pub mod vfs;
 pub mod volume;
 pub mod word_file;
+#[doc(hidden)]
+pub mod work_dir;
 
 pub use p2p_sync_platform::acl;
 

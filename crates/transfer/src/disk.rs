@@ -14,8 +14,9 @@ use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::root_dir::RootDir;
+use p2p_sync_folder::work_dir::{self, WorkDir};
 use p2p_sync_platform::Errno;
-use p2p_sync_platform::ext::{FileExt, OsStrExt, OwnedFd};
+use p2p_sync_platform::ext::{FileExt, OsStrExt};
 use p2p_sync_platform::fs::{self, AtFlags, Mode, OFlags, RenameFlags};
 
 use super::OpenFolderError;
@@ -103,7 +104,7 @@ impl Drop for Promise {
 #[derive(Debug)]
 pub(super) struct Folder {
     root: RootDir,
-    tmp: OwnedFd,
+    tmp: WorkDir,
     tmp_path: PathBuf,
     reserve: SharedReserve,
     /// Bytes that contents under way will still take.
@@ -119,19 +120,12 @@ impl Folder {
         };
         let root = RootDir::open(root_path).map_err(|e| fail(root_path)(e.source))?;
         let tmp_path = own_dir::resolve(root_path, std::ffi::OsStr::from_bytes(OWN_DIR)).join("tmp");
-        let tmp_name = [OWN_DIR, b"/tmp"].concat();
-        let own = RelPath::parse(OWN_DIR.to_vec()).map_err(io::Error::other);
-        let parent = own
-            .and_then(|own| root.open_parent(&own))
-            .map_err(fail(&tmp_path))?;
-        for dir in [OWN_DIR, &tmp_name] {
-            match fs::make_dir(&parent, dir, Mode::RWXU) {
-                Ok(()) | Err(Errno::EXIST) => {}
-                Err(errno) => return Err(fail(&tmp_path)(errno.into())),
-            }
-        }
-        let tmp_name = RelPath::parse(tmp_name).map_err(|e| fail(&tmp_path)(io::Error::other(e)))?;
-        let tmp = root.open_dir(Some(&tmp_name)).map_err(fail(&tmp_path))?;
+        let open_tmp = || {
+            let own = RelPath::parse(OWN_DIR.to_vec()).map_err(io::Error::other)?;
+            let own = work_dir::make_dir(&root.open_parent(&own)?.into(), OWN_DIR)?;
+            WorkDir::open(&Arc::new(own), "tmp")
+        };
+        let tmp = open_tmp().map_err(fail(&tmp_path))?;
         Ok(Self {
             root,
             tmp,
@@ -162,7 +156,9 @@ impl Folder {
     /// Opens a temporary file for reading and writing and returns it with its size.
     pub(super) fn open_temp(&self, content: &ContentHash, kind: TempKind) -> io::Result<(File, u64)> {
         let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let fd = fs::open_at(&self.tmp, temp_name(content, kind), flags, Mode::empty())?;
+        let fd = self
+            .tmp
+            .with_fd(|tmp| fs::open_at(tmp, temp_name(content, kind), flags, Mode::empty()))?;
         regular(File::from(fd))
     }
 
@@ -170,17 +166,18 @@ impl Folder {
     pub(super) fn create_temp(&self, content: &ContentHash, kind: TempKind) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let mode = Mode::RUSR | Mode::WUSR;
-        Ok(File::from(fs::open_at(
-            &self.tmp,
-            temp_name(content, kind),
-            flags,
-            mode,
-        )?))
+        let fd = self
+            .tmp
+            .with_fd(|tmp| fs::open_at(tmp, temp_name(content, kind), flags, mode))?;
+        Ok(File::from(fd))
     }
 
     /// Takes a temporary file away; it may be missing.
     pub(super) fn remove_temp(&self, content: &ContentHash, kind: TempKind) -> Result<(), DiskError> {
-        match fs::remove(&self.tmp, temp_name(content, kind), AtFlags::empty()) {
+        match self
+            .tmp
+            .with_fd(|tmp| fs::remove(tmp, temp_name(content, kind), AtFlags::empty()))
+        {
             Ok(()) | Err(Errno::NOENT) => Ok(()),
             Err(errno) => Err(self.error("remove", content, kind, errno.into())),
         }
@@ -192,7 +189,8 @@ impl Folder {
             temp_name(content, TempKind::Part),
             temp_name(content, TempKind::Complete),
         );
-        fs::rename(&self.tmp, from, &self.tmp, to, RenameFlags::empty())
+        self.tmp
+            .with_fd(|tmp| fs::rename(tmp, from, tmp, to, RenameFlags::empty()))
             .map_err(|errno| self.error("rename", content, TempKind::Part, errno.into()))
     }
 
@@ -212,7 +210,7 @@ impl Folder {
             }
             Err(e) => return Err(fail("create", e)),
         };
-        let room = self.reserve.check(&self.tmp, bytes.len() as u64);
+        let room = self.check_reserve(bytes.len() as u64);
         let written = if let Err(no_room) = room {
             Err(no_room)
         } else if is_zero(bytes) {
@@ -237,21 +235,26 @@ impl Folder {
     /// Fails if there is no room for so many bytes, beside what contents under way will still take.
     pub(super) fn check_room(&self, needed: u64) -> Result<(), DiskError> {
         let needed = needed.saturating_add(self.promised.load(Ordering::Relaxed));
-        self.reserve.check(&self.tmp, needed).map_err(|e| self.full(e))
+        self.check_reserve(needed).map_err(|e| self.full(e))
     }
 
     /// Like [`Self::check_room`], but no old versions are removed if the answer is no.
     pub(super) fn has_room(&self, needed: u64) -> bool {
         let needed = needed.saturating_add(self.promised.load(Ordering::Relaxed));
         let fits = |(total, free)| needed.saturating_add(self.reserve.get().of(total)) <= free;
-        p2p_sync_folder::free_space::size_of(&self.tmp).is_none_or(fits)
+        let size = self
+            .tmp
+            .with_fd(|tmp| Ok::<_, Errno>(p2p_sync_folder::free_space::size_of(tmp)));
+        size.unwrap_or_default().is_none_or(fits)
     }
 
     /// Fails if the bytes that are written next would not leave enough free.
     pub(super) fn check_write(&self, len: usize) -> Result<(), DiskError> {
-        self.reserve
-            .check(&self.tmp, len as u64)
-            .map_err(|e| self.full(e))
+        self.check_reserve(len as u64).map_err(|e| self.full(e))
+    }
+
+    fn check_reserve(&self, needed: u64) -> io::Result<()> {
+        self.tmp.with_fd(|tmp| self.reserve.check(tmp, needed))
     }
 
     fn full(&self, source: io::Error) -> DiskError {

@@ -162,7 +162,7 @@ impl Installer {
         let slot = intent.tx.slot();
         let Some(old) = now else {
             match writable(&spot.dir, || {
-                slots::rename_new(&self.own.tmp, slot.as_bytes(), &spot.dir, spot.name())
+                slots::rename_new(&self.own.tmp.get(), slot.as_bytes(), &spot.dir, spot.name())
             }) {
                 Ok(()) => {}
                 Err(Errno::EXIST) => return Err(CHANGED),
@@ -185,7 +185,7 @@ impl Installer {
     }
 
     fn has_slot(&self, slot: &str) -> bool {
-        matches!(lstat_at(&self.own.tmp, slot.as_bytes()), Ok(Some(_)))
+        matches!(lstat_at(&self.own.tmp.get(), slot.as_bytes()), Ok(Some(_)))
     }
 
     /// Exchanges the slot with the entry at the path, and checks the entry that was replaced.
@@ -205,12 +205,13 @@ impl Installer {
         session.touch(&intent.path);
         self.at(Step::Changed, &intent.path);
         let slot = intent.tx.slot();
-        let out = lstat_at(&self.own.tmp, slot.as_bytes()).map_err(Stop::io("inspect the replaced file"))?;
+        let out =
+            lstat_at(&self.own.tmp.get(), slot.as_bytes()).map_err(Stop::io("inspect the replaced file"))?;
         let out = out.map(|s| s.fingerprint());
         let mut effect = Effect::of(InstallOutcome::Done(Some(self.fingerprint_after(spot, intent))));
         match out {
             Some(out) if is_dir_fingerprint(old) && is_dir_fingerprint(&out) => {
-                match self.own.tmp.remove_dir(&slot) {
+                match self.own.tmp.get().remove_dir(&slot) {
                     Ok(()) => session.forget_dirs(),
                     Err(_) => {
                         effect = self.put_back(intent, spot, session, InstallOutcome::NotEmpty(Vec::new()));
@@ -229,7 +230,7 @@ impl Installer {
     /// empty for an instant, and a file that a user creates there in that instant stays.
     pub(super) fn swap(&self, intent: &Intent, spot: &Spot<'_>) -> Result<(), Errno> {
         let (slot, aside) = (intent.tx.slot(), intent.tx.aside());
-        let tmp = &self.own.tmp;
+        let tmp = &self.own.tmp.get();
         writable(&spot.dir, || {
             match self.exchange(&slot, spot) {
                 // overlayfs cannot move a directory of its lower layer.
@@ -257,7 +258,7 @@ impl Installer {
     fn replace_dir(&self, slot: &str, spot: &Spot<'_>, old: &Stat) -> Result<(), Errno> {
         spot.dir.remove_dir(spot.name())?;
         self.at(Step::Aside, spot.path);
-        slots::rename_new(&self.own.tmp, slot.as_bytes(), &spot.dir, spot.name()).inspect_err(|_| {
+        slots::rename_new(&self.own.tmp.get(), slot.as_bytes(), &spot.dir, spot.name()).inspect_err(|_| {
             // Without the directory, it would look as if a user had removed it. An entry that a user created there meanwhile
             // stays.
             let _ = slots::new_dir(&spot.dir, spot.name(), Mode::from_raw_mode(old.mode));
@@ -271,7 +272,7 @@ impl Installer {
         }
         // In this order, watchers see the old file leave and then the new one arrive. In the other, Nautilus drops it from its view.
         spot.dir
-            .rename_with(spot.name(), &self.own.tmp, slot, RenameFlags::EXCHANGE)
+            .rename_with(spot.name(), &self.own.tmp.get(), slot, RenameFlags::EXCHANGE)
     }
 
     /// Returns the path to the user whose data came out of an exchange. The new entry was visible in the folder for an instant,
@@ -291,7 +292,8 @@ impl Installer {
                 Ok(()) => return self.after_put_back(intent, spot, session, outcome),
                 // The user removed the path meanwhile; the data saved before that is put back.
                 Err(Errno::NOENT) => {
-                    if slots::rename_new(&self.own.tmp, slot.as_bytes(), &spot.dir, spot.name()).is_ok() {
+                    if slots::rename_new(&self.own.tmp.get(), slot.as_bytes(), &spot.dir, spot.name()).is_ok()
+                    {
                         return Effect::of(outcome);
                     }
                 }
@@ -310,7 +312,7 @@ impl Installer {
         outcome: InstallOutcome,
     ) -> Effect {
         let slot = intent.tx.slot();
-        let out = lstat_at(&self.own.tmp, slot.as_bytes())
+        let out = lstat_at(&self.own.tmp.get(), slot.as_bytes())
             .ok()
             .flatten()
             .map(|s| s.fingerprint());
@@ -323,7 +325,7 @@ impl Installer {
                 displaced: Some(out),
                 ..Effect::of(outcome)
             },
-            (Some(_), _) if super::stage::remove_tmp(&self.own.tmp, slot.as_bytes()).is_ok() => {
+            (Some(_), _) if super::stage::remove_tmp(&self.own.tmp.get(), slot.as_bytes()).is_ok() => {
                 Effect::of(outcome)
             }
             (None, None) => Effect::of(outcome),
@@ -341,7 +343,7 @@ impl Installer {
         outcome: InstallOutcome,
     ) -> Effect {
         self.note_collision(path);
-        match self.keep_beside(&self.own.tmp, slot.as_bytes(), path, session) {
+        match self.keep_beside(&self.own.tmp.get(), slot.as_bytes(), path, session) {
             Ok(_) => Effect::of(outcome),
             Err(error) => {
                 tracing::warn!(%error, slot, "A file that was saved while being updated remains in .p2p-sync/tmp");
@@ -409,14 +411,15 @@ impl Installer {
         }
         let slot = intent.tx.slot();
         match writable(&spot.dir, || {
-            slots::rename_new(&spot.dir, spot.name(), &self.own.tmp, slot.as_bytes())
+            slots::rename_new(&spot.dir, spot.name(), &self.own.tmp.get(), slot.as_bytes())
         }) {
             Ok(()) => {}
             Err(Errno::NOENT) => return Err(GONE),
             Err(e) => return Err(Stop::Io("remove the file", e.into())),
         }
         self.at(Step::Changed, &intent.path);
-        let out = lstat_at(&self.own.tmp, slot.as_bytes()).map_err(Stop::io("inspect the removed file"))?;
+        let out =
+            lstat_at(&self.own.tmp.get(), slot.as_bytes()).map_err(Stop::io("inspect the removed file"))?;
         match out.map(|s| s.fingerprint()) {
             Some(out) if meta::is_moved(&now, &out) => Ok(Effect {
                 displaced: Some(out),
@@ -430,7 +433,7 @@ impl Installer {
     pub(super) fn return_removed(&self, slot: &str, spot: &Spot<'_>, session: &mut Session<'_>) -> Effect {
         self.at(Step::PutBack, spot.path);
         let back = writable(&spot.dir, || {
-            slots::rename_new(&self.own.tmp, slot.as_bytes(), &spot.dir, spot.name())
+            slots::rename_new(&self.own.tmp.get(), slot.as_bytes(), &spot.dir, spot.name())
         });
         match back {
             Ok(()) => Effect::of(InstallOutcome::Changed),
@@ -512,7 +515,7 @@ impl Installer {
     /// Changes the spelling of a name where the file system ignores it. The entry is moved aside first, because it occupies its new
     /// name.
     fn respell(&self, intent: &Intent, from: &Spot<'_>, to: &Spot<'_>) -> Result<(), Errno> {
-        let (tmp, slot) = (&self.own.tmp, intent.tx.slot());
+        let (tmp, slot) = (&self.own.tmp.get(), intent.tx.slot());
         slots::rename_new(&from.dir, from.name(), tmp, slot.as_bytes())?;
         slots::rename_new(tmp, slot.as_bytes(), &to.dir, to.name()).inspect_err(|_| {
             // If this fails too, recovery handles the intent.

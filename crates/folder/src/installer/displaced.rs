@@ -225,7 +225,7 @@ impl Installer {
                 noted_on: entry.noted_on,
             })
             .collect();
-        self.own.kept.keep(&self.own.tmp, &items)
+        self.own.kept.keep(&self.own.tmp.get(), &items)
     }
 
     fn watched(&self) -> MutexGuard<'_, Watched> {

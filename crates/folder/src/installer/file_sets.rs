@@ -109,7 +109,7 @@ impl Installer {
         let incoming = || match &job.action {
             InstallAction::Put { entry, .. } => match (entry.node.content()?, entry.node.size()) {
                 (_, 0) => Some(Vec::new()),
-                (content, _) => head(&self.own.tmp.open_file(content.to_hex()).ok()?).ok(),
+                (content, _) => head(&self.own.tmp.get().open_file(content.to_hex()).ok()?).ok(),
             },
             _ => None,
         };

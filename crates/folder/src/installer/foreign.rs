@@ -36,7 +36,7 @@ impl Installer {
             // Some file systems map the daemon's user to another id.
             Ok(file)
                 if (mode.as_raw_mode() ^ old.mode) & significant != 0
-                    && owner(&file) != owner(&self.own.tmp) =>
+                    && owner(&file) != owner(&self.own.tmp.get()) =>
             {
                 file
             }
@@ -49,7 +49,7 @@ impl Installer {
             );
             return Err(InstallOutcome::Failed(why));
         }
-        let tmp = &self.own.tmp;
+        let tmp = &self.own.tmp.get();
         let copy = || -> io::Result<Option<Fingerprint>> {
             let has_room = |data| tmp.kernel().map_or(Ok(()), |fd| self.reserve.check(fd, data));
             let copy = slots::copy(tmp, &file, slot, has_room)?;

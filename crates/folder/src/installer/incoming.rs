@@ -39,7 +39,7 @@ impl Installer {
     /// # Errors
     /// [`io::ErrorKind::StorageFull`] if they would use the reserve, or the error of the disk.
     pub fn receive(&self, size: u64) -> io::Result<Incoming> {
-        let tmp = self.own.tmp.again()?;
+        let tmp = self.own.tmp.get().again()?;
         let mut random = [0; 8];
         tmp.random(&mut random).map_err(io::Error::other)?;
         let name = format!("incoming-{:016x}", u64::from_le_bytes(random));

@@ -11,8 +11,8 @@ use p2p_sync_core::rel_path::OWN_DIR;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::OFlags;
 
-use super::slots::make_dir;
 use crate::vfs::Root;
+use crate::work_dir::make_dir;
 
 /// The reason for a name that the file system refuses.
 pub(super) const INVALID: &str = "the name is not valid on this file system";

@@ -103,7 +103,7 @@ impl Installer {
         let mut case = Case {
             intent,
             target: self.root.lstat(&intent.path)?.map(|s| s.fingerprint()),
-            slot: lstat_at(&self.own.tmp, intent.tx.slot().as_bytes())?.map(|s| s.fingerprint()),
+            slot: lstat_at(&self.own.tmp.get(), intent.tx.slot().as_bytes())?.map(|s| s.fingerprint()),
         };
         if case
             .slot
@@ -111,7 +111,7 @@ impl Installer {
             .is_some_and(|(slot, target)| slot.ino == target.ino)
         {
             // A rename by link and unlink was interrupted; both names refer to the same file, so either can be removed.
-            stage::remove_tmp(&self.own.tmp, intent.tx.slot().as_bytes())?;
+            stage::remove_tmp(&self.own.tmp.get(), intent.tx.slot().as_bytes())?;
             case.slot = None;
         }
         if self.recover_version(&case, session, recovery)? {
@@ -216,11 +216,11 @@ impl Installer {
         recovery: &mut Recovery,
     ) -> std::io::Result<()> {
         let aside = intent.tx.aside();
-        if lstat_at(&self.own.tmp, aside.as_bytes())?.is_none() {
+        if lstat_at(&self.own.tmp.get(), aside.as_bytes())?.is_none() {
             return Ok(());
         }
         let slot = intent.tx.slot();
-        let tmp = &self.own.tmp;
+        let tmp = &self.own.tmp.get();
         if lstat_at(tmp, slot.as_bytes())?.is_none() {
             return Ok(slots::rename_new(tmp, aside.as_bytes(), tmp, slot.as_bytes())?);
         }
@@ -243,7 +243,7 @@ impl Installer {
         session: &mut Session<'_>,
         recovery: &mut Recovery,
     ) -> std::io::Result<()> {
-        let kept_at = self.keep_beside(&self.own.tmp, slot.as_bytes(), &intent.path, session)?;
+        let kept_at = self.keep_beside(&self.own.tmp.get(), slot.as_bytes(), &intent.path, session)?;
         recovery.displaced.push(Displaced {
             path: intent.path.clone(),
             kept_at,
@@ -341,7 +341,7 @@ impl Installer {
         self.journal
             .abandoned(&[intent.tx])
             .map_err(std::io::Error::other)?;
-        stage::remove_tmp(&self.own.tmp, intent.tx.slot().as_bytes())
+        stage::remove_tmp(&self.own.tmp.get(), intent.tx.slot().as_bytes())
     }
 
     /// Decides what becomes of the old entry in the slot: a version, or, if it was written to since, a file beside the path.
@@ -355,7 +355,7 @@ impl Installer {
         match case.slot {
             None => Ok(None),
             Some(fingerprint) if is_dir_fingerprint(&fingerprint) => {
-                if stage::remove_tmp(&self.own.tmp, slot.as_bytes()).is_err() {
+                if stage::remove_tmp(&self.own.tmp.get(), slot.as_bytes()).is_err() {
                     self.show(&slot, case.intent, session, recovery)?;
                 }
                 Ok(None)

@@ -110,6 +110,7 @@ impl Installer {
         let file = match self
             .own
             .tmp
+            .get()
             .open(content.to_hex(), OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)
         {
             Err(Errno::EXIST) => return Ok(content),
@@ -123,7 +124,7 @@ impl Installer {
             .and_then(|()| (&file).write_all(bytes));
         if written.is_err() {
             // Whoever wants the content finds out that it is not whole.
-            let _ = self.own.tmp.remove(content.to_hex());
+            let _ = self.own.tmp.get().remove(content.to_hex());
         }
         written.map(|()| content)
     }
@@ -163,7 +164,7 @@ impl Installer {
     /// # Errors
     /// `NotFound` if the content is not there.
     pub fn open_content(&self, content: &ContentHash) -> io::Result<File> {
-        self.own.tmp.open_file(content.to_hex())?.into_file()
+        self.own.tmp.get().open_file(content.to_hex())?.into_file()
     }
 
     fn job_of(&self, job: &RestoreJob) -> Result<InstallJob, RestoreOutcome> {

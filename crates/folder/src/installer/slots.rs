@@ -15,6 +15,7 @@ use p2p_sync_platform::fs::{Mode, OFlags, RenameFlags, clone_file, next_data, ne
 use super::versions::{Kept, versions_path};
 use crate::own_dir;
 use crate::vfs::{Handle, PathError, ROOT_ID, ROOT_ID_LEN, Root, lstat_at};
+use crate::work_dir::{WorkDir, make_dir};
 
 /// The length in bytes that every file system accepts for a name; eCryptfs, which encrypts names, allows no more.
 pub(super) const SHORT_NAME: usize = 143;
@@ -24,7 +25,7 @@ const GIT_IGNORE: &str = ".gitignore";
 /// The daemon's own directories, kept open.
 #[derive(Debug)]
 pub(super) struct OwnDirs {
-    pub(super) tmp: Handle,
+    pub(super) tmp: WorkDir,
     pub(super) kept: Arc<Kept>,
 }
 
@@ -33,8 +34,8 @@ impl OwnDirs {
     pub(super) fn open(root: &Root) -> Result<Self, PathError> {
         let own_path = own_dir::resolve(root.path(), std::ffi::OsStr::from_bytes(OWN_DIR));
         let own = make_dir(root.own_parent(), OWN_DIR).map_err(PathError::of("make", &own_path))?;
-        let make =
-            |name: &str| make_dir(&own, name.as_bytes()).map_err(PathError::of("make", own_path.join(name)));
+        let own = Arc::new(own);
+        let make = |name| WorkDir::open(&own, name).map_err(PathError::of("make", own_path.join(name)));
         let versions = make("versions")?;
         let versions_path = versions_path(root.path());
         let kept =
@@ -58,14 +59,6 @@ impl OwnDirs {
 /// set-group bit is inherited from the parent directory, `mkdir` sets no other, and a sandbox may refuse a call that names it.
 pub(super) fn new_dir(dir: &Handle, name: &[u8], mode: Mode) -> Result<(), Errno> {
     dir.make_dir(name, mode & (Mode::RWXU | Mode::RWXG | Mode::RWXO))
-}
-
-/// Opens a directory of the daemon, and creates it if it is missing.
-pub(super) fn make_dir(dir: &Handle, name: &[u8]) -> io::Result<Handle> {
-    match dir.make_dir(name, Mode::RWXU) {
-        Ok(()) | Err(Errno::EXIST) => Ok(dir.open_dir(name)?),
-        Err(e) => Err(e.into()),
-    }
 }
 
 /// Makes git ignore the directory, which it would otherwise add to commits and remove with `git clean` or `git stash -u`.

@@ -37,7 +37,7 @@ impl Installer {
         };
         let name = content.to_hex();
         // Staging says what is wrong with one that cannot be opened.
-        if let Ok(file) = self.own.tmp.open_file(&name) {
+        if let Ok(file) = self.own.tmp.get().open_file(&name) {
             self.sync_temporary(&file)
                 .map_err(|e| self.not_taken(&name, &e))?;
             self.at(Step::Flushed, &job.path);
@@ -51,7 +51,7 @@ impl Installer {
         let names: Vec<String> = contents.map(|content| content.to_hex()).collect();
         let synced = self.sync_temporaries(&names);
         let results = jobs.iter().zip(&names).zip(synced).map(|((job, name), synced)| {
-            let outcome = match (lstat_at(&self.own.tmp, name.as_bytes()), synced) {
+            let outcome = match (lstat_at(&self.own.tmp.get(), name.as_bytes()), synced) {
                 (Ok(None), _) => InstallOutcome::ContentMissing,
                 (Err(error), _) | (_, Err(error)) => self.not_taken(name, &error),
                 (Ok(Some(_)), Ok(())) => InstallOutcome::Done(None),
@@ -69,7 +69,7 @@ impl Installer {
     /// Makes entries of the temporary directory durable, with their names.
     fn sync_temporaries(&self, names: &[String]) -> Vec<io::Result<()>> {
         let mut results = sync_many(&self.root, names, |name| self.sync_slot(name));
-        if let Err(e) = sync(&self.own.tmp, &self.root) {
+        if let Err(e) = sync(&self.own.tmp.get(), &self.root) {
             results.fill_with(|| Err(e.into()));
         }
         results
@@ -91,7 +91,7 @@ impl Installer {
     }
 
     fn discard(&self, name: &str) {
-        if let Err(error) = remove_tmp(&self.own.tmp, name.as_bytes()) {
+        if let Err(error) = remove_tmp(&self.own.tmp.get(), name.as_bytes()) {
             tracing::debug!(%error, "Cannot remove a temporary file");
         }
     }
@@ -175,7 +175,7 @@ impl Installer {
             Ok(None) => Err(InstallOutcome::ContentMissing),
             Err(e) => {
                 // Best effort: the cleanup at the next start removes what remains.
-                let _ = remove_tmp(&self.own.tmp, slot.as_bytes());
+                let _ = remove_tmp(&self.own.tmp.get(), slot.as_bytes());
                 Err(InstallOutcome::Failed(match entry.node {
                     Node::Link { .. } if cannot_link(&e) => NO_LINKS.to_owned(),
                     _ => format!("Cannot write a temporary file: {e}"),
@@ -192,7 +192,7 @@ impl Installer {
         keep: bool,
         old: Option<&RelPath>,
     ) -> io::Result<Option<Fingerprint>> {
-        let tmp = &self.own.tmp;
+        let tmp = &self.own.tmp.get();
         let name = content.to_hex();
         let file = if size == 0 {
             slots::create(tmp, slot)?
@@ -221,11 +221,11 @@ impl Installer {
     }
 
     fn stage_link(&self, slot: &str, target: &[u8], entry: &Entry) -> io::Result<Option<Fingerprint>> {
-        self.own.tmp.make_link(slot.as_bytes(), target)?;
+        self.own.tmp.get().make_link(slot.as_bytes(), target)?;
         if self.root.volume().has_link_times {
-            meta::set_link(&self.own.tmp, slot.as_bytes(), entry.mtime_ns)?;
+            meta::set_link(&self.own.tmp.get(), slot.as_bytes(), entry.mtime_ns)?;
         }
-        Ok(lstat_at(&self.own.tmp, slot.as_bytes())?.map(|s| s.fingerprint()))
+        Ok(lstat_at(&self.own.tmp.get(), slot.as_bytes())?.map(|s| s.fingerprint()))
     }
 
     fn stage_dir(
@@ -236,8 +236,8 @@ impl Installer {
         origin: Option<&RelPath>,
     ) -> io::Result<Option<Fingerprint>> {
         let mode = meta::dir_mode(self.modes, entry.mode);
-        slots::new_dir(&self.own.tmp, slot.as_bytes(), mode)?;
-        let dir = self.own.tmp.open_dir(slot)?;
+        slots::new_dir(&self.own.tmp.get(), slot.as_bytes(), mode)?;
+        let dir = self.own.tmp.get().open_dir(slot)?;
         match self.open_origin(origin) {
             Some(old) => self.carry_dir(&old, &dir, path, Some(mode))?,
             None => meta::set_dir(&dir, mode)?,
@@ -267,7 +267,7 @@ impl Installer {
     }
 
     fn sync_slot(&self, slot: &str) -> io::Result<()> {
-        match self.own.tmp.open_file(slot) {
+        match self.own.tmp.get().open_file(slot) {
             Ok(file) => self.sync_temporary(&file),
             // A link has no contents to sync; a file may be unreadable with its new mode.
             Err(Errno::LOOP) => Ok(()),
@@ -283,7 +283,7 @@ impl Installer {
             return;
         }
         let slot = intent.tx.slot();
-        let tmp = &self.own.tmp;
+        let tmp = &self.own.tmp.get();
         if let Some(Node::File { content, size: 1.. }) = intent.new.as_ref().map(|e| &e.node) {
             let name = content.to_hex();
             if slots::rename_new(tmp, slot.as_bytes(), tmp, name.as_bytes()).is_ok() {

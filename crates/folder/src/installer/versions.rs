@@ -57,6 +57,7 @@ use self::unindexed::Unindexed;
 use super::slots::{SHORT_NAME, cut, day_name};
 use crate::journal::Tx;
 use crate::vfs::{Handle, lstat_at};
+use crate::work_dir::WorkDir;
 
 /// The file name of a day's index.
 const INDEX: &[u8] = b"index";
@@ -102,7 +103,7 @@ impl KeptFile {
 #[derive(Debug)]
 pub struct Kept {
     path: PathBuf,
-    dir: Handle,
+    dir: WorkDir,
     state: Mutex<State>,
     /// The last recorded time of the wall clock, in milliseconds since 1970; locked while it is being recorded.
     noted: Mutex<Option<u64>>,
@@ -138,7 +139,7 @@ struct OpenIndex {
 }
 
 impl Kept {
-    fn new(path: PathBuf, dir: Handle) -> Self {
+    fn new(path: PathBuf, dir: WorkDir) -> Self {
         Self {
             path,
             dir,
@@ -151,7 +152,7 @@ impl Kept {
     }
 
     /// Opens the old versions in the directory `versions` and reads their indexes; torn tails are truncated.
-    pub(super) fn open(path: PathBuf, dir: Handle) -> io::Result<Self> {
+    pub(super) fn open(path: PathBuf, dir: WorkDir) -> io::Result<Self> {
         let kept = Self::new(path, dir);
         if let Err(error) = kept.recover_probes() {
             tracing::warn!(%error, "Cannot move an old version back to its place");
@@ -209,7 +210,7 @@ impl Kept {
             return Ok(content);
         }
         let (day, name) = day_and_name(&file.place)?;
-        let dir = self.dir.open_dir(day_text(day))?;
+        let dir = self.dir.get().open_dir(day_text(day))?;
         let content = self.copy_to(file, &mut io::sink())?;
         let known = self.records(day)?.remove(&name).map(|(_, record)| record);
         self.note_content(day, &dir, name, known, content)?;
@@ -222,7 +223,7 @@ impl Kept {
     /// If it cannot be read.
     pub fn link_text(&self, file: &KeptFile) -> io::Result<Vec<u8>> {
         let (day, name) = day_and_name(&file.place)?;
-        let dir = self.dir.open_dir(day_text(day))?;
+        let dir = self.dir.get().open_dir(day_text(day))?;
         Ok(dir.read_link(&name)?)
     }
 
@@ -284,7 +285,7 @@ impl Kept {
     }
 
     fn complete_item(&self, item: &mut Item, stop: &dyn Fn() -> bool) -> io::Result<()> {
-        let dir = self.dir.open_dir(day_text(item.day))?;
+        let dir = self.dir.get().open_dir(day_text(item.day))?;
         if item.record.content.is_none() {
             item.record.content = Some(hash(&dir, &item.record.name, stop)?);
         }
@@ -401,7 +402,7 @@ impl Kept {
     }
 
     fn open_index(&self, day: u32, access: OFlags) -> io::Result<Option<Handle>> {
-        let dir = self.dir.open_dir(day_text(day));
+        let dir = self.dir.get().open_dir(day_text(day));
         match dir.and_then(|dir| dir.open(INDEX, access | OFlags::NONBLOCK)) {
             Ok(file) => Ok(Some(file)),
             Err(Errno::NOENT) => Ok(None),
@@ -410,14 +411,20 @@ impl Kept {
     }
 
     fn exists(&self, day: u32, name: &[u8]) -> bool {
-        let dir = self.dir.open_dir(day_text(day));
+        let dir = self.dir.get().open_dir(day_text(day));
         let _relinking = lock(&self.relinking);
         dir.is_ok_and(|dir| dir.stat_at(name).is_ok() || dir.stat_at(&recipe_name(name)).is_ok())
     }
 
     /// Returns the days that have versions, oldest first.
     fn days(&self) -> io::Result<Vec<u32>> {
-        let mut days: Vec<u32> = self.dir.names()?.iter().filter_map(|name| day_of(name)).collect();
+        let mut days: Vec<u32> = self
+            .dir
+            .get()
+            .names()?
+            .iter()
+            .filter_map(|name| day_of(name))
+            .collect();
         days.sort_unstable();
         Ok(days)
     }

@@ -17,8 +17,8 @@ use p2p_sync_platform::ext::FileExt;
 use p2p_sync_platform::fs::OFlags;
 
 use super::index::{Record, Records};
-use crate::installer::slots::make_dir;
 use crate::vfs::Handle;
+use crate::work_dir::make_dir;
 
 /// The directory of the chunk store.
 pub(super) const CHUNKS: &str = "chunks";

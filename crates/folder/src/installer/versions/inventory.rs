@@ -72,7 +72,7 @@ impl Kept {
     pub(super) fn items(&self) -> io::Result<Vec<Item>> {
         let mut items = Vec::new();
         for day in self.days()? {
-            let Some(dir) = if_present(self.dir.open_dir(day_text(day)))? else {
+            let Some(dir) = if_present(self.dir.get().open_dir(day_text(day)))? else {
                 continue;
             };
             // Names are listed first, because a record is written before its file arrives.
@@ -91,7 +91,7 @@ impl Kept {
         if !item.is_packed {
             return Ok(BTreeSet::new());
         }
-        let dir = self.dir.open_dir(day_text(item.day));
+        let dir = self.dir.get().open_dir(day_text(item.day));
         let Some(file) = if_present(dir.and_then(|dir| dir.open_file(recipe_name(&item.record.name))))?
         else {
             return Ok(BTreeSet::new());
@@ -115,7 +115,7 @@ impl Kept {
                 .into_iter()
                 .for_each(|key| references.add(key));
         }
-        if let Some(store) = if_present(self.dir.open_dir(CHUNKS))? {
+        if let Some(store) = if_present(self.dir.get().open_dir(CHUNKS))? {
             ChunkStore(store).for_each(|dir, hash| {
                 let name = hash.to_hex();
                 match references.0.get_mut(&prefix(&hash)) {
@@ -143,7 +143,7 @@ impl Kept {
     pub(super) fn remove_items(&self, items: &[&Item]) -> io::Result<()> {
         let mut result = Ok(());
         for of_day in items.chunk_by(|a, b| a.day == b.day) {
-            let dir = self.dir.open_dir(day_text(of_day[0].day))?;
+            let dir = self.dir.get().open_dir(day_text(of_day[0].day))?;
             for Item {
                 day, record, offset, ..
             } in of_day.iter().copied()

@@ -9,9 +9,9 @@ use p2p_sync_platform::fs::FileType;
 
 use super::index::Record;
 use super::{Kept, day_number, day_text, millis, named, place, version_name};
-use crate::installer::slots::make_dir;
 use crate::journal::Tx;
 use crate::vfs::Handle;
+use crate::work_dir::make_dir;
 
 /// A file to keep.
 #[derive(Debug)]
@@ -56,10 +56,10 @@ impl Kept {
 
     /// Moves files from their slots to today's versions. A failure does not stop the others.
     pub(in crate::installer) fn keep(&self, tmp: &Handle, items: &[Keep<'_>]) -> io::Result<KeepOutcome> {
-        let now = self.dir.wall();
+        let now = self.dir.get().wall();
         self.see_leap(millis(now));
         let day = day_number(now);
-        let dir = make_dir(&self.dir, day_text(day).as_bytes())?;
+        let dir = make_dir(&self.dir.get(), day_text(day).as_bytes())?;
         let unnoted = items.iter().filter(|item| item.noted_on != Some(day));
         let records: Vec<Record> = unnoted.map(|item| Record::of(item, millis(now))).collect();
         let mut noted_on = Some(day);

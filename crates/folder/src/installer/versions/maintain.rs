@@ -99,11 +99,11 @@ impl Kept {
         pass.state.probes.poll(self);
         self.recover_probes()?;
         let (mut items, mut references) = self.collect_garbage()?;
-        let began = self.dir.instant();
+        let began = self.dir.get().instant();
         self.complete_items(&mut items, &stop);
         let has_packed = pass.pack_all(&items, &mut references);
         let mut done = Maintained {
-            packing_time: self.dir.instant() - began,
+            packing_time: self.dir.get().instant() - began,
             ..Maintained::default()
         };
         if has_packed {
@@ -154,6 +154,7 @@ impl Kept {
         };
         let stat = self
             .dir
+            .get()
             .open_dir(day_text(item.day))
             .and_then(|dir| dir.stat_at(name));
         is_closed && stat.is_ok_and(|stat| item.record.matches(&stat))
@@ -171,7 +172,7 @@ impl Pass<'_> {
     /// Packs the versions that are likely to shrink; returns whether the chunk store may have changed.
     fn pack_all(&mut self, items: &[Item], durable: &mut References) -> bool {
         let (kept, reserve) = (self.kept, self.job.reserve);
-        let deadline = kept.dir.instant() + PACKING_TIME;
+        let deadline = kept.dir.get().instant() + PACKING_TIME;
         let (mut by_path, mut by_size, mut has_base) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         for item in items {
             *by_path.entry(&item.record.path).or_insert(0_u64) += 1;
@@ -181,7 +182,7 @@ impl Pass<'_> {
         let mut has_packed = false;
         for item in items.iter().filter(|item| item.can_be_packed()) {
             let (name, path) = (&item.record.name, &item.record.path);
-            if (self.stop)() || kept.dir.instant() > deadline {
+            if (self.stop)() || kept.dir.get().instant() > deadline {
                 kept.request_pass();
                 return has_packed;
             }
@@ -283,7 +284,7 @@ impl Pass<'_> {
     /// Returns the bytes to free for the largest refused write that can be helped, and some headroom. A file that will not fit
     /// anyway costs no version.
     fn shortage(&self, freeable: u64) -> (u64, u64) {
-        let disk = self.kept.dir.kernel().and_then(size_of);
+        let disk = self.kept.dir.get().kernel().and_then(size_of);
         #[cfg(test)]
         let disk = self.job.disk.or(disk);
         let Some((total, free)) = disk else { return (0, 0) };

@@ -17,8 +17,8 @@ use super::chunks::{CHUNKS, ChunkStore, MAX_CHUNK, MAX_PACKED, Recipe, damaged};
 use super::inventory::{Item, References};
 use super::{Kept, day_text, prefix, recipe_name};
 use crate::free_space::Reserve;
-use crate::installer::slots::make_dir;
 use crate::vfs::Handle;
+use crate::work_dir::make_dir;
 
 /// Smaller files stay plain: a recipe and a chunk take a block each.
 pub(super) const MIN_PACKED: u64 = 16 << 10;
@@ -54,6 +54,7 @@ impl Kept {
     pub(super) fn is_compressible(&self, item: &Item) -> io::Result<bool> {
         let file = self
             .dir
+            .get()
             .open_dir(day_text(item.day))?
             .open_file(&item.record.name)?;
         let (mut sample, mut compressed) = (vec![0; MIN_PACKED as usize], 0);
@@ -72,9 +73,9 @@ impl Kept {
         reserve: Reserve,
         stop: &dyn Fn() -> bool,
     ) -> io::Result<()> {
-        let (dir, name) = (self.dir.open_dir(day_text(item.day))?, &item.record.name);
+        let (dir, name) = (self.dir.get().open_dir(day_text(item.day))?, &item.record.name);
         let file = dir.open_file(name)?;
-        let store = ChunkStore(make_dir(&self.dir, CHUNKS.as_bytes())?);
+        let store = ChunkStore(make_dir(&self.dir.get(), CHUNKS.as_bytes())?);
         let mut compressor = zstd::bulk::Compressor::new(LEVEL)?;
         let (mut chunks, mut unsynced) = (Vec::new(), BTreeSet::new());
         let content = split(&file, |bytes| {
@@ -109,12 +110,13 @@ impl Kept {
         };
         let new = self
             .dir
+            .get()
             .open(NEW_RECIPE, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
         (&new).write_all(&recipe.to_bytes())?;
         new.sync_if_it_can()?;
-        self.dir.rename(NEW_RECIPE, &dir, recipe_name(name))?;
+        self.dir.get().rename(NEW_RECIPE, &dir, recipe_name(name))?;
         dir.sync_if_it_can()?;
-        self.dir.sync_if_it_can()?;
+        self.dir.get().sync_if_it_can()?;
         if !item.record.matches(&file.stat()?) {
             dir.remove(recipe_name(name))?;
             return Err(damaged());
@@ -124,7 +126,10 @@ impl Kept {
     }
 
     pub(super) fn check_space(&self, reserve: Reserve, bytes: u64) -> io::Result<()> {
-        self.dir.kernel().map_or(Ok(()), |fd| reserve.check(fd, bytes))
+        self.dir
+            .get()
+            .kernel()
+            .map_or(Ok(()), |fd| reserve.check(fd, bytes))
     }
 
     fn sync_chunks(&self, store: &ChunkStore, chunks: &BTreeSet<ContentHash>) -> io::Result<()> {
@@ -139,7 +144,7 @@ impl Kept {
             store.0.open_dir(format!("{digit:x}"))?.sync_if_it_can()?;
         }
         store.0.sync_if_it_can()?;
-        Ok(self.dir.sync_if_it_can()?)
+        Ok(self.dir.get().sync_if_it_can()?)
     }
 }
 

@@ -18,8 +18,8 @@ use p2p_sync_platform::watch::ReleaseWatch;
 
 use super::inventory::if_present;
 use super::{Kept, day_text, lock};
-use crate::installer::slots::make_dir;
 use crate::vfs::{Handle, lstat_at};
+use crate::work_dir::make_dir;
 
 const PROBES: &str = "probes";
 
@@ -42,7 +42,7 @@ impl Probes {
 
     /// Returns whether a plain version is open; `None` if that cannot be determined.
     pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8]) -> Option<bool> {
-        if kept.dir.kernel().is_none() || !traits(kept.dir.kind()).tracks_open_files {
+        if kept.dir.get().kernel().is_none() || !traits(kept.dir.get().kind()).tracks_open_files {
             return None;
         }
         if !self.is_known_open(name)
@@ -74,6 +74,7 @@ impl Probes {
             // A marker that stays only delays packing.
             let _ = kept
                 .dir
+                .get()
                 .open_dir(PROBES)
                 .and_then(|probes| probes.remove_dir(name));
         }
@@ -87,9 +88,9 @@ impl Probes {
     }
 
     fn start(&mut self, kept: &Kept, day: &str, name: &[u8]) -> io::Result<()> {
-        let home = kept.dir.open_dir(day)?;
+        let home = kept.dir.get().open_dir(day)?;
         let own_descriptor = home.open(name, OFlags::PATH)?;
-        let probes = make_dir(&kept.dir, PROBES.as_bytes())?;
+        let probes = make_dir(&kept.dir.get(), PROBES.as_bytes())?;
         probes.make_dir(name, Mode::RWXU)?;
         let marker = probes.open_dir(name)?;
         let watch = self.relink(kept, &marker, day, name);
@@ -111,7 +112,7 @@ impl Probes {
     fn relink(&mut self, kept: &Kept, marker: &Handle, day: &str, name: &[u8]) -> io::Result<i32> {
         let releases = self.watch.take().map_or_else(ReleaseWatch::new, Ok)?;
         let releases = &*self.watch.insert(releases);
-        let (home, dir) = (kept.dir.open_dir(day)?, make_dir(marker, day.as_bytes())?);
+        let (home, dir) = (kept.dir.get().open_dir(day)?, make_dir(marker, day.as_bytes())?);
         let path = kept.path.join(PROBES).join(OsStr::from_bytes(name)).join(day);
         let watch = releases.add(&path)?;
         let _relinking = lock(&kept.relinking);
@@ -127,7 +128,7 @@ impl Probes {
 /// Empties the directory of a probe, leaving the file at its place.
 fn put_back(kept: &Kept, marker: &Handle, name: &[u8]) -> io::Result<()> {
     for day in marker.names()? {
-        let (home, dir) = (make_dir(&kept.dir, &day)?, marker.open_dir(&day)?);
+        let (home, dir) = (make_dir(&kept.dir.get(), &day)?, marker.open_dir(&day)?);
         if lstat_at(&home, name)?.is_none() {
             if_present(dir.rename(name, &home, name))?;
         }
@@ -142,13 +143,14 @@ fn put_back(kept: &Kept, marker: &Handle, name: &[u8]) -> io::Result<()> {
 impl Kept {
     /// Finishes interrupted probes, and removes the markers of plain files that no longer exist.
     pub(super) fn recover_probes(&self) -> io::Result<()> {
-        let Some(probes) = if_present(self.dir.open_dir(PROBES))? else {
+        let Some(probes) = if_present(self.dir.get().open_dir(PROBES))? else {
             return Ok(());
         };
         for name in probes.names()? {
             put_back(self, &probes.open_dir(&name)?, &name)?;
             let is_in = |day| {
                 self.dir
+                    .get()
                     .open_dir(day_text(day))
                     .is_ok_and(|dir| dir.stat_at(&name).is_ok())
             };

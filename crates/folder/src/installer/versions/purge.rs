@@ -181,7 +181,7 @@ impl Kept {
     }
 
     fn read_text(&self, name: &str) -> Option<String> {
-        let file = self.dir.open_file(name).ok()?;
+        let file = self.dir.get().open_file(name).ok()?;
         let mut text = String::new();
         let mut file = io::Read::take(&file, seen::FILE_MAX);
         io::Read::read_to_string(&mut file, &mut text).ok()?;
@@ -192,17 +192,18 @@ impl Kept {
         let new = format!("{name}.new");
         let file = self
             .dir
+            .get()
             .open(new.as_str(), OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
         io::Write::write_all(&mut &file, text.as_bytes())?;
         file.sync_if_it_can()?;
-        Ok(self.dir.rename(new.as_str(), &self.dir, name)?)
+        Ok(self.dir.get().rename(new.as_str(), &self.dir.get(), name)?)
     }
 
     pub(super) fn limit(&self, max: SizeLimit) -> u64 {
         match max {
             SizeLimit::Bytes(bytes) => bytes,
             SizeLimit::Percent(percent) => {
-                let size = self.dir.kernel().and_then(size_of);
+                let size = self.dir.get().kernel().and_then(size_of);
                 size.map_or(u64::MAX, |(total, _)| total / 100 * u64::from(percent))
             }
         }
@@ -212,6 +213,7 @@ impl Kept {
         for day in self.days()?.into_iter().filter(|day| *day < day_number(now)) {
             if self
                 .dir
+                .get()
                 .open_dir(day_text(day))?
                 .names()?
                 .iter()
@@ -231,11 +233,11 @@ impl Kept {
         state.contents.retain(|(_, of, _)| *of != day);
         drop(state);
         let text = day_text(day);
-        let dir = self.dir.open_dir(&text)?;
+        let dir = self.dir.get().open_dir(&text)?;
         match dir.remove(INDEX) {
             Ok(()) | Err(p2p_sync_platform::Errno::NOENT) => {}
             Err(e) => return Err(e.into()),
         }
-        Ok(self.dir.remove_dir(text)?)
+        Ok(self.dir.get().remove_dir(text)?)
     }
 }

@@ -19,7 +19,7 @@ impl Kept {
     /// If the folder has no readable directory of old versions.
     pub fn inspect(folder: &Path) -> io::Result<Self> {
         let path = versions_path(folder);
-        let dir = File::open(&path)?.into();
+        let dir = crate::vfs::Handle::from(File::open(&path)?).into();
         Ok(Self::new(path, dir))
     }
 
@@ -41,7 +41,7 @@ impl Kept {
     /// `NotFound` if it was removed.
     pub fn open_version(&self, place: &RelPath) -> io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
         let (day, name) = day_and_name(place).or_else(|error| self.follow_slot(place).ok_or(error))?;
-        let dir = self.dir.open_dir(day_text(day))?;
+        let dir = self.dir.get().open_dir(day_text(day))?;
         let relinking = lock(&self.relinking);
         let plain = dir.open_file(&name);
         drop(relinking);
@@ -51,7 +51,7 @@ impl Kept {
             return Ok((Box::new(file), size));
         }
         let recipe = Recipe::read(&dir.open_file(recipe_name(&name))?)?;
-        let file = PackedFile::new(ChunkStore(self.dir.open_dir(CHUNKS)?), recipe);
+        let file = PackedFile::new(ChunkStore(self.dir.get().open_dir(CHUNKS)?), recipe);
         let size = file.size;
         Ok((Box::new(file), size))
     }

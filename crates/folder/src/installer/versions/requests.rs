@@ -99,7 +99,7 @@ impl Kept {
         let (items, mut references) = self.collect_garbage()?;
         let (mut doomed, mut pruned) = (Vec::new(), Purged::default());
         for (item, rank) in items.iter().zip(rank(&items, history)?) {
-            let age = millis(self.dir.wall()).saturating_sub(item.record.kept_at_ms);
+            let age = millis(self.dir.get().wall()).saturating_sub(item.record.kept_at_ms);
             let is_within = |dir: &RelPath| {
                 item.record
                     .path
@@ -168,7 +168,7 @@ impl Installer {
         let kept = &self.own.kept;
         let _maintainer = kept.interrupt();
         if kept.state().slots.iter().any(|(content, tx)| {
-            job.contents.contains(content) && self.own.tmp.stat_at(tx.slot().as_bytes()).is_ok()
+            job.contents.contains(content) && self.own.tmp.get().stat_at(tx.slot().as_bytes()).is_ok()
         }) {
             return Err(io::ErrorKind::WouldBlock.into());
         }

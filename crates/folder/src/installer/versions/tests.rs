@@ -22,7 +22,7 @@ fn rel(path: &str) -> RelPath {
 fn open(dir: &Path) -> Kept {
     let path = dir.join(".p2p-sync/versions");
     let fd = Handle::from(std::fs::File::open(&path).unwrap());
-    Kept::open(path, fd).unwrap()
+    Kept::open(path, fd.into()).unwrap()
 }
 
 impl Rig {

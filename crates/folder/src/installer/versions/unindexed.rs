@@ -102,7 +102,7 @@ impl Kept {
             days.entry(*day).or_default().push(record.clone());
         }
         for (day, mut records) in days {
-            let Some(dir) = if_present(self.dir.open_dir(day_text(day)))? else {
+            let Some(dir) = if_present(self.dir.get().open_dir(day_text(day)))? else {
                 continue;
             };
             let known = self.records(day)?;
