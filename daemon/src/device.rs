@@ -96,11 +96,11 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Device {
     /// Starts all folders in the background; [`Self::started`] waits for them. Must be called on a runtime.
     pub(crate) fn launch(
-        settings: Settings,
+        mut settings: Settings,
         rebind: bool,
         program: Option<Program>,
     ) -> Result<Arc<Self>, DaemonError> {
-        let mut registry = Registry::open(settings.folders.registry.clone())?;
+        let mut registry = Registry::of(&mut settings)?;
         let plans = Plan::all(&settings, &registry)?;
         // A full disk must not keep the other folders from starting.
         if let Err(error) = plan::note_declared(&plans, &mut registry) {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_folder::lock_files::Conventions;
+use p2p_sync_folder::word_file;
 use p2p_sync_proto::socket_path::folder_hash;
 
 use super::{ConfigError, Layer, PATHS, Settings};
@@ -12,6 +13,8 @@ use crate::config::paths::{Environment, states};
 
 /// The maximum length of a folder's name; it must fit a column of `syncctl status`.
 const MAX_NAME: usize = 32;
+/// The extension of a file that names the list of added folders to use in place of its own, as `1 NAME`.
+const ALIAS: &str = "alias";
 
 /// The settings that concern the set of folders.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -33,6 +36,8 @@ pub struct Folders {
     pub(crate) declared: BTreeMap<String, Settings>,
     /// The file that lists the added folders.
     pub(crate) registry: PathBuf,
+    /// The path that identifies this daemon among those of the user; `None` if its state directory does.
+    pub(crate) anchor: Option<PathBuf>,
     /// The directory with the states of all further folders.
     pub(crate) states: PathBuf,
 }
@@ -75,6 +80,20 @@ pub(crate) fn name_of_path(path: &Path) -> String {
     name_for(&path.file_name().unwrap_or_default().to_string_lossy())
 }
 
+/// Returns the list of added folders for the hash of an anchor.
+pub(crate) fn registry_path(base: &Path, hash: &str) -> PathBuf {
+    let own = base.join(format!("folders-{hash}.json"));
+    let alias = word_file::read(&own.with_extension(ALIAS)).ok().flatten();
+    let other = alias.as_ref().and_then(|line| line.strip_prefix("1 "));
+    other.map_or(own, |name| base.join(name))
+}
+
+/// Makes [`registry_path`] return another list in the same directory.
+pub(crate) fn write_alias(own: &Path, other: &Path) -> std::io::Result<()> {
+    let name = other.file_name().unwrap_or_default().display();
+    word_file::write(&own.with_extension(ALIAS), format!("1 {name}"))
+}
+
 /// Returns whether one path is the other or lies below it.
 pub(crate) fn overlap(a: &Path, b: &Path) -> bool {
     a.starts_with(b) || b.starts_with(a)
@@ -98,7 +117,8 @@ impl Settings {
             ),
             None => {
                 let base = environment.states_dir()?;
-                let registry = base.join(format!("folders-{}.json", folder_hash(anchor)));
+                let registry = registry_path(&base, &folder_hash(anchor));
+                self.folders.anchor = Some(anchor.to_owned());
                 (base, registry)
             }
         };

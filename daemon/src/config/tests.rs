@@ -490,6 +490,7 @@ fn the_configuration_in_force_is_shown_whole_and_reads_back_as_the_same() {
         };
         // The flag also tells this daemon's folder list from those of the user's other daemons.
         expected.folders.registry.clone_from(&again.folders.registry);
+        expected.folders.anchor.clone_from(&again.folders.anchor);
         assert_eq!(again, expected, "{file}");
     }
 }

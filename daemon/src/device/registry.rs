@@ -4,6 +4,8 @@
 //! folder was declared. Version 2 adds `sent`, and version 3 nicknames, the members of removed folders, and the labels, roles and
 //! progress of offers.
 
+mod moved;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
@@ -124,7 +126,7 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    pub(super) fn open(path: PathBuf) -> Result<Self, DaemonError> {
+    fn open(path: PathBuf) -> Result<Self, DaemonError> {
         let mut registry = Self {
             path,
             contents: Contents::default(),

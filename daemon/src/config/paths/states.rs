@@ -146,7 +146,10 @@ pub(crate) fn by_id(base: &Path, folder: &Path) -> Option<PathBuf> {
             let has_left = |last: PathBuf| last == folder || !belongs_to(state, &last);
             return belongs_to(state, folder) && last_path(state).is_none_or(has_left);
         }
-        let has_left = |last: PathBuf| last == folder || id_of_folder(&last) != id;
+        // The former path may have become a link to the new one.
+        let has_left = |last: PathBuf| {
+            id_of_folder(&last) != id || last == folder || last.canonicalize().is_ok_and(|it| it == folder)
+        };
         let is_original = || match last_path(state) {
             Some(last) => has_left(last),
             None => state.ends_with(folder_hash(folder)) || is_same_directory(state, folder),
