@@ -86,6 +86,8 @@ pub struct Device {
     pub skew_ms: i64,
     /// What stood at paths whose deletion was held, as long as they are gone and the user has not answered.
     pub guarded: BTreeMap<RelPath, Installed>,
+    /// Whether its user has noticed that deletions are held.
+    pub(crate) has_seen_hold: bool,
     /// What its user ever had in his folder by his own doing; `None`: nobody can say any more.
     pub stood: Option<BTreeSet<Node>>,
     /// The files that have rotted on this disk, with their intact versions.
@@ -186,6 +188,7 @@ impl Device {
             durable_batch: BatchNo(0),
             skew_ms: plan.devices[index].skew_ms,
             guarded: BTreeMap::new(),
+            has_seen_hold: false,
             stood: Some(BTreeSet::new()),
             rotten: BTreeMap::new(),
             undoes: false,

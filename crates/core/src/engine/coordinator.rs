@@ -288,6 +288,9 @@ impl Parts {
         mass.finish_refetches(&deps, &self.global, cx);
         let (scrub, deps) = self.folder.split_scrub();
         scrub.settle(deps, cx);
+        if self.folder.unpublished.is_first_sync() {
+            self.folder.review_first_sync(self.has_connected_member(), cx);
+        }
         self.peers.announce_in_sync(&self.global, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.global, &self.folder);
         self.settle_leaving(cx);

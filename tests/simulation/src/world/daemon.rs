@@ -81,6 +81,7 @@ impl World {
             }
             let Some(output) = output else {
                 self.poll_cancellations(device);
+                self.poll_holds(device);
                 self.poll_merges(device);
                 self.poll_scrubs(device);
                 self.set_alarm(device);

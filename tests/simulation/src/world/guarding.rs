@@ -10,6 +10,9 @@ use crate::device::Device;
 use crate::disk::Kind;
 use crate::rng::Rng;
 
+/// The longest time until a user answers a question.
+const ANSWER_MS: u64 = 20_000;
+
 impl World {
     /// A user removes everything while the daemon is down.
     pub(super) fn empty(&mut self, device: usize) {
@@ -45,7 +48,7 @@ impl World {
     pub(super) fn see_what_is_held(&mut self, device: usize) {
         self.devices[device].note_held();
         if self.answers_holds && self.devices[device].status().deletions_held > 0 {
-            let delay = self.devices[device].dice.between(100, 20_000);
+            let delay = self.devices[device].dice.between(100, ANSWER_MS);
             self.at(self.time_ms + delay, Event::AnswerHeld(device));
         }
         if !self.devices[device].status().mass_changes.is_empty() {
@@ -53,9 +56,21 @@ impl World {
         }
     }
 
+    /// Schedules an answer for a hold that no scan has found, as during a first sync.
+    pub(super) fn poll_holds(&mut self, device: usize) {
+        let here = &mut self.devices[device];
+        let is_held = here
+            .engine
+            .as_ref()
+            .is_some_and(|it| !it.held_deletions().is_empty());
+        if !std::mem::replace(&mut here.has_seen_hold, is_held) && is_held && self.answers_holds {
+            self.at(self.time_ms + ANSWER_MS, Event::AnswerHeld(device));
+        }
+    }
+
     /// Many files were deleted or rewritten by one device: some day somebody says whether that was meant.
     pub(super) fn see_mass_changes(&mut self, device: usize) {
-        let delay = self.devices[device].dice.between(100, 20_000);
+        let delay = self.devices[device].dice.between(100, ANSWER_MS);
         self.at(self.time_ms + delay, Event::AnswerMass(device));
     }
 

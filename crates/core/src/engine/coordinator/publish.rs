@@ -42,7 +42,7 @@ impl Parts {
         self.folder.pace.published(cx);
     }
 
-    fn has_connected_member(&self) -> bool {
+    pub(super) fn has_connected_member(&self) -> bool {
         self.peers
             .connected()
             .any(|(device, _)| self.global.replica.is_member(device))

@@ -122,6 +122,11 @@ impl MassChanges {
         (self.limit, self.selection_changed) = (limit, true);
     }
 
+    /// Returns whether questions are enabled.
+    pub(super) const fn asks(&self) -> bool {
+        self.limit.is_some()
+    }
+
     /// Drops everything that belongs to the group that was left.
     pub(super) fn clear(&mut self, cx: &mut Context<'_>) {
         let old = std::mem::take(self);

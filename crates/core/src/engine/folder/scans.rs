@@ -23,6 +23,9 @@ impl Folder {
 
     pub(in crate::engine) fn scan(&mut self, joining: bool, global: &GlobalState, cx: &mut Context<'_>) {
         self.state.phase = Phase::Scanning { joining };
+        if joining {
+            self.unpublished.begin_first_sync(global.replica.own_seq(), cx);
+        }
         self.ignoring.load_group_versions(global, cx.store());
         if self.ignoring.allows_scan(&self.state) {
             self.ask_scan(cx);

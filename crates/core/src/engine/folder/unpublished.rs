@@ -4,10 +4,12 @@
 //! joiner's file stays held while a newer report of it is queued. Deletions that nobody observed are only paths, which wait in
 //! the [`guard`].
 //!
-//! Nothing here is durable, except that the guard has asked a question. After a crash the first scan finds the changes again.
+//! Nothing here is durable, except that the guard has asked a question and that a [`first_sync`] is in progress. After a crash
+//! the first scan finds the changes again.
 
 pub(in crate::engine) mod change;
 mod dates;
+mod first_sync;
 pub(in crate::engine) mod gap;
 mod gone;
 pub(super) mod guard;
@@ -17,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
 
 use self::change::Change;
+use self::first_sync::FirstSync;
 use self::gone::MAX_RECORDED;
 use self::guard::DeletionGuard;
 use self::pairs::Pairs;
@@ -78,6 +81,7 @@ impl IndexMut<WaitsFor> for ByReason {
 pub(in crate::engine) struct Unpublished {
     changes: ByReason,
     guard: DeletionGuard,
+    first_sync: Option<FirstSync>,
     pairs: Pairs,
     /// Paths that were reported since renames were last detected.
     reported: Vec<RelPath>,
@@ -93,6 +97,7 @@ impl Unpublished {
     pub(super) fn recover(delete_guard: Option<usize>, settings: &BTreeMap<String, Vec<u8>>) -> Self {
         Self {
             guard: DeletionGuard::recover(delete_guard, settings),
+            first_sync: FirstSync::recover(settings),
             ..Self::default()
         }
     }

@@ -14,6 +14,7 @@ const NAMES: &[&str] = &[
     "dial",
     "dir_moves",
     "dirs_recorded",
+    "first_sync",
     "former",
     "gap",
     "group",

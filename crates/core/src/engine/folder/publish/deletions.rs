@@ -1,12 +1,34 @@
-//! Acts on the answers about deletions that the [guard](crate::engine::folder::unpublished::guard) holds.
+//! Passes the deletions of a first sync to the [guard](crate::engine::folder::unpublished::guard), and acts on its answers.
 
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::{CommandError, Reply};
+use crate::rel_path::RelPath;
+use crate::tree::Installed;
 
 impl Folder {
+    /// Returns whether the deletion of a recorded entry has to wait for an answer.
+    pub(super) fn hold_deletion(
+        &mut self,
+        entry: (&RelPath, &Installed),
+        draft: &Draft,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) -> bool {
+        self.mass.asks() && self.unpublished.hold_during_first_sync(entry, draft, global, cx)
+    }
+
+    /// Ends the first sync if only stuck paths are left. Without a connected member, every missing file counts as stuck.
+    pub(in crate::engine) fn review_first_sync(&mut self, is_connected: bool, cx: &mut Context<'_>) {
+        let stuck = if is_connected { self.work.stuck_count() } else { 0 };
+        if self.state.phase == Phase::Running && self.work.outstanding() as u64 <= stuck {
+            self.unpublished.end_first_sync(cx);
+        }
+    }
+
     /// Handles the user's answer about held deletions.
     pub(in crate::engine) fn confirm_deletes(
         &mut self,

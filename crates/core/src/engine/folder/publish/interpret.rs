@@ -111,7 +111,10 @@ impl Folder {
             self.replace_row(&path, Some(row), global, cx);
             return;
         }
-        if self.reject(&path, &change, have.as_ref(), global, cx) {
+        let deleted = have.as_ref().filter(|_| change.after.is_none());
+        if self.reject(&path, &change, have.as_ref(), global, cx)
+            || deleted.is_some_and(|have| self.hold_deletion((&path, have), draft, global, cx))
+        {
             draft.adopted.push(path);
             return;
         }

@@ -6,7 +6,7 @@
 //! **held**: nothing is published for them, and nothing is installed at their paths, until the user answers or the files come
 //! back; a report of the watcher ends no hold.
 //! Once some are held, all deletions that scans find are held until the answer, however few they are by then. So
-//! are all that the first scan after a [gap](super::gap) finds.
+//! are all that the first scan after a [gap](super::gap) finds, and those of a [first sync](super::first_sync).
 //!
 //! A directory is held together with its entries: if its deletion were published while they are still wanted, it would be created
 //! again.
@@ -158,6 +158,12 @@ impl DeletionGuard {
             || is_any_below(self.confirmed.range(after), dir)
     }
 
+    /// Holds one more deletion until the user answers.
+    pub(super) fn hold(&mut self, path: RelPath, cx: &mut Context<'_>) {
+        self.held.insert(path);
+        self.set_unanswered(true, cx);
+    }
+
     fn set_gap(&mut self, gap: Option<Gap>, cx: &mut Context<'_>) {
         if std::mem::replace(&mut self.gap, gap) != gap {
             cx.pending.set_setting(GAP, gap.map(Gap::encode));
@@ -206,7 +212,7 @@ impl Unpublished {
         if found_by == FoundBy::Scan {
             self.guard.before.get_or_insert(deps.installed_count);
         }
-        if self.guard.limit.is_none() && self.guard.gap.is_none() {
+        if self.guard.limit.is_none() && self.guard.gap.is_none() && !self.guard.unanswered {
             return Some(change);
         }
         let Some(after) = &change.after else {
@@ -466,6 +472,9 @@ impl Unpublished {
         self.guard.set_gap(None, cx);
         if !restore {
             self.guard.confirmed.clone_from(&held);
+            if let Some(first) = &mut self.first_sync {
+                first.confirmed.extend(held.iter().cloned());
+            }
         }
         Ok(held)
     }
