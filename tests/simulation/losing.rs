@@ -12,7 +12,7 @@ use p2p_sync_sim::world::World;
 /// Device 1 loses the directory `d`, which has all files.
 const LOSE: &str = "1 stop; 1 rm d & 1 rebind; 1 start; rest";
 
-fn played(devices: u64, script: &str) -> World {
+pub(crate) fn played(devices: u64, script: &str) -> World {
     let plan = Plan {
         lan: true,
         ..Plan::quiet(devices)
@@ -22,7 +22,7 @@ fn played(devices: u64, script: &str) -> World {
     world
 }
 
-fn files(world: &World, device: usize) -> Vec<String> {
+pub(crate) fn files(world: &World, device: usize) -> Vec<String> {
     let tree = world.devices[device].disk.tree();
     let files = tree.iter().filter_map(|(path, inode)| match &inode.kind {
         Kind::File(bytes) => Some(format!("{path}={}", String::from_utf8_lossy(bytes))),
@@ -32,7 +32,7 @@ fn files(world: &World, device: usize) -> Vec<String> {
 }
 
 #[track_caller]
-fn assert_synced(world: &World, expected: &[&str]) {
+pub(crate) fn assert_synced(world: &World, expected: &[&str]) {
     for device in &world.devices {
         let status = device.status();
         assert_eq!(files(world, device.index), expected, "on {}", device.index);

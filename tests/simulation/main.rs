@@ -8,6 +8,7 @@ mod departing;
 mod explaining;
 mod fake_folder;
 mod file_sets;
+mod first_sync;
 mod flooding;
 mod following;
 mod forging;

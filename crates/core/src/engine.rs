@@ -41,6 +41,7 @@ mod timers;
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
+pub use folder::join_progress::removed::RemovedCopies;
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
 #[doc(hidden)] // Internal.
@@ -62,7 +63,7 @@ pub use replica::rollback::{OwnLogName, OwnLogSize};
 pub use replica::upgrade::capabilities::UpgradeStatus;
 pub use replica::verdict::Verdict;
 pub use replica::versions::version_of;
-pub use replica::{COMPARE, COMPARE_NOW};
+pub use replica::{COMPARE, COMPARE_MOVED, COMPARE_NOW};
 
 use self::context::pending::Pending;
 use self::context::{Context, Outbox, Random, Store};

@@ -38,6 +38,8 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "SAVED_UNDER_LOCK" => ("/questions#", "Compare"),
         "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
         "CHANGES_LOST" => ("/log", "Show the log"),
+        "FILES_REMOVED" => ("/deleted", "Show deleted files"),
+        "FILES_REVERTED" => ("/questions#", "Review"),
         "EDIT_REVERTED" => (REVERTED, "Get it back"),
         "PATH_STUCK" => ("/#stuck", "Show why"),
         "FOLDER_FAILED" | "DEVICE_REMOVED" | "JOIN_QUEUED" | "FOLDER_PAUSED" => ("/", "Overview"),

@@ -179,6 +179,7 @@ const PHRASES: &[(&str, &str)] = &[
         "no connected device has its content",
         "no device can send this version right now",
     ),
+    (". To bring a file or directory back: syncctl restore PATH", ""),
     ("restart the daemon", "restart p2p-sync"),
     ("while the daemon was", "while p2p-sync was"),
     ("; to choose them, set [network] listen", ""),

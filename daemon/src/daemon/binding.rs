@@ -12,6 +12,9 @@
 //! A folder restored from a backup or snapshot has the right id. The state records the journal's newest stamp
 //! ([`FolderStamp`]); a folder without that stamp is rebound automatically.
 //!
+//! So is a folder that was moved to another disk while the daemon ran, since its journal missed the last stamp. A folder that is
+//! rebound at another path counts as moved, and keeps the files whose deletion this device published.
+//!
 //! If `.p2p-sync` was deleted (`git clean -x`), the id is lost. The folder is rebound automatically if its
 //! inode and creation time show that it is still the same directory.
 //!
@@ -24,7 +27,9 @@
 
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
+use p2p_sync_core::engine::{
+    COMPARE, COMPARE_MOVED, COMPARE_NOW, EngineConfig, GAP, OwnLogSize, SyncEngine, Write,
+};
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
 use p2p_sync_folder::root_dir::{RootDir, fingerprint_of};
 use p2p_sync_folder::stignore;
@@ -124,6 +129,8 @@ pub(super) enum Bound {
     AsLeft,
     /// The same as it was at some time before, put back from a backup or a snapshot.
     PutBack,
+    /// The same, moved to another path while it was being synced.
+    Moved,
     /// The same without what the daemon kept in it.
     Bare,
     /// Another one.
@@ -142,7 +149,12 @@ pub(super) fn bind(
     let is_old = !is_other && stamp.is_older()?;
     let is_same = states::is_same_directory(&options.state_dir, &options.folder);
     let is_bare = is_other && !options.rebind && is_same;
-    if options.rebind {
+    let is_unsynced = states::is_unsynced(&options.state_dir);
+    // A folder that is added or joined again may be any old copy.
+    let is_moved = !is_unsynced
+        && options.join.is_none()
+        && states::last_path(&options.state_dir).is_some_and(|last| last != options.folder);
+    if options.rebind || (is_old && is_moved) {
         warn!(folder = %options.folder.display(), "Rebinding the folder; comparing all files");
     } else if is_old {
         warn!(folder = %options.folder.display(), "The folder was restored from a backup; comparing all files");
@@ -150,23 +162,8 @@ pub(super) fn bind(
         warn!("The directory .p2p-sync was deleted, along with all old versions; comparing all files");
     }
     if options.rebind || is_old || is_bare {
-        options
-            .ignore
-            .note_restore()
-            .and_then(|()| {
-                if is_old {
-                    options.ignore.recover_patterns()
-                } else {
-                    Ok(())
-                }
-            })
-            .map_err(|source| DaemonError::MakeDir {
-                path: options.state_dir.clone(),
-                source,
-            })?;
-        store.forget_folder(Compare::Now)?;
+        forget_folder(options, (is_old, is_moved), store)?;
     }
-    let is_unsynced = states::is_unsynced(&options.state_dir);
     if is_unsynced
         || stamp.age()? == Some(Age::Newer)
         || states::was_copied(&options.state_dir, &options.folder)
@@ -190,11 +187,41 @@ pub(super) fn bind(
         Bound::Bare
     } else if is_other {
         Bound::Other
+    } else if is_old && is_moved {
+        Bound::Moved
     } else if is_old {
         Bound::PutBack
     } else {
         Bound::AsLeft
     })
+}
+
+/// Drops the records of the folder's entries, so that the engine compares every file.
+fn forget_folder(
+    options: &Options,
+    (is_old, is_moved): (bool, bool),
+    store: &mut Store,
+) -> Result<(), DaemonError> {
+    let unwritable = |source| DaemonError::MakeDir {
+        path: options.state_dir.clone(),
+        source,
+    };
+    options.ignore.note_restore().map_err(unwritable)?;
+    if is_old {
+        options.ignore.recover_patterns().map_err(unwritable)?;
+    }
+    store.forget_folder(Compare::Now)?;
+    // An unfinished join or rebuild stays one.
+    if is_moved
+        && store
+            .load()?
+            .settings
+            .get(COMPARE)
+            .is_some_and(|how| how == COMPARE_NOW)
+    {
+        store.write(&[Write::Setting(COMPARE, Some(COMPARE_MOVED.to_vec()))])?;
+    }
+    Ok(())
 }
 
 /// Makes the engine from the store. If the folder's journal knows of more own events than the store, the store is an

@@ -16,7 +16,7 @@ mod exclusions;
 mod explain;
 mod follow;
 mod ignoring;
-mod join_progress;
+pub(super) mod join_progress;
 pub(super) mod leases;
 mod lifecycle;
 pub(super) mod local_only;

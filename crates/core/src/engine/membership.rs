@@ -123,7 +123,9 @@ impl Joining {
             lan_pairing: config.lan_pairing,
             dial: dial.unwrap_or_default(),
             must_compare: settings.contains_key(COMPARE),
-            compare_now: settings.get(COMPARE).is_some_and(|value| value == COMPARE_NOW),
+            compare_now: settings
+                .get(COMPARE)
+                .is_some_and(|value| value.starts_with(COMPARE_NOW)),
             is_resumed: settings.contains_key(GAP),
             removed: shown_before(settings),
             recovery: settings

@@ -42,6 +42,9 @@ pub(super) const GROUP: &str = "group";
 pub const COMPARE: &str = "joining";
 /// The value of [`COMPARE`] when the ledger need not be completed first; otherwise it is empty.
 pub const COMPARE_NOW: &[u8] = &[1];
+/// Like [`COMPARE_NOW`], for a folder that its user has moved: files that this device deleted are published again.
+#[doc(hidden)] // Internal.
+pub const COMPARE_MOVED: &[u8] = &[1, 1];
 /// Setting: devices that proved their membership before their Grant arrived in the ledger, 32 bytes each.
 pub(super) const PRESENTED: &str = "presented";
 

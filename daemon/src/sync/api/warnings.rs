@@ -89,7 +89,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     if snapshot.was_put_back && age < RESET_WARNING {
         warn(
             "FOLDER_PUT_BACK",
-            "The folder was restored from a backup or snapshot. Newer and missing files come back from the other devices. \
+            "The folder was restored from a backup or snapshot. Its files are updated to the group's current state. \
              If it was syncing during the restore, some old files may have been sent; check the log".to_owned(),
         );
     }

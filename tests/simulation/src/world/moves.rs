@@ -15,8 +15,8 @@ impl World {
     /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
     /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`,
     /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
-    /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `rebind` (while stopped). The group
-    /// gets a few seconds after each step, unless `&` joins the next one to it.
+    /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `rebind` and `moved` (while
+    /// stopped). The group gets a few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
     /// A step is malformed, or an observer found a fault.
@@ -61,6 +61,10 @@ impl World {
             ["stop"] => self.crash(device, false)?,
             ["start"] => self.start(device)?,
             ["rebind"] => self.devices[device].rebind(),
+            ["moved"] => {
+                self.devices[device].rebind();
+                self.devices[device].store.note_moved();
+            }
             [verb @ ("pause" | "resume")] => {
                 let (id, paused) = (CommandId(1 << 42), verb == "pause");
                 let command = Command::SetPaused { paused };

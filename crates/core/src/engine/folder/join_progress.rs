@@ -1,13 +1,16 @@
 //! Counts a joining device's files, until those of unknown origin are published.
 
+pub(in crate::engine) mod removed;
+
 use std::collections::BTreeMap;
 
+use self::removed::RemovedCopies;
 use super::run_state::{Phase, RunState};
 use super::unpublished::change::Change;
 use super::unpublished::{Unpublished, WaitsFor};
 use crate::engine::context::Context;
 use crate::engine::io::JoinCounts;
-use crate::engine::replica::{COMPARE, PRESENTED};
+use crate::engine::replica::{COMPARE, COMPARE_MOVED, PRESENTED};
 
 /// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
 const JOIN_COUNTS: &str = "join_counts";
@@ -18,6 +21,9 @@ pub(in crate::engine) struct JoinProgress {
     pub(in crate::engine) counts: JoinCounts,
     /// Whether files that awaited the choice may still be unpublished.
     is_releasing: bool,
+    /// Whether the folder is compared because its user has moved it.
+    pub(super) is_moved: bool,
+    removed: Option<RemovedCopies>,
 }
 
 impl JoinProgress {
@@ -28,6 +34,8 @@ impl JoinProgress {
                 .map(|bytes| read_counts(bytes))
                 .unwrap_or_default(),
             is_releasing: false,
+            is_moved: settings.get(COMPARE).is_some_and(|value| value == COMPARE_MOVED),
+            removed: removed::recover(settings),
         }
     }
 
@@ -65,7 +73,7 @@ impl JoinProgress {
         let has_import = |reason| unpublished.waiting(reason).values().any(Change::is_import);
         let waits = || has_import(WaitsFor::Event) || has_import(WaitsFor::Install);
         if self.is_releasing && (state.phase == Phase::Removed || !waits()) {
-            self.is_releasing = false;
+            (self.is_releasing, self.is_moved) = (false, false);
             for name in [COMPARE, JOIN_COUNTS, PRESENTED] {
                 cx.pending.set_setting(name, None);
             }

@@ -37,6 +37,7 @@ const NAMES: &[&str] = &[
     "recovery",
     "remade_dirs",
     "removed",
+    "removed_copies",
     "scrub",
     "selection",
     "unsent",

@@ -1,8 +1,9 @@
-//! Warnings about a rebuilt database, lost changes and a recovering lock voter.
+//! Warnings about a rebuilt database, lost changes, removed copies and a recovering lock voter.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use p2p_sync_core::engine::LostChanges;
+use p2p_sync_core::engine::{LostChanges, RemovedCopies};
+use p2p_sync_folder::clock;
 use p2p_sync_proto::words::{counted, escape};
 
 use crate::sync::api::Warning;
@@ -68,6 +69,20 @@ impl EventLoop {
                 format!("This lock voter lost its record of granted locks. {next}"),
             );
         }
+        list.extend(RemovedCopies::of(&self.engine, clock::now().wall_ms).map(removed_copies));
         list
+    }
+}
+
+fn removed_copies(removed: &RemovedCopies) -> Warning {
+    let files = counted(removed.files, "file", "files");
+    let example = escape(removed.example.as_bytes());
+    let more = if removed.files > 1 { ", \u{2026}" } else { "" };
+    Warning {
+        code: "FILES_REMOVED",
+        message: format!(
+            "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring a file or \
+             directory back: syncctl restore PATH"
+        ),
     }
 }

@@ -11,6 +11,7 @@ use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
 use crate::fold::names::origin_by_name;
+use crate::ids::ShortId;
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
@@ -34,6 +35,15 @@ pub(super) fn has_inode_elsewhere(path: &RelPath, after: &Observed, store: Store
         .recorded_elsewhere(path, after)
         .and_then(|from| store.installed(&from));
     row.is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
+}
+
+/// Returns the logs that have deleted the entry at a path, rather than moved it.
+fn deleters(path: &RelPath, store: Store<'_>) -> impl Iterator<Item = ShortId> {
+    let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
+    let plain = deletions
+        .into_iter()
+        .filter(move |dot| store.moved_to(*dot).is_none());
+    plain.map(|dot| dot.device)
 }
 
 /// Returns some of a joiner's entries in a directory that are queued, or recorded but not durable yet.
@@ -68,7 +78,11 @@ impl Folder {
                 .withdrawal_of(&path, &after.entry.node)
                 .is_some_and(|dot| global.replica.is_own(dot.device))
         };
-        let is_new = want.is_none() && (!cx.store().has_history(&path) || cx.store().was_never_sent(&path));
+        // Moving the files out of a running folder looked like their deletion.
+        let is_moved = joining && self.join.is_moved;
+        let is_brought = || is_moved && deleters(&path, cx.store()).any(|log| global.replica.is_own(log));
+        let is_new = want.is_none()
+            && (!cx.store().has_history(&path) || cx.store().was_never_sent(&path) || is_brought());
         let (dots, copy_of) = match same {
             Some(want) => (want.dots.clone(), want.copy_of.clone()),
             None if is_new || is_withdrawn() => (Vec::new(), None),
@@ -76,20 +90,21 @@ impl Folder {
         };
         // A conflict that was resolved or moved while this device was no member.
         let is_old_conflict_copy = || {
-            let origin = origin_by_name(&path).filter(|_| joining && want.is_none());
+            let origin = origin_by_name(&path).filter(|_| joining && !is_moved && want.is_none());
             after.entry.node.size() > 0
                 && origin
                     .is_some_and(|origin| !cx.store().versions_with(&origin, &after.entry.node).is_empty())
         };
         if same.is_some() || !dots.is_empty() || is_old_conflict_copy() {
             if !after.entry.node.is_dir() {
-                let counts = &mut self.join.counts;
-                let count = if same.is_some() {
-                    &mut counts.same
-                } else {
-                    &mut counts.old
-                };
-                *count += 1;
+                self.join.counts.same += u64::from(same.is_some());
+                self.join.counts.old += u64::from(same.is_none());
+                if want.is_none()
+                    && global.replica.mode.receives()
+                    && deleters(&path, cx.store()).next().is_some()
+                {
+                    self.join.note_removed(&path, cx);
+                }
             }
             cx.keep_manifest(&after);
             let installed = Installed {
