@@ -98,12 +98,30 @@ fn a_file_that_was_deleted_together_with_a_lost_change_returns() {
 }
 
 #[test]
+fn a_file_that_a_directory_replaced_returns() {
+    for changes in [
+        "1 rm d/x & 1 write d/x/new lost",
+        "1 rm d/x & 1 write d/x/s/new lost & 1 mkdir d/x/empty",
+        "1 rm d/x; 1 mkdir d/x; rest; rest; rest; rest; 1 write d/x/new lost",
+        "1 write d/x two; 1 rm d/x & 1 write d/x/new lost",
+        "1 mv d/x d/y & 1 write d/y lost & 1 mkdir d/x",
+        "1 mv d/x d/t & 1 mkdir d/x & 1 mv d/t d/x/x & 1 write d/x/x lost",
+    ] {
+        let script = format!("1 write d/x one; rest; 0 pause; {changes}; {LOSE}; 0 resume; rest");
+        let world = played(2, &script);
+        assert_eq!(files(&world, 0), ["d/x=one"], "{changes}");
+        assert_synced(&world, &["d/x=one"]);
+    }
+}
+
+#[test]
 fn other_deletions_stay() {
     for changes in [
         "1 rm d/x; 1 write d/y lost",
         "1 write d/y lost; rest; rest; rest; rest; 1 rm d/x",
         "1 write d/y lost; 1 rm d/x & 0 rm d/x",
         "1 write d/y lost; 0 rm d/x",
+        "1 rm d/x; rest; rest; rest; rest; 1 write d/x/new lost",
     ] {
         let script = format!("1 write d/x one; rest; 0 pause; {changes}; {LOSE}; 0 resume; rest");
         let world = played(2, &script);

@@ -84,7 +84,14 @@ impl Receipt {
                 .and_then(|want| want.copy_of)
                 .unwrap_or(path)
         };
+        // Cancelling a file would remove the link or directory that is here instead, unless the file is what a cancellation
+        // brings back in its place.
+        let is_return = |path: &RelPath| {
+            let dot = global.want(path, store).and_then(|want| want.dot);
+            dot.is_some_and(|dot| store.is_loss(dot))
+        };
         let held = |path: RelPath| match store.installed(&path) {
+            Some(row) if row.entry.node.is_dir() && is_return(&path) => Some((path, None)),
             Some(row) => Some((path, Some(row.entry.node.content()?))),
             None => Some((path, None)),
         };

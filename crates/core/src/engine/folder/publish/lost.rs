@@ -115,15 +115,53 @@ fn undeletions(
     });
     let (returned, rules) = (returned.collect::<BTreeSet<_>>(), folder.ignoring.rules());
     let is_gone = |it| !returned.contains(&it) && store.view.path_with_content(&it).is_none();
-    let deleted = deletions::around(lost, store).into_iter();
-    deleted
-        .filter(|(path, _, last)| {
-            last.node().is_some_and(|it| it.size() > 0)
-                && content(last).is_some_and(is_gone)
-                && !rules.is_ignored(path, false)
-                && may_change(path, global, store)
+    let removed = cancellations.iter().filter(|it| matches!(it, Item::Del { .. }));
+    let removed: BTreeSet<_> = removed.filter_map(Item::path).collect();
+    let is_emptied = |dir: &RelPath| subdirectories(dir, &removed, global, store).is_some();
+    let dirs: BTreeSet<_> = removed.iter().flat_map(|path| path.ancestors()).collect();
+    let displaced = dirs
+        .iter()
+        .filter_map(|dir| deletions::displaced_file(dir, global.replica.me.short(), store));
+    let deleted = deletions::around(lost, store)
+        .into_iter()
+        .chain(displaced.filter(|(dir, ..)| is_emptied(dir)));
+    let deleted: BTreeMap<_, _> = deleted.map(|(path, heads, last)| (path, (heads, last))).collect();
+    let mut items = BTreeMap::new();
+    for (path, (heads, last)) in deleted {
+        if last.node().is_some_and(|it| it.size() > 0)
+            && content(&last).is_some_and(is_gone)
+            && !rules.is_ignored(&path, false)
+            && may_change(&path, global, store)
+            && !items.contains_key(&path)
+        {
+            // If anything else is left in a directory at this path, the file becomes a conflict copy.
+            let dirs = subdirectories(&path, &removed, global, store).unwrap_or_default();
+            items.extend(
+                dirs.into_iter()
+                    .map(|(dir, heads)| (dir.clone(), revert(dir, heads, None))),
+            );
+            items.insert(path.clone(), revert(path, heads, Some(last)));
+        }
+    }
+    items.into_values().collect()
+}
+
+/// Returns the directories below a path with their heads, if this device made them all and nothing else is there but `removed`.
+fn subdirectories(
+    path: &RelPath,
+    removed: &BTreeSet<&RelPath>,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Option<Vec<(RelPath, Vec<Dot>)>> {
+    let left = store.live_within(path).into_iter();
+    left.filter(|it| it != path && !removed.contains(it))
+        .map(|dir| {
+            let heads = store.path_state(&dir)?.heads.clone();
+            let is_own_dir =
+                |it: &Version| global.replica.is_own(it.dot.device) && it.node().is_none_or(Node::is_dir);
+            let may_go = heads.iter().all(is_own_dir) && may_change(&dir, global, store);
+            may_go.then(|| (dir, heads.iter().map(|it| it.dot).collect()))
         })
-        .map(|(path, heads, last)| revert(path, heads, Some(last)))
         .collect()
 }
 

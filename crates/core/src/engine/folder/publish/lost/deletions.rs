@@ -2,7 +2,7 @@
 //!
 //! A file that is renamed and edited between two scans is recorded as a deletion and an unrelated new file, as is one that its user
 //! copies, edits and deletes. Cancelling only the new file would remove it from every device. Only the user knows which deletions
-//! depend on a change, so **all that soon follow it are undone**.
+//! depend on a change, so **all that soon follow it are undone**. A directory that replaces a file deletes that file too.
 
 use std::collections::BTreeSet;
 use std::iter::successors;
@@ -10,19 +10,48 @@ use std::iter::successors;
 use super::{content, is_moved_in, under_former_names};
 use crate::engine::context::Store;
 use crate::fold::Version;
-use crate::ids::{ContentHash, Dot};
+use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::Item;
 use crate::rel_path::RelPath;
+use crate::tree::Node;
 
 /// How long before a lost change a deletion counts as simultaneous; the coarsest resolution of modification times.
 const BEFORE_MS: u64 = 2_000;
 /// How long after a lost change a deletion may depend on it.
 const AFTER_MS: u64 = 600_000;
 
+/// A deleted file, with the heads of its path and its last version.
+pub(super) type Deleted = (RelPath, Vec<Dot>, Version);
+
 /// Returns the newest file version that a version replaces.
 fn replaced(path: &RelPath, version: &Version, store: Store<'_>) -> Option<Version> {
     let base = version.base.iter().filter_map(|dot| store.version(path, *dot));
     base.filter(|it| content(it).is_some()).max_by_key(Version::order)
+}
+
+/// Returns the file that a directory took the place of, in one step or soon after its author had deleted that file.
+fn replaced_by_dir(path: &RelPath, dir: &Version, store: Store<'_>) -> Option<Version> {
+    let previous = |it: &Version| {
+        let base = it.base.iter().filter_map(|dot| store.version(path, *dot));
+        base.max_by_key(Version::order).filter(|before| {
+            let is_recent = it.hlc.wall_ms() <= before.hlc.wall_ms() + AFTER_MS;
+            content(before).is_some()
+                || (before.dot.device == dir.dot.device && (before.entry.is_some() || is_recent))
+        })
+    };
+    let dir = dir.node().is_some_and(Node::is_dir).then(|| dir.clone());
+    successors(dir, previous).find(|it| content(it).is_some())
+}
+
+/// Returns the file that a log's directory has replaced, unless the path is in conflict.
+pub(super) fn displaced_file(dir: &RelPath, log: ShortId, store: Store<'_>) -> Option<Deleted> {
+    let state = store.path_state(dir)?;
+    let mut entries = state.heads.iter().filter(|it| it.entry.is_some());
+    let own = entries
+        .next()
+        .filter(|it| it.dot.device == log && entries.next().is_none())?;
+    let heads = state.heads.iter().map(|it| it.dot).collect();
+    Some((dir.clone(), heads, replaced_by_dir(dir, own, store)?))
 }
 
 /// Returns a lost version and its author's edits before it, back to one that a member has. For a failed attempt to return to
@@ -61,9 +90,9 @@ fn times_of(version: &Version) -> impl Iterator<Item = u64> {
     written.into_iter().chain([recorded])
 }
 
-/// Returns the files that the author of the lost versions deleted around them, each with its heads and last version. Files that
-/// were moved, or that have been created again or also deleted by another device, are left out.
-pub(super) fn around(lost: &[Version], store: Store<'_>) -> Vec<(RelPath, Vec<Dot>, Version)> {
+/// Returns the files that the author of the lost versions deleted around them. Files that were moved, or that have been created
+/// again or also deleted by another device, are left out.
+pub(super) fn around(lost: &[Version], store: Store<'_>) -> Vec<Deleted> {
     let times: BTreeSet<_> = lost.iter().flat_map(times_of).collect();
     let (Some(first), Some(earliest), Some(latest)) =
         (lost.iter().map(|it| it.dot).min(), times.first(), times.last())
@@ -97,6 +126,11 @@ pub(super) fn around(lost: &[Version], store: Store<'_>) -> Vec<(RelPath, Vec<Do
                 && others.all(|it| it.entry.is_none() && !it.base.contains(&last.dot))
             {
                 found.push((path.clone(), state.heads_with(None), last));
+            } else if let Item::Put(put) = change
+                && put.entry.node.is_dir()
+                && !put.flags.metadata
+            {
+                found.extend(displaced_file(&put.path, dot.device, store));
             }
         }
     }
@@ -124,7 +158,8 @@ impl Undeletion {
     }
 
     fn versions<'a>(&self, path: &'a RelPath, store: Store<'a>) -> impl Iterator<Item = Version> + use<'a> {
-        let last = replaced(path, &self.deletion, store);
+        let last =
+            replaced(path, &self.deletion, store).or_else(|| replaced_by_dir(path, &self.deletion, store));
         successors(last, move |it| replaced(path, it, store))
     }
 
