@@ -168,6 +168,7 @@ const PHRASES: &[(&str, &str)] = &[
         "moved, replaced or unmounted. Another directory is in its place. If that is a complete copy,",
         "moved or deleted, and another directory is in its place. If that is a copy,",
     ),
+    (" in the web UI (syncctl open)", ""),
     ("; is its disk mounted?", "; is its disk connected?"),
     (
         " was synced with another group.",

@@ -12,7 +12,10 @@ pub(crate) fn advice(folder: &Path, name: &str) -> String {
         true => {
             "Another directory is in its place. If that is a complete copy, confirm its location to resume. To do so"
         }
-        false => "Sync resumes when it is put back or its disk is mounted. If it was moved",
+        false => {
+            "Sync resumes when it is put back or its disk is mounted. If it was deleted, choose Download again in the web \
+             UI (syncctl open). If it was moved"
+        }
     };
     format!("{case}, run: syncctl folder move {name} PATH")
 }

@@ -41,11 +41,15 @@ pub(super) fn select(
         let is_void = || directories_of(path).any(|dir| destroyed.contains(&dir));
         burst.counts_all || change.excuse != Some(Excuse::Dispensable) || is_void()
     };
+    let is_own_work = |change: &Replacement| !burst.counts_all && change.excuse == Some(Excuse::OwnWork);
     let (mut counted, incidental): (Vec<_>, Vec<_>) =
         changes.iter().filter(is_at_risk).partition(|(path, change)| {
             let is_lost = !change.before.node.is_dir() && !copied.contains(*path);
-            is_lost && (burst.counts_all || change.excuse != Some(Excuse::OwnWork))
+            is_lost && (change.kind == LossKind::Deletion || !is_own_work(change))
         });
+    if counted.iter().all(|(_, change)| is_own_work(change)) {
+        return BTreeSet::new();
+    }
     let work_end = prelude(counted.iter().map(|(_, it)| it.hlc).collect(), WINDOW_MS, limit).pop();
     counted.retain(|(_, change)| Some(change.hlc) > work_end);
     let unrelated = separate_edits(&counted, limit);
@@ -111,6 +115,16 @@ pub(super) fn select(
                 .map(|(path, _)| *path),
         );
     }
+    // Deleted own work shows that a directory is swept, but only the other files in it are worth a question.
+    let is_worth_asking = |(_, changes, untouched): &(_, &Vec<Changed<'_>>, usize)| {
+        let others = changes
+            .iter()
+            .filter(|(path, it)| selected.contains(path) && !is_own_work(it));
+        others.count() > (limit / 10).min(*untouched)
+    };
+    if !swept.iter().any(is_worth_asking) {
+        return BTreeSet::new();
+    }
     // `rm -r photos notes.txt` is one operation: deletions in the same event belong together.
     counted.retain(|(_, change)| change.kind == LossKind::Deletion);
     let events: BTreeSet<Hlc> = counted
@@ -140,6 +154,16 @@ pub(super) fn select(
         .collect();
     let is_inside = |path: &RelPath| dirs.contains(path) || path.ancestors().any(|dir| dirs.contains(&dir));
     selected.extend(changes.keys().filter(|path| is_deleted(path) && is_inside(path)));
+    without_partial_sets(&selected, &destroyed, env)
+}
+
+/// Leaves out the files of a database or repository that must not be restored by themselves. `destroyed` are the work trees of the
+/// repositories that the change destroys.
+fn without_partial_sets(
+    selected: &BTreeSet<&RelPath>,
+    destroyed: &BTreeSet<Option<RelPath>>,
+    env: Env<'_>,
+) -> BTreeSet<RelPath> {
     // Older releases publish SQLite's logs. Restored without its database, a log would be applied to a later state.
     let is_stale_log = |path: &RelPath| {
         Sidecar::by_name(path).is_some_and(|(_, database)| {
