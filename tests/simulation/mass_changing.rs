@@ -307,3 +307,20 @@ fn deletions_that_their_user_confirmed_are_not_asked_about_again() {
         assert_eq!((there(&peers, index, ""), asked(&peers, index)), (0, vec![]));
     }
 }
+
+#[test]
+fn a_device_that_returns_after_a_month_asks_nothing_and_revives_nothing() {
+    let mut peers = group(&files("d", COUNT, 1));
+    (0..2).for_each(|other| peers.disconnect(other, 2));
+    for part in gone("d", 200).chunks(50) {
+        peers.witness(0, part);
+        peers.pass(6 * LONG_MS);
+    }
+    peers.restart(2);
+    restoring::reconnect(&mut peers, 2);
+    peers.witness(2, &gone("d", 201)[200..]);
+    peers.pass(60_000);
+    for index in 0..3 {
+        assert_eq!((there(&peers, index, "d/"), asked(&peers, index)), (99, vec![]));
+    }
+}

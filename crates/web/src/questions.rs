@@ -15,7 +15,8 @@ use super::{Site, conflicts, frame, invites, mass_change, ui};
 
 pub(super) const LIVE: &str = "/questions/now";
 
-const APPLIED: &str = "MASS_CHANGE_APPLIED";
+/// The warnings that accepting a listed change ends.
+const APPLIED: [&str; 2] = ["MASS_CHANGE_APPLIED", "FILES_REVERTED"];
 
 /// Returns how many of the folder's problems are answered here.
 pub(super) fn count(site: &Site) -> usize {
@@ -30,7 +31,7 @@ pub(super) fn count(site: &Site) -> usize {
 pub(super) async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
     let status = site.rpcs.get_status(Request::new(v1::GetStatusRequest {}));
     let status = status.await?.into_inner().status.unwrap_or_default();
-    let has_applied = status.warnings.iter().any(|it| it.code == APPLIED);
+    let has_applied = status.warnings.iter().any(|it| APPLIED.contains(&&*it.code));
     Ok((status.folder.unwrap_or_default(), has_applied))
 }
 

@@ -410,3 +410,49 @@ fn a_change_soon_after_an_undo_is_listed_by_itself() {
     assert_listed(&peers, &[120]);
     assert!(listed(&peers, 1)[0].is_unexpected);
 }
+
+#[test]
+fn deleted_own_work_does_not_excuse_the_other_files_that_go_with_it() {
+    for (old, deleted, count) in [
+        (22, 22, 172),
+        (5, 5, 155),
+        (22, 11, 161),
+        (22, 3, 0),
+        (400, 22, 0),
+    ] {
+        let mut peers = group(&files("old", old, 1));
+        change(&mut peers, &files("new", 150, 2));
+        change(&mut peers, &[gone("new", 150), gone("old", deleted)].concat());
+        assert_eq!(counts(&peers), [count; 3], "{deleted} of {old}");
+        if count > 0 {
+            answer(&mut peers, 1, true);
+            assert_everywhere(&peers, &[files("old", old, 1), files("new", 150, 2)].concat());
+        }
+    }
+}
+
+#[test]
+fn a_burst_of_reverts_is_listed_and_undone_without_the_days_work() {
+    for (count, is_tracked, sizes) in [(36, false, &[39][..]), (10, false, &[]), (36, true, &[])] {
+        let mut peers = group(&[files("d", count, 1), files("e", 3, 2), files("work", 60, 3)].concat());
+        peers.report(1, &files("d", count, 4));
+        change(&mut peers, &files("work", 60, 5));
+        track(&mut peers, &files("d", count, 1), is_tracked);
+        change(&mut peers, &[files("d", count, 1), gone("e", 3)].concat());
+        peers.restart(2);
+        reconnect(&mut peers, 2);
+        assert_listed(&peers, sizes);
+        if !sizes.is_empty() {
+            assert!((0..3).all(|index| listed(&peers, index)[0].reverts == Some(count)));
+            answer(&mut peers, 1, false);
+            peers.restart(2);
+            reconnect(&mut peers, 2);
+            assert_eq!(listed(&peers, 2)[0].reverts, None);
+            undo(&mut peers, 2, 0);
+            assert_everywhere(
+                &peers,
+                &[files("d", count, 4), files("e", 3, 2), files("work", 60, 5)].concat(),
+            );
+        }
+    }
+}

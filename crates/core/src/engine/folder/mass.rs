@@ -145,7 +145,7 @@ impl MassChanges {
         let (env, logs) = (Env::new(self.limit, global, cx.store()), &global.replica.logs);
         let [bursts, listings, legacy] = self.stored.each_ref().map(|it| it.as_deref().unwrap_or_default());
         let legacy = rows(legacy).map(|(log, [from, _count])| (log, [from, OPEN, 0]));
-        for (name, bounds) in decode_rows(bursts).chain(legacy) {
+        for (name, bounds) in decode_rows(tracker::FORMAT, bursts).chain(legacy) {
             if let Some(log) = logs.get(&name) {
                 self.held
                     .trackers
@@ -166,7 +166,11 @@ impl MassChanges {
     fn save(&mut self, cx: &mut Context<'_>) {
         let trackers = self.held.trackers.iter();
         let bursts = trackers.flat_map(|(log, tracker)| tracker.bounds().map(|bounds| (*log, bounds)));
-        let values = [encode_rows(bursts), listing::encode(&self.listings), None];
+        let values = [
+            encode_rows(tracker::FORMAT, bursts),
+            listing::encode(&self.listings),
+            None,
+        ];
         for ((name, value), stored) in STORED.into_iter().zip(values).zip(&mut self.stored) {
             if *stored != value {
                 stored.clone_from(&value);
@@ -253,6 +257,8 @@ impl MassChanges {
             let listings = listings.or_insert_with(|| Listings::replay(Vec::new(), log, (0, 0), env));
             listings.add(event, log, now.wall_ms, env);
             let mut deferred = listings.window.deferred();
+            let has_reverts =
+                (1..=env.limit).contains(&(deferred as usize)) && listings.window.has_many_reverts();
             if self.limit.is_some() {
                 let tracker = self.held.trackers.entry(log).or_default();
                 self.selection_changed |= tracker.add(event, log, env);
@@ -265,7 +271,7 @@ impl MassChanges {
                     self.grew_at = Some(now.boot);
                 }
             }
-            if deferred as usize > env.limit || self.grew_at == Some(now.boot) {
+            if deferred as usize > env.limit || has_reverts || self.grew_at == Some(now.boot) {
                 self.evaluate_at
                     .get_or_insert(now.boot.after(timers::MASS_DELAY_PER_CHANGE * deferred));
             }

@@ -1,4 +1,4 @@
-//! Warnings about mass changes: those that await confirmation, and unexpected ones that were applied.
+//! Warnings about mass changes: those that await confirmation, unexpected ones that were applied, and reverts.
 
 use p2p_sync_core::engine::MassReport;
 use p2p_sync_core::ids::DeviceId;
@@ -14,16 +14,36 @@ pub(crate) fn warnings(snapshot: &StatusSnapshot, reports: &[MassReport]) -> Vec
     let files = urgent.map(|it| (it.device, (it.counts.deletions, it.counts.rewrites), it.listed));
     files
         .map(|(device, counts, listed)| warning(snapshot, device, counts, listed.map(|(id, _)| id)))
+        .chain(reports.iter().find_map(|it| reverted(snapshot, it)))
         .collect()
 }
 
-fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), listed: Option<u64>) -> Warning {
+fn reverted(snapshot: &StatusSnapshot, report: &MassReport) -> Option<Warning> {
+    let files = counted(report.reverts.filter(|_| !report.is_unexpected)?, "file", "files");
+    let (named, typed) = names(snapshot, report.device);
+    let undo = undo_command(&typed, report.listed.map(|(id, _)| id));
+    Some(Warning {
+        code: "FILES_REVERTED",
+        message: format!(
+            "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo} \
+             (preview with --dry-run). To accept it: syncctl confirm-deletes {typed}"
+        ),
+    })
+}
+
+/// Returns the name of a device for reading, and the one for typing.
+fn names(snapshot: &StatusSnapshot, device: DeviceId) -> (String, String) {
     let known = snapshot.engine.peers.iter().find(|peer| peer.device == device);
     let typed = typed_device(known.map_or("", |peer| &peer.name), &device.short().to_hex());
     let named = match known.filter(|peer| !peer.name.is_empty()) {
         Some(peer) => escape(peer.name.as_bytes()),
         None => typed.clone(),
     };
+    (named, typed)
+}
+
+fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), listed: Option<u64>) -> Warning {
+    let (named, typed) = names(snapshot, device);
     let deletions = counted(counts.0, "deletion", "deletions");
     let rewrites = counted(counts.1, "rewrite", "rewrites");
     let changes = match counts {

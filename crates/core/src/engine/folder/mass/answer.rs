@@ -73,7 +73,7 @@ impl MassChanges {
         let mut listed = logs
             .filter_map(|log| self.listings.get(&log.name))
             .flat_map(|it| &it.all);
-        let asked = if !restore && (may_be_for_others || listed.any(|it| it.unexpected > 0)) {
+        let asked = if !restore && (may_be_for_others || listed.any(|it| it.unexpected + it.reverts > 0)) {
             Ok(())
         } else {
             self.check_pending(device, global)

@@ -1,5 +1,6 @@
 //! The contents that a stretch of one log removed from the tree. A burst reads only the ledger, never this device's folder or clock.
 
+pub(super) mod reverts;
 mod selection;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -295,6 +296,7 @@ impl Burst {
             is_displaced && self.add_traced(source, (path, before), &version, excuses)
         });
         let is_selected = self.selected.contains(path);
+        let is_revert = self.counts_all && !is_lossless && excuses.env.store.is_revert(path, &version);
         if let Some(change) = self.changes.get_mut(path) {
             change.has_left &= version.entry.is_none() || version.node() != change.written.as_ref();
             let is_result = |base: &Version| change.led_to(base) && base.node() != Some(&change.before.node);
@@ -306,6 +308,14 @@ impl Burst {
                 && (is_second_write || is_lossless || change.is_void || is_selected || is_traced)
             {
                 change.continue_with(&version, moved_here, is_lossless);
+                // The file was scanned while it was empty or missing.
+                if is_revert
+                    && change.excuse != Some(Excuse::Dispensable)
+                    && version.node() != Some(&change.before.node)
+                {
+                    change.is_revert = true;
+                    self.unevaluated.insert(path.clone());
+                }
                 return self.unevaluated.extend(change.saved_again.map(|_| path.clone()));
             }
         }
@@ -317,12 +327,13 @@ impl Burst {
                     .node()
                     .and_then(Node::content)
                     .is_some_and(|it| self.tainted.contains(&it));
-            let excuse = excuses.find(path, before, &version).filter(|_| !is_counted);
-            let change = Replacement::new(&version, (path, before), excuse);
+            let excuse = excuses.find(path, before, &version);
+            let change = Replacement::new(&version, (path, before), excuse.filter(|_| !is_counted));
             self.insert(
                 path,
                 change.map(|change| Replacement {
                     keep_both: moved_here,
+                    is_revert: is_revert && excuse != Some(Excuse::Dispensable),
                     was_new: old.is_some_and(|old| old.is_new),
                     ..change
                 }),
@@ -417,7 +428,8 @@ impl Burst {
     /// Selects the mass change again; returns whether there was one before or is one now.
     pub(super) fn evaluate(&mut self, env: Env<'_>) -> bool {
         let (limit, had_some) = (env.limit, !self.selected.is_empty());
-        if std::mem::take(&mut self.unevaluated).is_empty() || (self.changes.len() <= limit && !had_some) {
+        let is_small = |burst: &Self| burst.changes.len() <= limit && !had_some && !burst.has_many_reverts();
+        if std::mem::take(&mut self.unevaluated).is_empty() || is_small(self) {
             return false;
         }
         // So many files that each changed in several steps were changed by a program, and its first step lost the content.
@@ -448,6 +460,9 @@ impl Burst {
         }
         let writes = self.written.values().map(|written| written.hlc).collect();
         self.selected = select(self, &copied, &writes, env);
+        if let Some(reverts) = self.select_reverts(limit) {
+            self.selected = reverts;
+        }
         self.last_selected = self.selection().map(|change| (change.hlc, change.seq)).max();
         let results = self.selection().filter(|_| !self.counts_all);
         let results: Vec<_> = results

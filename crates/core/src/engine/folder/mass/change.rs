@@ -48,6 +48,8 @@ pub(in crate::engine) struct Replacement {
     /// The last entry that the change wrote, even if it was moved away since.
     pub(super) written: Option<Node>,
     pub(super) excuse: Option<Excuse>,
+    /// Whether the file returned to an earlier content, and lost one that is not dispensable. Set only for listings.
+    pub(super) is_revert: bool,
     /// Whether `last` may be a user's work: a later save, or a file that was moved here.
     pub(super) keep_both: bool,
     /// The time of the last later save, if nothing else made it `keep_both`.
@@ -92,6 +94,7 @@ impl Replacement {
             is_void: version.entry.as_ref().and_then(content_of).is_none(),
             written: version.node().cloned(),
             excuse,
+            is_revert: false,
             keep_both: false,
             saved_again: None,
             lost_copy: false,

@@ -12,6 +12,8 @@ use super::window::{HOUR_MS, WINDOW_MS, elapsed_ms};
 use crate::ids::ShortId;
 use crate::ledger::{Item, VerifiedEvent};
 
+/// The version of the stored listings. Version 1 lacks the last field.
+const FORMAT: u8 = 2;
 /// The time within which the changes of one device count together.
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// The time for which a mass change is listed, and for which a joining device takes it over.
@@ -35,6 +37,8 @@ pub(in crate::engine) struct Listing {
     /// The number of changes that have no excuse, until a user answers.
     pub(super) unexpected: u64,
     pub(super) restored: u64,
+    /// The number of files that returned to an earlier content, until a user answers.
+    pub(super) reverts: u64,
 }
 
 /// The listings of one log, oldest first, and its last day.
@@ -52,7 +56,7 @@ impl Listing {
     }
 
     /// Returns the fields in their stored order.
-    const fn fields(&mut self) -> [&mut u64; 10] {
+    const fn fields(&mut self) -> [&mut u64; 11] {
         [
             &mut self.start,
             &mut self.end,
@@ -64,6 +68,7 @@ impl Listing {
             &mut self.rewrites,
             &mut self.unexpected,
             &mut self.restored,
+            &mut self.reverts,
         ]
     }
 
@@ -139,7 +144,7 @@ impl Listings {
             self.close(wall_ms, env);
         }
         for listing in self.all.iter_mut().filter(|it| it.to <= size) {
-            listing.unexpected = 0;
+            (listing.unexpected, listing.reverts) = (0, 0);
         }
     }
 
@@ -161,6 +166,7 @@ impl Listings {
                 new.deletions += u64::from(change.kind == LossKind::Deletion);
                 new.rewrites += u64::from(change.kind == LossKind::Rewrite);
                 new.unexpected += u64::from(change.excuse.is_none());
+                new.reverts += u64::from(change.is_revert);
             }
         }
         times.sort_unstable();
@@ -219,25 +225,49 @@ impl Listings {
 
 /// Encodes the listings. The first row of each log has only the start of its window.
 pub(super) fn encode(logs: &BTreeMap<ShortId, Listings>) -> Option<Vec<u8>> {
-    encode_rows(logs.iter().flat_map(|(log, listings)| {
-        let start = listings.window.start().unwrap_or(u64::MAX);
-        let window = Listing {
-            start,
-            ..Listing::default()
-        };
-        let rows = std::iter::once(window).chain(listings.all.iter().copied());
-        rows.map(|mut row| (*log, row.fields().map(|field| *field)))
-    }))
+    encode_rows(
+        FORMAT,
+        logs.iter().flat_map(|(log, listings)| {
+            let start = listings.window.start().unwrap_or(u64::MAX);
+            let window = Listing {
+                start,
+                ..Listing::default()
+            };
+            let rows = std::iter::once(window).chain(listings.all.iter().copied());
+            rows.map(|mut row| (*log, row.fields().map(|field| *field)))
+        }),
+    )
 }
 
 /// Returns the start of each log's window, and its listings.
 pub(super) fn decode(bytes: &[u8]) -> BTreeMap<ShortId, (u64, Vec<Listing>)> {
     let mut logs = BTreeMap::<ShortId, (u64, Vec<Listing>)>::new();
-    for (log, row) in decode_rows::<10>(bytes) {
+    let former = decode_rows::<10>(1, bytes).map(|(log, row)| (log, row.to_vec()));
+    let current = decode_rows::<11>(FORMAT, bytes).map(|(log, row)| (log, row.to_vec()));
+    for (log, row) in former.chain(current) {
         let mut listing = Listing::default();
         std::iter::zip(listing.fields(), row).for_each(|(field, value)| *field = value);
         let (_, all) = logs.entry(log).or_insert((listing.start, Vec::new()));
         all.extend((listing.end > 0).then_some(listing));
     }
     logs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_versions_are_read() {
+        for (version, fields, reverts) in [(1, 10, 0), (2, 11, 11)] {
+            let mut bytes = vec![version];
+            bytes.extend([7; 8]);
+            bytes.extend((1..=fields).flat_map(u64::to_le_bytes));
+            let (start, all) = &decode(&bytes)[&ShortId::new([7; 8])];
+            assert_eq!(
+                (*start, all.len(), all[0].restored, all[0].reverts),
+                (1, 1, 10, reverts)
+            );
+        }
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::MassChanges;
+use super::burst::reverts::MAX_UNLISTED;
 use super::change::{LossKind, content_of};
 use super::losses::Losses;
 use crate::engine::context::Store;
@@ -33,6 +34,8 @@ pub struct MassReport {
     pub directory: Option<RelPath>,
     /// Whether it would have been held if it had been faster or denser, and no user has accepted it.
     pub is_unexpected: bool,
+    /// The number of files that returned to earlier contents, if they are many and no user has accepted or undone that.
+    pub reverts: Option<u64>,
 }
 
 /// The expected result of a restore, and the content and size of each non-empty file that it needs.
@@ -72,6 +75,7 @@ impl MassChanges {
                 held: 0,
                 directory: None,
                 is_unexpected: false,
+                reverts: None,
             };
             let files = self.held.pending.get(&log.name);
             reports.extend(files.map(|files| {
@@ -107,6 +111,8 @@ impl MassChanges {
                             rewrites: listing.rewrites,
                         },
                         is_unexpected: listing.unexpected > limit && listing.restored == 0,
+                        reverts: (listing.reverts > MAX_UNLISTED as u64 && listing.restored == 0)
+                            .then_some(listing.reverts),
                         ..report.clone()
                     });
                 }

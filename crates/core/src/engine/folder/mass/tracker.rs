@@ -10,7 +10,8 @@ use crate::ids::ShortId;
 use crate::ledger::{EventKind, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 
-const FORMAT: u8 = 1;
+/// The version of the stored bounds.
+pub(super) const FORMAT: u8 = 1;
 /// The end of a burst that is still open.
 pub(super) const OPEN: u64 = u64::MAX;
 
@@ -127,9 +128,10 @@ pub(super) fn work_events(
 
 /// Encodes a setting: a version byte, then rows of a log's name and `N` little-endian numbers, 8 bytes each.
 pub(super) fn encode_rows<const N: usize>(
+    format: u8,
     rows: impl Iterator<Item = (ShortId, [u64; N])>,
 ) -> Option<Vec<u8>> {
-    let mut bytes = vec![FORMAT];
+    let mut bytes = vec![format];
     for (log, numbers) in rows {
         bytes.extend(log.as_bytes());
         bytes.extend(numbers.map(u64::to_le_bytes).concat());
@@ -137,8 +139,11 @@ pub(super) fn encode_rows<const N: usize>(
     (bytes.len() > 1).then_some(bytes)
 }
 
-pub(super) fn decode_rows<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = (ShortId, [u64; N])> {
-    rows(bytes.strip_prefix(&[FORMAT]).unwrap_or_default())
+pub(super) fn decode_rows<const N: usize>(
+    format: u8,
+    bytes: &[u8],
+) -> impl Iterator<Item = (ShortId, [u64; N])> {
+    rows(bytes.strip_prefix(&[format]).unwrap_or_default())
 }
 
 /// Decodes rows without a version byte.

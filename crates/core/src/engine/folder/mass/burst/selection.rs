@@ -230,7 +230,7 @@ fn prelude(mut times: Vec<Hlc>, pause_ms: u64, limit: usize) -> Vec<Hlc> {
 }
 
 /// Returns whether one of these times is adjacent to another.
-fn is_near(times: &BTreeSet<Hlc>, hlc: Hlc) -> bool {
+pub(super) fn is_near(times: &BTreeSet<Hlc>, hlc: Hlc) -> bool {
     let before = times.range(..=hlc).next_back().map(|time| elapsed_ms(*time, hlc));
     let after = times.range(hlc..).next().map(|time| elapsed_ms(hlc, *time));
     before.into_iter().chain(after).any(|gap| gap <= ADJACENT_MS)
