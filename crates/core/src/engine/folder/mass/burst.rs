@@ -307,15 +307,16 @@ impl Burst {
                 && base.iter().any(is_result)
                 && (is_second_write || is_lossless || change.is_void || is_selected || is_traced)
             {
-                change.continue_with(&version, moved_here, is_lossless);
-                // The file was scanned while it was empty or missing.
+                // The file may have been scanned while it was empty or missing.
                 if is_revert
+                    && change.is_step(version.hlc)
                     && change.excuse != Some(Excuse::Dispensable)
                     && version.node() != Some(&change.before.node)
                 {
                     change.is_revert = true;
                     self.unevaluated.insert(path.clone());
                 }
+                change.continue_with(&version, moved_here, is_lossless);
                 return self.unevaluated.extend(change.saved_again.map(|_| path.clone()));
             }
         }
