@@ -60,6 +60,15 @@ fn other_work_does_not_wait() {
 }
 
 #[test]
+fn a_directory_that_has_yet_to_be_filled_returns_unasked() {
+    let mut world = played(2, "0 write d/x x; rest");
+    world.answers_holds = false;
+    let script = "0 offline; 1 stop; 1 rm d/x & 1 rebind; 1 start; rest; 1 rm d; 0 online; rest";
+    world.play(script).unwrap();
+    assert_synced(&world, &["d/x=x"]);
+}
+
+#[test]
 fn a_stuck_or_excluded_path_does_not_prolong_it() {
     for obstacle in [
         "0 exclude e; 2 write e/f f; rest; 2 offline; 1 stop; 1 rm e",

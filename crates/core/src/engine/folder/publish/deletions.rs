@@ -10,15 +10,28 @@ use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
 impl Folder {
-    /// Returns whether the deletion of a recorded entry has to wait for an answer.
+    /// Holds the deletion of a recorded entry if the first sync requires that; returns whether it must not be published.
     pub(super) fn hold_deletion(
         &mut self,
-        entry: (&RelPath, &Installed),
+        (path, have): (&RelPath, &Installed),
         draft: &Draft,
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> bool {
-        self.mass.asks() && self.unpublished.hold_during_first_sync(entry, draft, global, cx)
+        if !self.mass.asks()
+            || !self
+                .unpublished
+                .needs_answer((path, have), draft, global, cx.store())
+        {
+            return false;
+        }
+        if have.entry.node.is_dir() && self.work.needs_below(path) {
+            // The downloads create it again whatever the answer is.
+            self.record_installed(path, None, cx);
+        } else {
+            self.unpublished.hold(path.clone(), cx);
+        }
+        true
     }
 
     /// Ends the first sync if only stuck paths are left. Without a connected member, every missing file counts as stuck.

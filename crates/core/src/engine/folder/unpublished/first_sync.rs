@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Unpublished;
 use crate::engine::codec::{self, Format};
-use crate::engine::context::Context;
+use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::fold::Version;
@@ -60,13 +60,13 @@ impl Unpublished {
         }
     }
 
-    /// Holds the deletion of an entry if it needs an answer because of the first sync; returns whether it does.
-    pub(in crate::engine::folder) fn hold_during_first_sync(
+    /// Returns whether the deletion of an entry must not be published because of the first sync. Uses up its confirmation.
+    pub(in crate::engine::folder) fn needs_answer(
         &mut self,
         (path, have): (&RelPath, &Installed),
         draft: &Draft,
         global: &GlobalState,
-        cx: &mut Context<'_>,
+        store: Store<'_>,
     ) -> bool {
         let Some(first) = &mut self.first_sync else {
             return false;
@@ -74,17 +74,13 @@ impl Unpublished {
         let is_moved =
             draft.moved.contains_key(path) || draft.dir_moves.iter().any(|it| path.is_within(&it.from));
         let is_made_here = |it: &Version| global.replica.is_own(it.dot.device) && it.dot.seq >= first.since;
-        let versions = cx.store().versions_of(have.copy_of.as_ref().unwrap_or(path));
-        let is_held = !is_moved
+        let versions = store.versions_of(have.copy_of.as_ref().unwrap_or(path));
+        !is_moved
             && !versions.values().all(is_made_here)
             && !have.is_set_aside()
             && global.replica.mode.receives()
-            && global.want(path, cx.store()).is_some()
-            && !first.confirmed.remove(path);
-        if is_held {
-            self.guard.hold(path.clone(), cx);
-        }
-        is_held
+            && global.want(path, store).is_some()
+            && !first.confirmed.remove(path)
     }
 }
 

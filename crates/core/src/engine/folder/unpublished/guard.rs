@@ -158,12 +158,6 @@ impl DeletionGuard {
             || is_any_below(self.confirmed.range(after), dir)
     }
 
-    /// Holds one more deletion until the user answers.
-    pub(super) fn hold(&mut self, path: RelPath, cx: &mut Context<'_>) {
-        self.held.insert(path);
-        self.set_unanswered(true, cx);
-    }
-
     fn set_gap(&mut self, gap: Option<Gap>, cx: &mut Context<'_>) {
         if std::mem::replace(&mut self.gap, gap) != gap {
             cx.pending.set_setting(GAP, gap.map(Gap::encode));
@@ -445,6 +439,12 @@ impl Unpublished {
         self.guard.unsettled.remove(path);
         self.guard.confirmed.remove(path);
         self.changes[WaitsFor::DeletionsBelow].remove(path);
+    }
+
+    /// Holds one more deletion until the user answers.
+    pub(in crate::engine::folder) fn hold(&mut self, path: RelPath, cx: &mut Context<'_>) {
+        self.guard.held.insert(path);
+        self.guard.set_unanswered(true, cx);
     }
 
     /// Records that the folder has not been synced for some time.
