@@ -63,7 +63,7 @@ pub use replica::rollback::{OwnLogName, OwnLogSize};
 pub use replica::upgrade::capabilities::UpgradeStatus;
 pub use replica::verdict::Verdict;
 pub use replica::versions::version_of;
-pub use replica::{COMPARE, COMPARE_MOVED, COMPARE_NOW};
+pub use replica::{COMPARE, COMPARE_NOW};
 
 use self::context::pending::Pending;
 use self::context::{Context, Outbox, Random, Store};

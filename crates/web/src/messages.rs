@@ -180,7 +180,10 @@ const PHRASES: &[(&str, &str)] = &[
         "no connected device has its content",
         "no device can send this version right now",
     ),
-    (". To bring a file or directory back: syncctl restore PATH", ""),
+    (
+        ". To bring one back: syncctl restore PATH. The web UI lists them all, under Files > Deleted",
+        "",
+    ),
     ("restart the daemon", "restart p2p-sync"),
     ("while the daemon was", "while p2p-sync was"),
     ("; to choose them, set [network] listen", ""),

@@ -12,8 +12,9 @@
 //! A folder restored from a backup or snapshot has the right id. The state records the journal's newest stamp
 //! ([`FolderStamp`]); a folder without that stamp is rebound automatically.
 //!
-//! So is a folder that was moved to another disk while the daemon ran, since its journal missed the last stamp. A folder that is
-//! rebound at another path counts as moved, and keeps the files whose deletion this device published.
+//! So is a folder that was moved to another disk while the daemon ran, since its journal missed the last stamp. It keeps the
+//! files whose deletion this device published: all of them at another path, and otherwise those whose deletion its journal
+//! records, which a snapshot would not contain.
 //!
 //! If `.p2p-sync` was deleted (`git clean -x`), the id is lost. The folder is rebound automatically if its
 //! inode and creation time show that it is still the same directory.
@@ -27,9 +28,7 @@
 
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{
-    COMPARE, COMPARE_MOVED, COMPARE_NOW, EngineConfig, GAP, OwnLogSize, SyncEngine, Write,
-};
+use p2p_sync_core::engine::{COMPARE, COMPARE_NOW, EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
 use p2p_sync_folder::root_dir::{RootDir, fingerprint_of};
 use p2p_sync_folder::stignore;
@@ -141,7 +140,7 @@ pub(super) enum Bound {
 pub(super) fn bind(
     options: &Options,
     root_id: &str,
-    stamp: &FolderStamp,
+    (journal, stamp): (&JournalService, &FolderStamp),
     store: &mut Store,
 ) -> Result<Bound, DaemonError> {
     let known = known(options)?;
@@ -162,7 +161,12 @@ pub(super) fn bind(
         warn!("The directory .p2p-sync was deleted, along with all old versions; comparing all files");
     }
     if options.rebind || is_old || is_bare {
-        forget_folder(options, (is_old, is_moved), store)?;
+        let moved_after = match journal.last_own_log()? {
+            _ if is_moved => u64::MAX,
+            Some((_, size)) if is_old => size.events,
+            _ => 0,
+        };
+        forget_folder(options, is_old, moved_after, store)?;
     }
     if is_unsynced
         || stamp.age()? == Some(Age::Newer)
@@ -196,10 +200,12 @@ pub(super) fn bind(
     })
 }
 
-/// Drops the records of the folder's entries, so that the engine compares every file.
+/// Drops the records of the folder's entries, so that the engine compares every file. Those that this device deleted in its first
+/// `moved_after` events are published again.
 fn forget_folder(
     options: &Options,
-    (is_old, is_moved): (bool, bool),
+    is_old: bool,
+    moved_after: u64,
     store: &mut Store,
 ) -> Result<(), DaemonError> {
     let unwritable = |source| DaemonError::MakeDir {
@@ -212,14 +218,15 @@ fn forget_folder(
     }
     store.forget_folder(Compare::Now)?;
     // An unfinished join or rebuild stays one.
-    if is_moved
+    if moved_after > 0
         && store
             .load()?
             .settings
             .get(COMPARE)
             .is_some_and(|how| how == COMPARE_NOW)
     {
-        store.write(&[Write::Setting(COMPARE, Some(COMPARE_MOVED.to_vec()))])?;
+        let how = [COMPARE_NOW, &moved_after.to_le_bytes()].concat();
+        store.write(&[Write::Setting(COMPARE, Some(how))])?;
     }
     Ok(())
 }

@@ -53,8 +53,8 @@ pub enum DaemonError {
     },
     /// The folder is not the one that the store belongs to.
     #[error("{} is missing, or is not the folder that the state in {} belongs to. Check that its disk is \
-        mounted. If it was moved, replaced or restored from a backup, start once with --rebind, which compares \
-        every file and deletes nothing. To sync it as a separate folder, use another --state-dir", folder.display(), state_dir.display())]
+        mounted. If it was moved, replaced, restored or deleted, start once with --rebind, which compares \
+        every file and downloads the missing ones. To sync it as a separate folder, use another --state-dir", folder.display(), state_dir.display())]
     OtherFolder {
         /// The folder.
         folder: PathBuf,

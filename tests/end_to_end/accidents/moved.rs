@@ -43,6 +43,21 @@ fn files_that_are_moved_to_another_disk_by_hand_stay() -> Result<()> {
 }
 
 #[test]
+fn files_stay_if_the_new_disk_takes_the_old_path() -> Result<()> {
+    let mut group = Group::of(2)?;
+    fill(&group[0], "photos", 5, "photo")?;
+    let before = group.settle()?;
+    shell(&group[1].folder(), "mkdir ../disk; cp -a * ../disk; rm -r *")?;
+    wait_for_status(&group[0], &["\"files_total\":0"])?;
+    group[1].ctl_ok(["wait", "--for", "others"])?;
+    shell(&group[1].folder(), "cp -a .p2p-sync ../disk; rm -r .p2p-sync")?;
+    group[1].stop_with_any_code()?;
+    fs::rename(dir(&group[1], "disk"), group[1].folder())?;
+    group[1].start()?;
+    group.settle_as(&before)
+}
+
+#[test]
 fn joining_again_with_an_old_copy_revives_nothing_and_says_what_it_removed() -> Result<()> {
     let mut group = Group::of(2)?;
     fill(&group[0], "docs", 5, "text")?;

@@ -4,9 +4,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
-use p2p_sync_core::engine::{
-    Batch, BatchNo, COMPARE, COMPARE_MOVED, COMPARE_NOW, Recovered, StateView, StoredEvent, Write,
-};
+use p2p_sync_core::engine::{Batch, BatchNo, COMPARE, COMPARE_NOW, Recovered, StateView, StoredEvent, Write};
 use p2p_sync_core::fold::{PathState, Version, WriteOrder};
 use p2p_sync_core::ids::{ContentHash, Dot, EventId, ShortId};
 use p2p_sync_core::ledger::{Header, LogState};
@@ -139,9 +137,10 @@ impl MemoryStore {
 
     /// Records that the folder is to be compared because its user has moved it.
     pub fn note_moved(&mut self) {
-        self.durable
-            .settings
-            .insert(COMPARE.to_owned(), COMPARE_MOVED.to_vec());
+        self.durable.settings.insert(
+            COMPARE.to_owned(),
+            [COMPARE_NOW, &u64::MAX.to_le_bytes()].concat(),
+        );
     }
 
     /// Takes these tables instead of its own.

@@ -41,10 +41,10 @@ pub(super) const GROUP: &str = "group";
 /// another folder ([`COMPARE_NOW`]).
 pub const COMPARE: &str = "joining";
 /// The value of [`COMPARE`] when the ledger need not be completed first; otherwise it is empty.
+///
+/// A little-endian `u64` may follow. Files that this device deleted in earlier events than that were moved along with the folder,
+/// and are published again.
 pub const COMPARE_NOW: &[u8] = &[1];
-/// Like [`COMPARE_NOW`], for a folder that its user has moved: files that this device deleted are published again.
-#[doc(hidden)] // Internal.
-pub const COMPARE_MOVED: &[u8] = &[1, 1];
 /// Setting: devices that proved their membership before their Grant arrived in the ledger, 32 bytes each.
 pub(super) const PRESENTED: &str = "presented";
 

@@ -81,8 +81,8 @@ fn removed_copies(removed: &RemovedCopies) -> Warning {
     Warning {
         code: "FILES_REMOVED",
         message: format!(
-            "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring a file or \
-             directory back: syncctl restore PATH"
+            "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring one back: \
+             syncctl restore PATH. The web UI lists them all, under Files > Deleted"
         ),
     }
 }

@@ -11,7 +11,7 @@ use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
 use crate::fold::names::origin_by_name;
-use crate::ids::ShortId;
+use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
@@ -37,13 +37,12 @@ pub(super) fn has_inode_elsewhere(path: &RelPath, after: &Observed, store: Store
     row.is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
 }
 
-/// Returns the logs that have deleted the entry at a path, rather than moved it.
-fn deleters(path: &RelPath, store: Store<'_>) -> impl Iterator<Item = ShortId> {
-    let deletions = store.path_state(path).unwrap_or_default().heads_with(None);
-    let plain = deletions
+/// Returns the versions that have deleted the entry at a path, rather than moved it.
+fn deletions(path: &RelPath, store: Store<'_>) -> impl Iterator<Item = Dot> {
+    let heads = store.path_state(path).unwrap_or_default().heads_with(None);
+    heads
         .into_iter()
-        .filter(move |dot| store.moved_to(*dot).is_none());
-    plain.map(|dot| dot.device)
+        .filter(move |dot| store.moved_to(*dot).is_none())
 }
 
 /// Returns some of a joiner's entries in a directory that are queued, or recorded but not durable yet.
@@ -79,8 +78,9 @@ impl Folder {
                 .is_some_and(|dot| global.replica.is_own(dot.device))
         };
         // Moving the files out of a running folder looked like their deletion.
-        let is_moved = joining && self.join.is_moved;
-        let is_brought = || is_moved && deleters(&path, cx.store()).any(|log| global.replica.is_own(log));
+        let moved_after = if joining { self.join.moved_after } else { 0 };
+        let is_by_move = |dot: Dot| global.replica.is_own(dot.device) && dot.seq < moved_after;
+        let is_brought = || deletions(&path, cx.store()).any(is_by_move);
         let is_new = want.is_none()
             && (!cx.store().has_history(&path) || cx.store().was_never_sent(&path) || is_brought());
         let (dots, copy_of) = match same {
@@ -88,9 +88,10 @@ impl Folder {
             None if is_new || is_withdrawn() => (Vec::new(), None),
             None => (cx.store().versions_with(&path, &after.entry.node), None),
         };
-        // A conflict that was resolved or moved while this device was no member.
+        // A conflict that was resolved or moved while this device was no member. Moving the copy away resolves it too.
         let is_old_conflict_copy = || {
-            let origin = origin_by_name(&path).filter(|_| joining && !is_moved && want.is_none());
+            let origin =
+                origin_by_name(&path).filter(|_| joining && moved_after != u64::MAX && want.is_none());
             after.entry.node.size() > 0
                 && origin
                     .is_some_and(|origin| !cx.store().versions_with(&origin, &after.entry.node).is_empty())
@@ -101,7 +102,7 @@ impl Folder {
                 self.join.counts.old += u64::from(same.is_none());
                 if want.is_none()
                     && global.replica.mode.receives()
-                    && deleters(&path, cx.store()).next().is_some()
+                    && deletions(&path, cx.store()).next().is_some()
                 {
                     self.join.note_removed(&path, cx);
                 }
