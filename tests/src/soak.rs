@@ -95,6 +95,8 @@ pub fn run(options: &Options, say: &mut dyn FnMut(&str)) -> Result<()> {
 
 fn run_seed(options: &Options, seed: u64, say: &mut dyn FnMut(&str)) -> Result<()> {
     let mut group = Group::with_options(options.devices as usize, &device_options(options)?)?;
+    // During its first sync a device holds deletions, which these users would never confirm.
+    group.settle()?;
     let known = Known::new();
     let mut faults = Faults::default();
     let result = rounds(options, seed, &mut group, &known, &mut faults, say);
