@@ -108,6 +108,7 @@ mod tests {
         assert_eq!(second.get().names().unwrap(), [b"a"]);
         fs::rename(&tmp, top.path().join("trash")).unwrap();
         make_dir(&second.get(), b"b").unwrap();
+        assert_eq!(first.get().names().unwrap(), [b"b"]);
         assert!(tmp.join("b").exists());
         fs::remove_dir_all(&own).unwrap();
         assert!(make_dir(&first.get(), b"c").is_err() && !own.exists());
