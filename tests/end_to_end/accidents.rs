@@ -102,9 +102,9 @@ fn new_files_do_not_excuse_the_slow_deletion_of_a_whole_folder() -> Result<()> {
     let group = Group::of(2)?;
     let (anna, ben) = (&group[0], &group[1]);
     fill(anna, "old", 22, "work")?;
-    group.settle()?;
-    fill(ben, "new", 300, "import")?;
     let before = group.settle()?;
+    fill(ben, "new", 300, "import")?;
+    group.settle()?;
     // Each part reaches anna before the next one is deleted.
     for (dir, numbers) in [("new", 0..150), ("old", 0..5), ("new", 150..300)] {
         let paths: Vec<_> = numbers.map(|number| format!("{dir}/{number}")).collect();
@@ -115,8 +115,9 @@ fn new_files_do_not_excuse_the_slow_deletion_of_a_whole_folder() -> Result<()> {
             Ok(paths.iter().all(|path| !anna.path(path).exists()))
         })?;
     }
+    fs::remove_dir(ben.path("new"))?;
     fs::remove_dir_all(ben.path("old"))?;
-    wait_for_status(anna, &["MASS_CHANGES", "322 deletions"])?;
+    wait_for_status(anna, &["MASS_CHANGES", "\"22 deletions"])?;
     ensure!(count(&anna.path("old")) >= 12);
     anna.ctl_ok(["confirm-deletes", "ben", "--restore"])?;
     group.settle_as(&before)
@@ -143,11 +144,11 @@ fn a_file_that_a_lost_directory_replaced_returns() -> Result<()> {
 fn a_backup_that_is_copied_over_the_folder_is_listed_and_undone() -> Result<()> {
     let mut group = Group::of(2)?;
     fill(&group[0], "docs", 36, "old")?;
-    fill(&group[0], "other", 80, "old")?;
+    fill(&group[0], "other", 40, "old")?;
     group.settle()?;
     shell(&group[0].folder(), "mkdir ../backup; cp -a docs ../backup")?;
     fill(&group[1], "docs", 36, "newer")?;
-    fill(&group[0], "other", 80, "unrelated work")?;
+    fill(&group[0], "other", 40, "unrelated work")?;
     let newer = group.settle()?;
     shell(&group[0].folder(), "cp -a ../backup/. .")?;
     settle_as_left(&group, 0)?;

@@ -413,20 +413,14 @@ fn a_change_soon_after_an_undo_is_listed_by_itself() {
 
 #[test]
 fn deleted_own_work_does_not_excuse_the_other_files_that_go_with_it() {
-    for (old, deleted, count) in [
-        (22, 22, 172),
-        (5, 5, 155),
-        (22, 11, 161),
-        (22, 3, 0),
-        (400, 22, 0),
-    ] {
+    for (old, deleted, count) in [(22, 22, 22), (5, 5, 5), (22, 11, 161), (22, 3, 0), (400, 22, 0)] {
         let mut peers = group(&files("old", old, 1));
         change(&mut peers, &files("new", 150, 2));
         change(&mut peers, &[gone("new", 150), gone("old", deleted)].concat());
         assert_eq!(counts(&peers), [count; 3], "{deleted} of {old}");
         if count > 0 {
             answer(&mut peers, 1, true);
-            assert_everywhere(&peers, &[files("old", old, 1), files("new", 150, 2)].concat());
+            assert_everywhere(&peers, &files("old", old, 1));
         }
     }
 }
@@ -434,9 +428,9 @@ fn deleted_own_work_does_not_excuse_the_other_files_that_go_with_it() {
 #[test]
 fn a_burst_of_reverts_is_listed_and_undone_without_the_days_work() {
     for (count, is_tracked, sizes) in [(36, false, &[39][..]), (10, false, &[]), (36, true, &[])] {
-        let mut peers = group(&[files("d", count, 1), files("e", 3, 2), files("work", 60, 3)].concat());
+        let mut peers = group(&[files("d", count, 1), files("e", 3, 2), files("work", 80, 3)].concat());
         peers.report(1, &files("d", count, 4));
-        change(&mut peers, &files("work", 60, 5));
+        change(&mut peers, &files("work", 80, 5));
         track(&mut peers, &files("d", count, 1), is_tracked);
         change(&mut peers, &[files("d", count, 1), gone("e", 3)].concat());
         peers.restart(2);
@@ -451,7 +445,7 @@ fn a_burst_of_reverts_is_listed_and_undone_without_the_days_work() {
             undo(&mut peers, 2, 0);
             assert_everywhere(
                 &peers,
-                &[files("d", count, 4), files("e", 3, 2), files("work", 60, 5)].concat(),
+                &[files("d", count, 4), files("e", 3, 2), files("work", 80, 5)].concat(),
             );
         }
     }

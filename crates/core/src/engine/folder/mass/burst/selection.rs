@@ -42,20 +42,23 @@ pub(super) fn select(
         burst.counts_all || change.excuse != Some(Excuse::Dispensable) || is_void()
     };
     let is_own_work = |change: &Replacement| !burst.counts_all && change.excuse == Some(Excuse::OwnWork);
-    let (mut counted, incidental): (Vec<_>, Vec<_>) =
-        changes.iter().filter(is_at_risk).partition(|(path, change)| {
-            let is_lost = !change.before.node.is_dir() && !copied.contains(*path);
-            is_lost && (change.kind == LossKind::Deletion || !is_own_work(change))
-        });
-    if counted.iter().all(|(_, change)| is_own_work(change)) {
-        return BTreeSet::new();
-    }
+    let is_lost = |(path, change): &Changed<'_>| !change.before.node.is_dir() && !copied.contains(*path);
+    let (mut counted, incidental): (Vec<_>, Vec<_>) = changes
+        .iter()
+        .filter(is_at_risk)
+        .partition(|it| is_lost(it) && !is_own_work(it.1));
     let work_end = prelude(counted.iter().map(|(_, it)| it.hlc).collect(), WINDOW_MS, limit).pop();
     counted.retain(|(_, change)| Some(change.hlc) > work_end);
     let unrelated = separate_edits(&counted, limit);
     counted.retain(|(path, _)| !unrelated.contains(path));
+    // Deleted own work is not worth a question, but shows that the files beside it are being swept away.
+    let own = incidental
+        .iter()
+        .filter(|it| is_lost(it) && it.1.kind == LossKind::Deletion);
+    let own_times: BTreeSet<Hlc> = own.clone().map(|(_, change)| change.hlc).collect();
+    let all: Vec<_> = counted.iter().chain(own).copied().collect();
     let mut by_dir = BTreeMap::<Option<RelPath>, Vec<Changed<'_>>>::new();
-    for changed in counted.iter().filter(|_| counted.len() > limit) {
+    for changed in all.iter().filter(|_| !counted.is_empty() && all.len() > limit) {
         directories_of(changed.0).for_each(|dir| by_dir.entry(dir).or_default().push(*changed));
     }
     let touched = changes
@@ -81,8 +84,8 @@ pub(super) fn select(
     let mut selected = BTreeSet::<&RelPath>::new();
     for kind in [LossKind::Deletion, LossKind::Rewrite] {
         // A few edits beside a mass deletion are unrelated, and so are a few deletions beside a mass rewrite.
-        let count = counted.iter().filter(|(_, change)| change.kind == kind).count();
-        if count <= limit && count * 4 < counted.len() {
+        let count = all.iter().filter(|(_, change)| change.kind == kind).count();
+        if count <= limit && count * 4 < all.len() {
             continue;
         }
         // Each group of changes belongs to the deepest directory that explains it, so it does not implicate its neighbours.
@@ -91,9 +94,11 @@ pub(super) fn select(
             for (dir, changes, untouched) in &swept {
                 let mut rest: Vec<_> = changes
                     .iter()
-                    .filter(|(path, it)| it.kind == kind && !selected.contains(path))
+                    .filter(|(path, it)| it.kind == kind && !is_own_work(it) && !selected.contains(path))
                     .collect();
-                rest.retain(|(_, change)| !is_adjacent || is_near(&times, change.hlc));
+                rest.retain(|(_, change)| {
+                    !is_adjacent || is_near(&times, change.hlc) || is_near(&own_times, change.hlc)
+                });
                 if rest.len() > if is_adjacent { *untouched } else { limit / 10 } {
                     selected.extend(rest.iter().map(|(path, _)| *path));
                     times.extend(rest.iter().filter(|_| !is_adjacent).map(|(_, it)| it.hlc));
@@ -114,16 +119,6 @@ pub(super) fn select(
                 .filter(is_along)
                 .map(|(path, _)| *path),
         );
-    }
-    // Deleted own work shows that a directory is swept, but only the other files in it are worth a question.
-    let is_worth_asking = |(_, changes, untouched): &(_, &Vec<Changed<'_>>, usize)| {
-        let others = changes
-            .iter()
-            .filter(|(path, it)| selected.contains(path) && !is_own_work(it));
-        others.count() > (limit / 10).min(*untouched)
-    };
-    if !swept.iter().any(is_worth_asking) {
-        return BTreeSet::new();
     }
     // `rm -r photos notes.txt` is one operation: deletions in the same event belong together.
     counted.retain(|(_, change)| change.kind == LossKind::Deletion);
