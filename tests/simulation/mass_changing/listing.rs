@@ -427,7 +427,7 @@ fn deleted_own_work_does_not_excuse_the_other_files_that_go_with_it() {
 
 #[test]
 fn a_burst_of_reverts_is_listed_and_undone_without_the_days_work() {
-    for (count, is_tracked, sizes) in [(36, false, &[39][..]), (10, false, &[]), (36, true, &[])] {
+    for (count, is_tracked, sizes) in [(36, false, &[39][..]), (10, false, &[]), (15, true, &[])] {
         let mut peers = group(&[files("d", count, 1), files("e", 3, 2), files("work", 80, 3)].concat());
         peers.report(1, &files("d", count, 4));
         change(&mut peers, &files("work", 80, 5));
