@@ -34,7 +34,7 @@ impl Folder {
         true
     }
 
-    /// Ends the first sync if only stuck paths are left. Without a connected member, every missing file counts as stuck.
+    /// Ends the first sync if only stuck paths are left. That says nothing while no member is connected: then all are stuck.
     pub(in crate::engine) fn review_first_sync(&mut self, is_connected: bool, cx: &mut Context<'_>) {
         let stuck = if is_connected { self.work.stuck_count() } else { 0 };
         if self.state.phase == Phase::Running && self.work.outstanding() as u64 <= stuck {
