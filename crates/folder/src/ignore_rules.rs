@@ -17,6 +17,7 @@ pub mod fuzzing;
 mod git_dirs;
 mod git_syntax;
 mod group_versions;
+mod mistakes;
 mod reading;
 mod renames;
 mod whole_dir;
@@ -272,7 +273,7 @@ impl Rules {
         rules.build()
     }
 
-    /// Returns the reasons why patterns were omitted, one sentence each.
+    /// Returns the reasons why patterns were omitted or cannot match as meant, one sentence each.
     #[must_use]
     pub fn problems(&self) -> &[String] {
         &self.problems

@@ -78,7 +78,8 @@ impl RuleSource {
         rules.sources.group_file = Some(ContentHash::of(text));
         rules.sources.group_versions = stored.into_keys().collect();
         let unescaped = rules.unescaped_paths(&self.folder);
-        rules.problems.splice(..0, unescaped);
+        let mistakes = rules.mistakes(&self.folder);
+        rules.problems.splice(..0, unescaped.into_iter().chain(mistakes));
         if let Err(why) = installed {
             rules.sources.is_partial = true;
             (rules.problems).push(format!(

@@ -195,7 +195,7 @@ impl EventLoop {
 
     fn rule_warnings(&self) -> impl Iterator<Item = Warning> {
         let bad = self.rule_problems.iter().take(20);
-        let bad = bad.map(|why| format!("Skipped an ignore pattern: {why}"));
+        let bad = bad.map(|why| format!("Bad ignore pattern: {why}"));
         let failed = self.rules_failed.iter();
         let failed =
             failed.map(|why| format!("Cannot reload the ignore patterns; keeping the previous ones: {why}"));
