@@ -30,7 +30,7 @@ pub(crate) fn again(typed: &OsString) -> String {
     shell(&unescape(typed.as_bytes()))
 }
 
-fn resolve(folder: &Path, here: &Path, typed: &[u8]) -> Result<Vec<u8>, Failure> {
+pub(crate) fn resolve(folder: &Path, here: &Path, typed: &[u8]) -> Result<Vec<u8>, Failure> {
     // A name may hold what looks like an escaped byte, as systemd's do; what is there under that very name is meant.
     let literal = Path::new(OsStr::from_bytes(typed));
     let escaped = unescape(typed);
@@ -71,7 +71,7 @@ fn is_there(path: &Path) -> bool {
 }
 
 /// Returns the part of an absolute path below the folder, if it leads there.
-fn below(folder: &Path, absolute: &Path) -> Option<Vec<u8>> {
+pub(crate) fn below(folder: &Path, absolute: &Path) -> Option<Vec<u8>> {
     let path = plain(absolute)?;
     if let Ok(rest) = path.strip_prefix(folder) {
         return Some(bytes(rest));

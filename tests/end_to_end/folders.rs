@@ -148,11 +148,17 @@ fn a_command_that_changes_something_needs_a_folder() -> Result<()> {
     );
 
     ensure!(anna.ctl(["conflict"])?.stderr.contains(text(&anna.folder())));
+    let secret = work.join("secret");
     refused(
         &anna,
-        ["--folder", "work", "ignore", "add", text(&work.join("secret"))],
-        "ignore add /secret",
+        ["--folder", "folder", "ignore", "add", text(&secret)],
+        "another synced folder",
     )?;
+    anna.ctl_ok(["ignore", "add", text(&secret)])?;
+    ensure!(
+        anna.ctl_ok(["--folder", "work", "ignore", "list"])?
+            .contains("\n/secret")
+    );
 
     fs::write(work.join("plan"), "draft")?;
     anna.ctl_ok(["--sync-dir", text(&work), "wait", "--for", "in-sync"])?;

@@ -1,5 +1,6 @@
 //! Paths that only one device ignores, and hidden conflict copies.
 
+mod as_typed;
 mod ordinary_work;
 mod withholding;
 

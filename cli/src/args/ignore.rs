@@ -25,9 +25,11 @@ pub(crate) enum IgnoreCommand {
     #[command(
         after_help = "Ignored files are not uploaded, downloaded or deleted. The group's patterns are
 stored in .p2psyncignore in the folder root, and this device's patterns in
-.p2p-sync/ignore.
+.p2p-sync/ignore. A path (./, ../, ~/ or a full one) becomes the pattern that
+matches it.
 
 Examples:
+  syncctl ignore add ./Private/
   syncctl ignore add '*.tmp' /private/
   syncctl ignore add --group node_modules/"
     )]

@@ -1,20 +1,19 @@
 //! `syncctl ignore`.
 
+mod change;
 mod forget;
+mod resolve;
 mod withdraw;
 mod withheld;
-
-use std::path::Path;
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::ignore_service_client::IgnoreServiceClient;
 use serde::Serialize;
 
-use crate::args::{IgnoreCommand, Patterns};
+use crate::args::IgnoreCommand;
 use crate::client::{Channel, MAX_RESPONSE};
-use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, escape, prose, shell, table};
-use crate::{CALL_TIMEOUT, Session, place, queries, recorded};
+use crate::output::{JsonPath, Stop, escape, table};
+use crate::{CALL_TIMEOUT, Session, place};
 
 #[derive(Debug, Serialize)]
 struct ListJson {
@@ -43,22 +42,10 @@ struct VerdictJson {
     pattern: Option<PatternJson>,
 }
 
-#[derive(Debug, Serialize)]
-struct ChangeJson {
-    schema: &'static str,
-    changed: bool,
-}
-
 pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand>) -> Result<(), Stop> {
     match command.unwrap_or(IgnoreCommand::List) {
         IgnoreCommand::List => {
-            let request = v1::ListIgnorePatternsRequest {};
-            let call = async |channel: Channel| {
-                IgnoreServiceClient::new(channel)
-                    .list_ignore_patterns(request)
-                    .await
-            };
-            let patterns = session.call_on(CALL_TIMEOUT, call).await?.patterns;
+            let patterns = patterns(session).await?;
             let json = ListJson {
                 schema: "p2psync.ignore/1",
                 patterns: patterns.iter().map(PatternJson::from).collect(),
@@ -89,100 +76,18 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
         IgnoreCommand::Withdraw { paths, missing, yes } => withdraw::run(session, &paths, missing, yes).await,
         IgnoreCommand::Withheld => withheld::list(session).await,
         IgnoreCommand::Release { paths, .. } => withheld::release(session, &paths).await,
-        IgnoreCommand::Add(Patterns { patterns, group }) => {
-            let mut synced = Vec::new();
-            if patterns.iter().any(|pattern| pattern.starts_with('/')) {
-                synced = crate::folders::fetch(session, true)
-                    .await
-                    .unwrap_or_default()
-                    .folders;
-            }
-            patterns
-                .iter()
-                .try_for_each(|pattern| refuse_full_path(pattern, &synced))?;
-            let request = v1::ChangeIgnorePatternsRequest {
-                of_group: group,
-                add: patterns,
-                remove: Vec::new(),
-            };
-            change(
-                session,
-                request,
-                "Added to the ignore list; rescanning the folder",
-            )
-            .await
-        }
-        IgnoreCommand::Remove(Patterns { patterns, group }) => {
-            let request = v1::ChangeIgnorePatternsRequest {
-                of_group: group,
-                add: Vec::new(),
-                remove: patterns,
-            };
-            change(
-                session,
-                request,
-                "Removed from the ignore list; rescanning the folder",
-            )
-            .await
-        }
+        IgnoreCommand::Add(patterns) => change::add(session, patterns).await,
+        IgnoreCommand::Remove(patterns) => change::remove(session, patterns).await,
     }
 }
 
-/// A leading slash anchors a pattern at the folder's root, so the full path of a synced file would match nothing.
-fn refuse_full_path(pattern: &str, synced: &[v1::Folder]) -> Result<(), Failure> {
-    let path = Path::new(pattern);
-    // A read-only folder has no marker.
-    let is_listed = |dir: &Path| {
-        synced
-            .iter()
-            .any(|folder| folder.path == dir.as_os_str().as_encoded_bytes())
-    };
-    let is_folder = |dir: &&Path| {
-        dir.is_absolute() && dir.parent().is_some() && (dir.join(".p2p-sync").is_dir() || is_listed(dir))
-    };
-    let Some(folder) = path.ancestors().skip(1).find(is_folder) else {
-        return Ok(());
-    };
-    let below = Path::new("/").join(path.strip_prefix(folder).unwrap_or(path));
-    let quoted = |path: &Path| shell(path.as_os_str().as_encoded_bytes());
-    let text = format!("{pattern} is a full path, but patterns are relative to the folder");
-    let hint = format!(
-        "use: syncctl --sync-dir {} ignore add {}",
-        quoted(folder),
-        quoted(&below)
-    );
-    Err(Failure::new(Exit::Usage, "BAD_PATH", text).hint(hint))
-}
-
-async fn change(
-    session: &mut Session<'_>,
-    request: v1::ChangeIgnorePatternsRequest,
-    done: &str,
-) -> Result<(), Stop> {
-    let (of_group, removes) = (request.of_group, !request.remove.is_empty());
+async fn patterns(session: &mut Session<'_>) -> Result<Vec<v1::IgnorePattern>, Stop> {
     let call = async |channel: Channel| {
         IgnoreServiceClient::new(channel)
-            .change_ignore_patterns(request)
+            .list_ignore_patterns(v1::ListIgnorePatternsRequest {})
             .await
     };
-    let changed = session.call_on(CALL_TIMEOUT, call).await?.changed;
-    let warnings = queries::status(session).await.unwrap_or_default().warnings;
-    for warning in warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
-        session.warn(&prose(&warning.message));
-    }
-    if changed && !removes {
-        recorded::warn(session).await;
-        withdraw::warn(session).await;
-    }
-    let schema = "p2psync.ignore_change/1";
-    session.out.answer(&ChangeJson { schema, changed }, || {
-        let whose = if of_group { "the group" } else { "this device" };
-        match (changed, removes) {
-            (true, _) => done.to_owned(),
-            (false, false) => format!("Nothing to do: already in {whose}'s ignore list"),
-            (false, true) => format!("Nothing to do: {whose} has no such pattern; see: syncctl ignore list"),
-        }
-    })
+    Ok(session.call_on(CALL_TIMEOUT, call).await?.patterns)
 }
 
 impl From<&v1::IgnorePattern> for PatternJson {

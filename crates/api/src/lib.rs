@@ -14,9 +14,13 @@ pub mod files;
 #[doc(hidden)] // Internal.
 pub mod folder;
 #[doc(hidden)] // Internal.
+pub mod matches;
+#[doc(hidden)] // Internal.
 pub mod rule_files;
 #[doc(hidden)] // Internal.
 pub mod status;
+#[doc(hidden)] // Internal.
+pub mod walk;
 
 pub use caller::Reach;
 pub use files::Pick;

@@ -1,10 +1,8 @@
 //! Lists, adds and removes ignore rules.
 
 pub(super) mod editor;
-mod matches;
 mod preview;
 pub(super) mod recorded;
-mod walk;
 pub(super) mod withdrawal;
 pub(super) mod withheld;
 
@@ -16,13 +14,13 @@ use maud::{Markup, html};
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::caller::require_own_user;
+use p2p_sync_daemon_api::matches::{self, Matches};
 use p2p_sync_folder::ignore_rules;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, IgnoreSource};
 use p2p_sync_proto::words::{counted, device_text, escape, escape_line, listed};
 use tonic::{Request, Status};
 
-use self::matches::Matches;
 use super::adding::as_user;
 use super::admin::SETTINGS;
 use super::query::{Query, link};

@@ -1,6 +1,7 @@
 //! RPCs for ignore rules.
 
 mod group_file;
+pub(super) mod matches;
 mod recorded;
 
 use std::ffi::OsStr;

@@ -19,6 +19,7 @@ use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
 use p2p_sync_proto::v1::control_service_server::ControlServiceServer;
 use p2p_sync_proto::v1::doctor_service_server::DoctorServiceServer;
 use p2p_sync_proto::v1::guard_service_server::GuardServiceServer;
+use p2p_sync_proto::v1::ignore_match_service_server::IgnoreMatchServiceServer;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreServiceServer;
 use p2p_sync_proto::v1::invite_service_server::InviteServiceServer;
 use p2p_sync_proto::v1::ledger_service_server::LedgerServiceServer;
@@ -57,6 +58,7 @@ use super::ControlSocket;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
 use super::deadline::DeadlineLayer;
+use super::ignoring::matches::MatchCounter;
 use super::service::Rpcs;
 use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
 use crate::sync::health::Health;
@@ -229,6 +231,7 @@ impl ControlService {
             .add_service(RecoveryServiceServer::new(rpcs.clone()))
             .add_service(RecoveryRenewalServiceServer::new(rpcs.clone()))
             .add_service(RecordedFileServiceServer::new(rpcs.clone()))
+            .add_service(IgnoreMatchServiceServer::new(MatchCounter(rpcs.clone())))
             .add_service(health);
         let runtime = tokio::runtime::Handle::current();
         Served {
@@ -330,6 +333,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
         <RecoveryRenewalServiceServer<Rpcs> as NamedService>::NAME,
         <RecordedFileServiceServer<Rpcs> as NamedService>::NAME,
+        <IgnoreMatchServiceServer<MatchCounter> as NamedService>::NAME,
     ];
     for service in services {
         reporter.set_service_status(service, health).await;

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::rule_files::RuleEdit;
+use p2p_sync_daemon_api::walk::{self, Walk};
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, escape_line, number};
 use tonic::{Request, Status};
 
-use super::walk::{self, Walk};
 use super::{FORM_SEARCH, NOT_WITHDRAWN, advice, matches};
 use crate::Site;
 

@@ -9,20 +9,21 @@ use p2p_sync_proto::words::counted;
 use super::walk::{self, Walk};
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Matches {
+#[non_exhaustive]
+pub struct Matches {
     /// Includes the files in matched directories.
-    files: u64,
-    has_directory: bool,
+    pub files: u64,
+    pub has_directory: bool,
     /// Whether the whole folder was searched.
-    pub(super) is_complete: bool,
+    pub is_complete: bool,
 }
 
 impl Matches {
-    pub(super) const fn is_empty(self) -> bool {
+    pub const fn is_empty(self) -> bool {
         self.files == 0 && !self.has_directory
     }
 
-    pub(super) fn text(self) -> String {
+    pub fn text(self) -> String {
         match (self.files, self.is_complete) {
             (0, _) if self.has_directory => "a directory".to_owned(),
             (0, true) => "nothing".to_owned(),
@@ -34,7 +35,7 @@ impl Matches {
 }
 
 /// Searches breadth first for at most `limit`. Returns one result for each pattern; a leading `!` is disregarded.
-pub(super) async fn count(folder: PathBuf, patterns: Vec<String>, limit: Duration) -> Vec<Matches> {
+pub async fn count(folder: PathBuf, patterns: Vec<String>, limit: Duration) -> Vec<Matches> {
     let unknown = vec![Matches::default(); patterns.len()];
     if patterns.is_empty() {
         return unknown;

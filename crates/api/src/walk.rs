@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 
-pub(super) struct Walk {
+#[derive(Debug)]
+pub struct Walk {
     folder: PathBuf,
     deadline: Instant,
 }
 
 /// Runs a search on a blocking thread; `None` if the disk hangs.
-pub(super) async fn within<T: Send + 'static>(
+pub async fn within<T: Send + 'static>(
     folder: PathBuf,
     limit: Duration,
     search: impl FnOnce(&Walk) -> T + Send + 'static,
@@ -30,7 +31,7 @@ pub(super) async fn within<T: Send + 'static>(
 impl Walk {
     /// Visits the entries breadth first, and returns whether it reached the end. `visit` gets an entry, whether it is a
     /// directory, and its own result for the parent; `None` skips a directory.
-    pub(super) fn run<S: Default>(&self, mut visit: impl FnMut(&RelPath, bool, &S) -> Option<S>) -> bool {
+    pub fn run<S: Default>(&self, mut visit: impl FnMut(&RelPath, bool, &S) -> Option<S>) -> bool {
         let mut dirs = VecDeque::from([(self.folder.clone(), S::default())]);
         while let Some((dir, above)) = dirs.pop_front() {
             for entry in fs::read_dir(dir).into_iter().flatten().flatten() {

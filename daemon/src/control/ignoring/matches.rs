@@ -1,0 +1,43 @@
+//! The RPC that counts the files which patterns match.
+
+use std::time::Duration;
+
+use p2p_sync_daemon_api::matches::{self, Matches};
+use p2p_sync_proto::v1::ignore_match_service_server::IgnoreMatchService;
+use p2p_sync_proto::{reason, v1};
+use tonic::{Request, Response, Status};
+
+use super::MAX_PATHS;
+use crate::control::service::Rpcs;
+use crate::control::status::invalid;
+
+/// The longest search. A hung disk doubles it, and clients wait five seconds.
+const SEARCH: Duration = Duration::from_secs(2);
+
+pub(in crate::control) struct MatchCounter(pub(in crate::control) Rpcs);
+
+#[tonic::async_trait]
+impl IgnoreMatchService for MatchCounter {
+    async fn count_matches(
+        &self,
+        request: Request<v1::CountMatchesRequest>,
+    ) -> Result<Response<v1::CountMatchesResponse>, Status> {
+        let patterns = request.into_inner().patterns;
+        if patterns.len() > MAX_PATHS {
+            return Err(invalid(
+                reason::INVALID_ARGUMENT,
+                format!("Too many patterns (at most {MAX_PATHS})"),
+            ));
+        }
+        let to_proto = |found: Matches| v1::PatternMatches {
+            files: found.files,
+            has_directory: found.has_directory,
+            complete: found.is_complete,
+        };
+        let folder = self.0.backend.status.borrow().folder.clone();
+        let found = matches::count(folder, patterns, SEARCH).await;
+        Ok(Response::new(v1::CountMatchesResponse {
+            matches: found.into_iter().map(to_proto).collect(),
+        }))
+    }
+}
