@@ -237,7 +237,7 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         ),
         reason::BUSY => (Exit::TempFail, Some("try again in a moment")),
         reason::STATE_OLD => (Exit::TempFail, Some("for details: syncctl status")),
-        reason::FOLDER_FAILED => (Exit::No, Some("for details: syncctl status")),
+        reason::FOLDER_FAILED | reason::NOT_READ => (Exit::No, Some("for details: syncctl status")),
         reason::TIMEOUT => (Exit::TempFail, Some("check the daemon: syncctl status")),
         reason::CANNOT_RUN => (
             Exit::Unavailable,

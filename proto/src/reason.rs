@@ -39,6 +39,8 @@ pub const VOTER_UNFIT: &str = "VOTER_UNFIT";
 pub const TOO_MANY_LOCKS: &str = "TOO_MANY_LOCKS";
 /// The device cannot hand over what the group needs from it.
 pub const CANNOT_LEAVE: &str = "CANNOT_LEAVE";
+/// Files could not be read, and so were not sent.
+pub const NOT_READ: &str = "NOT_READ";
 /// A newer version is not on this device yet.
 pub const BEHIND: &str = "BEHIND";
 /// What was named is the beginning of several ids, or the name of several devices.

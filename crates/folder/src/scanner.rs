@@ -25,6 +25,7 @@
 mod durable;
 mod hash;
 mod observe;
+mod problems;
 mod walk;
 
 use std::collections::BTreeMap;
@@ -39,6 +40,8 @@ use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 
 use self::durable::Disk;
+#[doc(hidden)] // Internal.
+pub use self::problems::is_unread;
 use self::walk::{TOGETHER, Walk};
 use crate::checksums::Checksums;
 use crate::file_set::snapshots::Snapshots;

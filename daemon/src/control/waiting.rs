@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{CopyDepth, CopyState};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::wait_service_server::WaitService;
+use p2p_sync_proto::{reason, v1};
 use tokio::sync::watch;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 use super::convert;
 use super::service::Rpcs;
-use super::status::from_error;
+use super::status::{from_error, refused};
 use crate::sync::api::waiting::{CopyStep, WaitCommand};
 use crate::sync::api::{ControlCommand, LoopRequest};
 
@@ -30,14 +30,16 @@ impl WaitService for Rpcs {
     ) -> Result<Response<v1::SettleResponse>, Status> {
         let v1::SettleRequest { until_synced, scan } = request.into_inner();
         self.ask(|reply| ControlCommand::Refresh { reply }).await?;
-        self.ask_loop(|reply| {
+        let settle = |reply| {
             LoopRequest::Wait(WaitCommand::Settle {
                 until_synced,
                 scan,
                 reply,
             })
-        })
-        .await?;
+        };
+        if let Some(unread) = self.ask_loop(settle).await? {
+            return Err(refused(reason::NOT_READ, unread));
+        }
         Ok(Response::new(v1::SettleResponse {}))
     }
 

@@ -36,6 +36,7 @@ mod time_zone;
 mod transfers;
 mod undo;
 mod unfinished;
+mod unread;
 mod waits;
 mod why;
 mod withheld;
@@ -527,6 +528,9 @@ impl EventLoop {
                 self.failure = None;
                 self.end_recovery();
                 self.services.monitor.last_scan = Some(std::time::SystemTime::now());
+                if no == self.scan_asked {
+                    self.refuse_leave_if_unread();
+                }
                 self.input(Input::ScanFinished(no))?;
                 self.choose_held()
             }

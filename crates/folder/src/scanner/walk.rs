@@ -28,6 +28,7 @@ use p2p_sync_platform::fs::FileType;
 use self::renumbered::Lookalikes;
 use self::unwatched::Unwatched;
 use super::observe::{date_of, observe};
+use super::problems::{OTHER_FILE_SYSTEM, SPECIAL};
 use super::{Below, HELD_MAX, ScanError, ScanReport, Scanner};
 use crate::vfs::{MOUNTED, PathError, Stat, is_locked, lacks_resources, lstat_at, times};
 
@@ -414,7 +415,7 @@ impl<'a> Walk<'a> {
         match stat.file_type() {
             FileType::Directory => {
                 if !self.scanner.root.same_device(stat) {
-                    return self.name_problem(path, "Another file system is mounted here; it is not synced");
+                    return self.name_problem(path, OTHER_FILE_SYSTEM);
                 }
                 if self.scanner.rules.is_anchor(&path) {
                     self.sight(&path);
@@ -464,7 +465,7 @@ impl<'a> Walk<'a> {
             }
             _ => {
                 self.push_deletions_below(&path, was_dir);
-                self.name_problem(path, "Sockets, FIFOs and device files are not synced");
+                self.name_problem(path, SPECIAL);
             }
         }
     }

@@ -12,11 +12,11 @@ use super::ReplyTo;
 #[derive(Debug)]
 pub(crate) enum WaitCommand {
     /// Reply when the changes that the watcher has received are scanned and, with `until_synced`, synced. `scan` adds a full
-    /// scan.
+    /// scan. The reply describes the files that could not be read.
     Settle {
         until_synced: bool,
         scan: bool,
-        reply: ReplyTo<()>,
+        reply: ReplyTo<Option<String>>,
     },
     /// Reply at once with what remains to be sent; `None` if nothing can be. `hurry` ends the watcher's debouncing.
     Outgoing {

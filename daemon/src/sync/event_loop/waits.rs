@@ -17,7 +17,7 @@ const MAX_POLLED_BYTES: u64 = 64 << 20;
 /// The callers that wait.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
-    settling: Vec<(Stage, ReplyTo<()>)>,
+    settling: Vec<(Stage, ReplyTo<Option<String>>)>,
     checks: BTreeMap<CommandId, watch::Sender<CopyStep>>,
 }
 
@@ -76,7 +76,7 @@ impl EventLoop {
             if let Some(stage) = self.next_stage(stage)? {
                 self.waits.settling.push((stage, reply));
             } else {
-                let _ = reply.send(Ok(()));
+                let _ = reply.send(Ok(self.unread()));
             }
         }
         let engine = &mut self.engine;

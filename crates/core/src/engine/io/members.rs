@@ -287,4 +287,7 @@ pub enum LeaveError {
          run again: syncctl leave"
     )]
     Unconfirmed,
+    /// Some files could not be read, so that no member has them; the text names them.
+    #[error("Cannot leave: {0}. Give the daemon access to them, or ignore them")]
+    Unread(String),
 }

@@ -9,12 +9,12 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 
 use super::super::hash::Hashed;
+use super::super::problems::OLD_WRITER;
 use super::{Found, Walk, is_file};
 use crate::file_set::database::{Database, Reading};
 use crate::file_set::{NO_SNAPSHOT, head_at, is_companion, wal};
 use crate::in_use::Purpose;
 
-const OLD_WRITER: &str = "A device with an older release has this database open; the copy here may be incomplete until it is closed there";
 /// How long `git init` may take to complete a bare repository, or SQLite to write its first journal.
 const INIT_MS: u64 = 5_000;
 

@@ -7,6 +7,7 @@ use p2p_sync_platform::fs::FileType;
 
 use super::super::ScanError;
 use super::super::observe::observe;
+use super::super::problems::SPECIAL;
 use super::{Found, Walk};
 
 impl Walk<'_> {
@@ -59,7 +60,7 @@ impl Walk<'_> {
                         };
                         self.push(Found::Ready(change), 0);
                     }
-                    _ => self.name_problem(path.clone(), "Sockets, FIFOs and device files are not synced"),
+                    _ => self.name_problem(path.clone(), SPECIAL),
                 }
             }
             Ok(None) if installed.is_none() => {}

@@ -1,5 +1,6 @@
 //! Hashing, syncing, verifying and reporting the changes that a walk found.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use p2p_sync_core::content::CHUNK_SIZE;
@@ -7,11 +8,12 @@ use p2p_sync_core::engine::LocalChange;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
-use p2p_sync_core::tree::{Installed, Node};
+use p2p_sync_core::tree::{Fingerprint, Installed, Node};
 
 use super::super::ScanError;
 use super::super::hash::{Hashed, hash_all};
 use super::super::observe::observe;
+use super::super::problems::UNCHANGED;
 use super::{Found, PORTION, Walk};
 
 impl Walk<'_> {
@@ -158,8 +160,25 @@ impl Walk<'_> {
                 self.report.retry.push(path);
             }
             Hashed::Stopped => {}
+            Hashed::Failed(e)
+                if e.kind() == ErrorKind::PermissionDenied && self.is_unwritten(&path, installed) =>
+            {
+                self.name_problem(path, &format!("{e}{UNCHANGED}"));
+            }
             Hashed::Failed(e) => self.problem(path, &e),
         }
         None
+    }
+
+    /// Returns whether a file has its recorded inode, size, time and mode, like one that was installed unreadable.
+    fn is_unwritten(&self, path: &RelPath, installed: Option<&Installed>) -> bool {
+        let now = self.scanner.root.lstat(path).ok().flatten();
+        now.zip(installed)
+            .is_some_and(|(now, Installed { fingerprint: was, .. })| {
+                Fingerprint {
+                    ctime_ns: was.ctime_ns,
+                    ..now.fingerprint()
+                } == *was
+            })
     }
 }
