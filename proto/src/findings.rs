@@ -39,6 +39,7 @@ const RECOMMENDATIONS: &[&str] = &[
     "PAUSED_ELSEWHERE",
     "RECOVERY_MISSING",
     "RECOVERY_UNREAD",
+    "SHORT_RETENTION",
     "VOTER_REMOVED",
 ];
 /// Codes that repeat the folder's state, which every display shows anyway.

@@ -17,14 +17,19 @@ pub enum MaxSize {
 const DEFAULT_KEEP: &str = "30d";
 const DEFAULT_MAX_SIZE: &str = "25%";
 
+const DAY: u64 = 24 * 3600;
+
 /// Reads `versions.keep`.
 pub(super) fn keep(text: Option<&str>) -> Result<Duration, ConfigError> {
     let text = text.unwrap_or(DEFAULT_KEEP);
     let (number, unit) = split(text);
     let seconds = match unit {
         "m" => Some(60),
-        "h" => Some(3600),
-        "d" => Some(24 * 3600),
+        "h" | "hour" | "hours" => Some(3600),
+        "d" | "day" | "days" => Some(DAY),
+        // The longest month and year, so that no version goes early.
+        "mo" | "month" | "months" => Some(31 * DAY),
+        "y" | "year" | "years" => Some(366 * DAY),
         _ => None,
     };
     let number: Option<u64> = number.parse().ok();
@@ -94,6 +99,9 @@ mod tests {
         let day = Duration::from_secs(24 * 3600);
         assert_eq!(keep(None).unwrap(), 30 * day);
         assert_eq!(keep(Some("12h")).unwrap(), day / 2);
+        for (text, days) in [("30 days", 30), ("6mo", 186), ("1y", 366)] {
+            assert_eq!(keep(Some(text)).unwrap(), days * day);
+        }
         assert_eq!(keep(Some("0d")).unwrap(), Duration::ZERO);
         for shown in ["720h", "0h", "90m"] {
             assert_eq!(time(keep(Some(shown)).unwrap()), shown);

@@ -10,6 +10,7 @@ use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::file_set::is_unsent_database;
+use p2p_sync_proto::words::counted;
 use tracing::info;
 
 use super::{EventLoop, LoopError};
@@ -31,6 +32,18 @@ fn shared() -> Warning {
             by periodic scans (folder.scan_interval)"
             .to_owned(),
     }
+}
+
+/// Only the unit `m` gives less than an hour, and it is easily taken for months.
+fn short_retention(keep: Duration) -> Option<Warning> {
+    let minutes = keep.as_secs() / 60;
+    (1..60).contains(&minutes).then(|| Warning {
+        code: "SHORT_RETENTION",
+        message: format!(
+            "Old versions are kept for only {}. For months, set [versions] keep = \"{minutes}mo\"",
+            counted(minutes, "minute", "minutes")
+        ),
+    })
 }
 
 fn closed(dir: &RelPath) -> Warning {
@@ -125,6 +138,7 @@ impl EventLoop {
             .chain(self.fenced_warning())
             .chain(self.approval_warning())
             .chain(connections)
+            .chain(short_retention(self.services.changing.now.retention.keep))
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();
