@@ -32,12 +32,18 @@ fn a_receive_only_folder_rests_with_hard_linked_duplicates() -> Result<()> {
         nas.wait_in_sync()?;
     }
     ensure!(state()? == linked);
-    for (path, mode, expected) in [("best/1.jpg", 0o600, 0o600), ("all/1.jpg", 0o755, 0o700)] {
+    let mode_of = |path| fs::metadata(nas.path(path)).map(|it| it.mode() & 0o777);
+    for (path, mode, other) in [
+        ("best/1.jpg", 0o600, "all/1.jpg"),
+        ("all/1.jpg", 0o755, "best/1.jpg"),
+    ] {
+        let before = mode_of(other)?;
         fs::set_permissions(group[0].path(path), Permissions::from_mode(mode))?;
-        until("the stricter mode", || {
+        until("the new mode", || {
             nas.ctl_ok(["rescan"])?;
-            Ok(fs::metadata(nas.path(path))?.mode() & 0o777 == expected)
+            Ok(mode_of(path)? == mode)
         })?;
+        ensure!(mode_of(other)? == before);
     }
     until("the warning to end", || {
         Ok(!nas.status()?.0.to_string().contains("CHANGES_REJECTED"))

@@ -128,7 +128,7 @@ impl Installer {
                 }
             }
             InstallAction::SetMeta { entry } => {
-                intent.staged = self.stage_foreign(&tx.slot(), job, entry, context)?;
+                intent.staged = self.stage_mode_copy(&tx.slot(), job, entry, context)?;
                 intent.action = intent.staged.map_or(IntentAction::SetMeta, |_| put);
                 intent.new = Some(entry.clone());
             }

@@ -213,6 +213,7 @@ impl Folder {
             return rescue(&mut self.work, &path, have, taker, global, cx.store());
         }
         let move_from = move_from.filter(|_| movable);
+        let want = want.map(|want| keep_linked_mode(want, move_from.as_ref(), cx.store()));
         let expect = have.as_ref().map(|have| have.fingerprint);
         let action = match (&want, &move_from, source) {
             (None, ..) => InstallAction::Remove,
@@ -482,6 +483,21 @@ impl Folder {
     }
 }
 
+/// Lets a file with other hard links keep its mode while it is moved from a path. A second install then changes the mode of that
+/// name alone.
+fn keep_linked_mode(mut want: Want, from: Option<&RelPath>, store: Store<'_>) -> Want {
+    if let Some(row) = from.and_then(|from| store.installed(from))
+        && row.entry.mode != want.entry.mode
+        && store
+            .files_with_inode(row.fingerprint.ino)
+            .iter()
+            .any(|(name, _)| Some(name) != from)
+    {
+        want.entry.mode = row.entry.mode;
+    }
+    want
+}
+
 /// Moves a file that is about to be replaced or removed to another path that lacks its content, since it may be the only
 /// copy.
 fn rescue(
@@ -492,7 +508,7 @@ fn rescue(
     global: &GlobalState,
     store: Store<'_>,
 ) -> Option<InstallJob> {
-    let want = global.want(&taker, store)?;
+    let want = keep_linked_mode(global.want(&taker, store)?, Some(path), store);
     let action = InstallAction::Move {
         from: path.clone(),
         from_expect: have.fingerprint,

@@ -1,4 +1,5 @@
-//! Changes of permissions on entries that belong to another user, as is common on a NAS. Only the owner may call `chmod`.
+//! Changes of permissions for which `chmod` will not do: the entry belongs to another user, as is common on a NAS, or the mode
+//! would also reach the file's other hard links.
 
 use std::io;
 
@@ -12,9 +13,9 @@ use super::{Installer, Modes, meta, slots, stage};
 const FOREIGN_DIR: &str = "Cannot change the permissions of a directory that belongs to another user";
 
 impl Installer {
-    /// Stages a copy of another user's file with its new mode, to replace it as an edit would. Returns `None` if the job needs
+    /// Stages a copy of such a file with its new mode, to replace it as an edit would. Returns `None` if the job needs
     /// no copy, and fails for a directory.
-    pub(super) fn stage_foreign(
+    pub(super) fn stage_mode_copy(
         &self,
         slot: &str,
         job: &InstallJob,
@@ -22,7 +23,7 @@ impl Installer {
         context: &InstallContext,
     ) -> Result<Option<Fingerprint>, InstallOutcome> {
         let is_change = context.changed_modes.contains(&job.path) && self.volume().keeps_modes;
-        let Some(old) = job.expect.filter(|_| is_change && user_id() != 0) else {
+        let Some(old) = job.expect.filter(|_| is_change) else {
             return Ok(None);
         };
         let (mode, significant) = match entry.node {
@@ -32,16 +33,19 @@ impl Installer {
             Node::Dir | Node::Link { .. } => return Ok(None),
         };
         let owner = |file: &crate::vfs::Handle| Some(access(file.kernel()?).ok()?.owner);
-        let file = match self.root.open_file(&job.path) {
-            // Some file systems map the daemon's user to another id.
-            Ok(file)
-                if (mode.as_raw_mode() ^ old.mode) & significant != 0
-                    && owner(&file) != owner(&self.own.tmp.get()) =>
-            {
-                file
-            }
-            _ => return Ok(None),
+        let Ok(file) = self.root.open_file(&job.path) else {
+            return Ok(None);
         };
+        let changed = (mode.as_raw_mode() ^ old.mode) & 0o777;
+        // Some file systems map the daemon's user to another id.
+        let is_foreign =
+            changed & significant != 0 && user_id() != 0 && owner(&file) != owner(&self.own.tmp.get());
+        let is_linked = changed != 0
+            && !meta::only_takes_write(old.mode, mode)
+            && file.stat().is_ok_and(|stat| !stat.is_dir() && stat.links > 1);
+        if !is_foreign && !is_linked {
+            return Ok(None);
+        }
         if entry.node.is_dir() {
             let why = format!(
                 "{FOREIGN_DIR}; its owner must run chmod {:o} on it",
@@ -64,9 +68,9 @@ impl Installer {
         let outcome = match copy() {
             Ok(Some(staged)) => return Ok(Some(staged)),
             Ok(None) => InstallOutcome::Changed,
-            Err(error) => InstallOutcome::Failed(format!(
-                "Cannot copy another user's file to change its permissions: {error}"
-            )),
+            Err(error) => {
+                InstallOutcome::Failed(format!("Cannot copy the file to change its permissions: {error}"))
+            }
         };
         // The cleanup at the next start removes what remains.
         let _ = stage::remove_tmp(tmp, slot.as_bytes());
