@@ -127,28 +127,34 @@ fn read_only_files_and_directories_are_followed_and_changed() -> Result<()> {
     set_mode(&group[0].path("read-only"), 0o444)?;
     set_mode(&group[0].path("locked/deep/file"), 0o444)?;
     settle_as_left(&group, 0)?;
-    // Directories keep rwx for their owner on the device that installs them, so the trees are not equal from here on.
     for dir in ["locked/deep", "locked"] {
         set_mode(&group[0].path(dir), 0o555)?;
     }
-    group[0].write("free/marker", "1")?;
-    wait_text(&mut group, 1, "free/marker", "1")?;
+    settle_as_left(&group, 0)?;
     ensure!(
         mode_of(&group[0].path("locked"))? == 0o555,
         "The user's mode is gone"
     );
 
+    group[1].stop()?;
+    set_mode(&group[1].path("locked/deep"), 0o755)?;
     replace(&group[1].path("locked/deep/file"), "second")?;
     replace(&group[1].path("read-only"), "second")?;
     group[1].write("locked/deep/more", "more")?;
+    set_mode(&group[1].path("locked/deep"), 0o555)?;
+    group[1].start()?;
     wait_text(&mut group, 0, "locked/deep/file", "second")?;
     wait_text(&mut group, 0, "locked/deep/more", "more")?;
     wait_text(&mut group, 0, "read-only", "second")?;
+    group.settle()?;
+    group[1].stop()?;
     for dir in ["locked", "locked/deep"] {
         ensure!(mode_of(&group[0].path(dir))? == 0o555, "{dir} stays writable");
+        set_mode(&group[1].path(dir), 0o755)?;
     }
     fs::remove_dir_all(group[1].path("locked"))?;
     fs::remove_file(group[1].path("read-only"))?;
+    group[1].start()?;
     settle_as_left(&group, 1)?;
     Ok(())
 }

@@ -106,7 +106,7 @@ impl Installer {
         let (was, is, old_bits) = (access(from)?, access(to)?, old.stat()?.mode);
         let bits = match mode.filter(|_| self.modes == Modes::Full) {
             Some(mode) => mode.as_raw_mode() | (old_bits & 0o7000),
-            None => (old_bits & 0o7777) | 0o700,
+            None => (old_bits & 0o7777) | 0o500,
         };
         let has_group = was.group == is.group || set_group(to, was.group).is_ok();
         // A list has an entry for the owning group, which must not apply to another one.

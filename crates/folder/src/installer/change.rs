@@ -15,7 +15,7 @@ use p2p_sync_platform::fs::{FileType, Mode, RenameFlags};
 
 pub(super) use self::set_meta::set_entry_meta;
 pub(super) use self::spot::Spot;
-use super::session::{DIR_CHANGED, Missing, Session, writable};
+use super::session::{DIR_CHANGED, Missing, Session, movable, writable};
 use super::{Effect, Installer, Step, meta, names, slots};
 use crate::journal::{Intent, IntentAction};
 use crate::vfs::{MOUNTED, Stat, is_dir_fingerprint, lstat_at};
@@ -231,7 +231,7 @@ impl Installer {
     pub(super) fn swap(&self, intent: &Intent, spot: &Spot<'_>) -> Result<(), Errno> {
         let (slot, aside) = (intent.tx.slot(), intent.tx.aside());
         let tmp = &self.own.tmp.get();
-        writable(&spot.dir, || {
+        let swap = || {
             match self.exchange(&slot, spot) {
                 // overlayfs cannot move a directory of its lower layer.
                 Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::XDEV) => {}
@@ -251,7 +251,8 @@ impl Installer {
                 return Err(e);
             }
             slots::rename_new(tmp, aside.as_bytes(), tmp, slot.as_bytes())
-        })
+        };
+        movable(&spot.dir, spot.name(), || movable(tmp, slot.as_bytes(), swap))
     }
 
     /// Replaces a directory by the slot, which is possible only if the directory is empty.

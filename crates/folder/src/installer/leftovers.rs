@@ -9,6 +9,7 @@ use p2p_sync_platform::fs::FileType;
 
 use super::Installer;
 use super::change::Spot;
+use super::session::writable;
 use super::versions::Keep;
 use crate::journal::Tx;
 use crate::vfs::{Handle, lstat_at};
@@ -78,7 +79,7 @@ impl Installer {
             for name in inner.names().ok()? {
                 self.clear(&inner, &path, &name, tx, taken)?;
             }
-            return dir.remove_dir(name).ok();
+            return writable(dir, || dir.remove_dir(name)).ok();
         }
         while !taken.insert(path.file_name().to_vec()) {
             path = parent

@@ -24,10 +24,10 @@ pub(super) const fn file_mode(modes: Modes, mode: u32) -> Mode {
     Mode::from_raw_mode(bits)
 }
 
-/// Returns the mode of a directory. Its owner always has full access, because the daemon could not work in it otherwise.
+/// Returns the mode of a directory. Its owner can always read it, or it could not be scanned.
 pub(super) const fn dir_mode(modes: Modes, mode: u32) -> Mode {
     let bits = match modes {
-        Modes::Full => mode & 0o777 | 0o700,
+        Modes::Full => mode & 0o777 | 0o500,
         Modes::Exec => 0o2770,
     };
     Mode::from_raw_mode(bits)

@@ -17,7 +17,7 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::Errno;
 
 use super::change::{Spot, set_entry_meta};
-use super::session::{Missing, Session};
+use super::session::{Missing, Session, writable};
 use super::{
     Displaced, Effect, InstallToken, Installer, InstallerError, Recovery, Unfinished, meta, slots, stage,
 };
@@ -225,7 +225,9 @@ impl Installer {
             return Ok(slots::rename_new(tmp, aside.as_bytes(), tmp, slot.as_bytes())?);
         }
         let dir = session.parent(&intent.path, Missing::Make)?;
-        match slots::rename_new(tmp, aside.as_bytes(), &dir, intent.path.file_name()) {
+        match writable(&dir, || {
+            slots::rename_new(tmp, aside.as_bytes(), &dir, intent.path.file_name())
+        }) {
             Ok(()) => {
                 session.touch(&intent.path);
                 Ok(())

@@ -296,3 +296,11 @@ pub(super) fn writable<T>(dir: &Handle, work: impl Fn() -> Result<T, Errno>) -> 
     }
     result
 }
+
+/// Like [`writable`], for the move of an entry of `dir`. A directory that gets another parent must be writable itself.
+pub(super) fn movable<T>(dir: &Handle, name: &[u8], work: impl Fn() -> Result<T, Errno>) -> Result<T, Errno> {
+    writable(dir, || match work() {
+        Err(Errno::ACCESS) => writable(&dir.open_dir(name).or(Err(Errno::ACCESS))?, &work),
+        other => other,
+    })
+}

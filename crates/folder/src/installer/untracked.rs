@@ -5,7 +5,7 @@ use std::io;
 use p2p_sync_core::engine::{InstallJob, InstallOutcome, InstallResult};
 use p2p_sync_core::rel_path::RelPath;
 
-use super::session::{Missing, Session, writable};
+use super::session::{Missing, Session, movable, writable};
 use super::{InstallBatch, Installer, slots};
 
 impl Installer {
@@ -39,7 +39,7 @@ fn rename(from: &RelPath, to: &RelPath, session: &mut Session<'_>) -> io::Result
     let source = session.parent(from, Missing::Fail)?;
     let target = session.parent(to, Missing::Fail)?;
     session.check_name(to)?;
-    writable(&source, || {
+    movable(&source, from.file_name(), || {
         writable(&target, || {
             slots::rename_new(&source, from.file_name(), &target, to.file_name())
         })

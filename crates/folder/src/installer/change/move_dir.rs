@@ -7,7 +7,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
 
 use super::{CHANGED, Stop, existing_spot};
-use crate::installer::session::{Session, writable};
+use crate::installer::session::{Session, movable, writable};
 use crate::installer::{Effect, Installer, Step, slots};
 use crate::journal::Intent;
 
@@ -30,7 +30,8 @@ impl Installer {
         }
         self.at(Step::Checked, &intent.path);
         let rename = || slots::rename_new(&source.dir, source.name(), &target.dir, target.name());
-        writable(&source.dir, || writable(&target.dir, rename)).map_err(Stop::io("rename the directory"))?;
+        movable(&source.dir, source.name(), || writable(&target.dir, rename))
+            .map_err(Stop::io("rename the directory"))?;
         session.forget_dirs();
         self.root.forget_listings();
         session.touch(from);

@@ -26,8 +26,7 @@ fn modes_are_given_as_the_folder_wants_them() {
     let mut closed = dir_entry();
     closed.mode = 0o055;
     rig.install_one(rig.put("d", closed));
-    assert_eq!(fs::metadata(rig.path("d")).unwrap().mode() & 0o777, 0o755);
-    fs::set_permissions(rig.path("d"), fs::Permissions::from_mode(0o555)).unwrap();
+    assert_eq!(fs::metadata(rig.path("d")).unwrap().mode() & 0o777, 0o555);
     assert!(matches!(
         rig.install_one(rig.put_bytes("d/f", "f")),
         InstallOutcome::Done(_)

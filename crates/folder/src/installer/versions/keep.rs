@@ -9,6 +9,7 @@ use p2p_sync_platform::fs::FileType;
 
 use super::index::Record;
 use super::{Kept, day_number, day_text, millis, named, place, version_name};
+use crate::installer::session::writable;
 use crate::journal::Tx;
 use crate::vfs::Handle;
 use crate::work_dir::make_dir;
@@ -83,7 +84,7 @@ impl Kept {
         let name = version_name(item.tx, item.path);
         // Locked first, so that a reader who finds the slot empty can follow it.
         let mut state = self.state();
-        let moved = match tmp.rename(item.slot, dir, &name) {
+        let moved = match writable(tmp, || tmp.rename(item.slot, dir, &name)) {
             Ok(()) => true,
             // The temporary directory was emptied.
             Err(p2p_sync_platform::Errno::NOENT) => false,

@@ -77,14 +77,18 @@ impl Change {
         outdated && !(self.import && store.installed(path).is_none())
     }
 
-    /// Returns whether a new directory may be one that an install in progress has created for its file.
+    /// Returns whether an install in progress may have created this directory for its file, or made it writable.
     pub(in crate::engine::folder) fn may_be_made_by_install(
         &self,
         path: &RelPath,
         work: &Work,
         store: Store<'_>,
     ) -> bool {
-        self.is_dir() && !self.import && work.is_busy_below(path) && store.installed(path).is_none()
+        let is_read_only = |row: Installed| row.entry.node.is_dir() && row.entry.mode & 0o200 == 0;
+        self.is_dir()
+            && !self.import
+            && work.is_busy_below(path)
+            && store.installed(path).is_none_or(is_read_only)
     }
 }
 
