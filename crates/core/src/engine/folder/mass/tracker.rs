@@ -15,6 +15,10 @@ pub(super) const FORMAT: u8 = 1;
 /// The end of a burst that is still open.
 pub(super) const OPEN: u64 = u64::MAX;
 
+/// The end in an extra row, which records that the open burst was evaluated and has no mass change. A new evaluation would
+/// compare its changes with a later tree. Earlier releases skip the row as answered.
+const HARMLESS: u64 = 0;
+
 /// The stored state of a burst: its first event, its end, and the number of the log's events that answers cover.
 pub(super) type Bounds = [u64; 3];
 
@@ -38,10 +42,17 @@ pub(in crate::engine) struct Tracker {
 }
 
 impl Tracker {
-    /// Adds a stored burst, unless it is answered.
+    /// Adds a stored burst, unless it is answered or its [`HARMLESS`] row has added it.
     pub(super) fn replay(&mut self, [from, end, answered]: Bounds, log: &LogState, env: Env<'_>) {
         self.answered = answered;
-        if end > answered {
+        if end == HARMLESS {
+            for event in work_events(log.name, from..log.size(), env) {
+                self.open.pauses_at(event.header.hlc);
+                self.open.slide(event.header.hlc, WINDOW_MS);
+                self.open.add(&event, log.name, env);
+            }
+            self.open.unevaluated.clear();
+        } else if end > answered && self.open.start().is_none() {
             for event in work_events(log.name, from..end.min(log.size()), env) {
                 self.add(&event, log.name, env);
             }
@@ -51,7 +62,11 @@ impl Tracker {
 
     pub(super) fn bounds(&self) -> impl Iterator<Item = Bounds> {
         let closed = self.closed.iter().map(|(burst, end)| (burst, *end));
-        let bursts = closed.chain([(&self.open, OPEN)]);
+        let open = &self.open;
+        let is_harmless = !open.changes.is_empty() && open.selected.is_empty() && open.deferred() == 0;
+        let bursts = closed
+            .chain(is_harmless.then_some((open, HARMLESS)))
+            .chain([(open, OPEN)]);
         bursts.filter_map(|(burst, end)| Some([burst.start()?, end, self.answered]))
     }
 
