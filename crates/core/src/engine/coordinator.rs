@@ -104,7 +104,7 @@ impl Parts {
                 self.scan_finished(cx);
                 self.leaving.scan_ended();
             }
-            Input::Looked(no) if no.is_for_names() => self.folder.renames.looked(no),
+            Input::Looked(no) if no.is_for_names() => self.folder.looked(no),
             Input::Looked(no) => self.holding.looked(no),
             Input::ScanFailed => {
                 self.folder.unpublished.scan_failed();

@@ -23,6 +23,7 @@ pub(super) mod local_only;
 pub(super) mod locks;
 pub(super) mod mass;
 mod needs;
+mod own_events;
 mod pace;
 pub(super) mod publish;
 pub(super) mod purges;

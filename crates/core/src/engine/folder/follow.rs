@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::route::MoveTarget;
 use super::ignoring::Ignoring;
 use super::mass::MassChanges;
+use super::own_events::{CARRY, SourceCheck};
 use super::pace::Pace;
 use super::renames::Renames;
 use super::run_state::RunState;
@@ -25,6 +26,7 @@ use super::work::Work;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
+use crate::engine::io::LookNo;
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::{DirMoves, uninstalled_events};
 use crate::fold::PathState;
@@ -67,6 +69,7 @@ pub(in crate::engine) struct Followers {
     moved: BTreeMap<RelPath, MoveTarget>,
     /// Whether the queue has changes in moved directories that were made while the daemon was stopped or paused.
     has_late_changes: bool,
+    sources: SourceCheck<CARRY>,
 }
 
 /// The other parts that following reads.
@@ -84,6 +87,10 @@ pub(in crate::engine) struct FollowDeps<'a> {
 }
 
 impl Followers {
+    pub(in crate::engine) fn looked(&mut self, no: LookNo) {
+        self.sources.looked(no);
+    }
+
     /// Returns whether no version is left to carry, except those that status names as blocked.
     pub(super) fn is_idle(&self) -> bool {
         self.ready.is_empty() && self.deferred.is_empty()

@@ -28,13 +28,14 @@ use self::refetch::Refetch;
 use self::restore::Restoring;
 use self::tracker::{OPEN, Tracker, decode_rows, encode_rows, rows};
 use self::window::WINDOW_MS;
+use super::own_events::{SourceCheck, UNDO};
 use super::pace::Pace;
 use super::run_state::RunState;
 use super::unpublished::Unpublished;
 use super::work::Work;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
-use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, RestoreReport};
+use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, LookNo, RestoreReport};
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
@@ -99,6 +100,7 @@ pub(in crate::engine) struct MassChanges {
     /// Deletions by this device that need no further answer, and when that expires.
     confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
     restoring: Option<Restoring>,
+    sources: SourceCheck<UNDO>,
     /// The listed change that is being restored, unless the held ones are.
     undoing: Option<Losses>,
     refetches: Vec<Refetch>,
@@ -120,6 +122,10 @@ impl MassChanges {
     /// Sets the number of changes that is always allowed; `None` allows all, including those that are held.
     pub(in crate::engine) const fn set_limit(&mut self, limit: Option<usize>) {
         (self.limit, self.selection_changed) = (limit, true);
+    }
+
+    pub(in crate::engine) fn looked(&mut self, no: LookNo) {
+        self.sources.looked(no);
     }
 
     /// Returns whether questions are enabled.

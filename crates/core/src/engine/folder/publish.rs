@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use self::move_sources::moved_from;
 use super::Folder;
 use super::leases::awaiting_lock::needs_lock_first;
+use super::own_events::renamed_copies;
 use super::scrub::screen::evidence::Evidence;
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
@@ -97,8 +98,12 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Vec<RelPath> {
+        let copies = (self.copies_count > 0).then(|| renamed_copies(&self.unpublished, cx.store()));
         let mut outdated = Vec::new();
         let mut blocked = self.take_blocked();
+        for (copy, to) in copies.into_iter().flatten() {
+            outdated.extend(self.join_copy_to_new_end(copy, to, &mut locked, global, cx));
+        }
         while !draft.is_full() {
             // The changes that a lock was granted for belong in the event that records the lock.
             let next = locked
@@ -146,6 +151,39 @@ impl Folder {
             self.followers.note_draft(draft);
         }
         outdated
+    }
+
+    /// Gives the deletion of a renamed conflict copy the fate of its new end. If both can be published, they are added to
+    /// `first`. Returns the copy if it must be scanned again.
+    fn join_copy_to_new_end(
+        &mut self,
+        copy: RelPath,
+        to: RelPath,
+        first: &mut BTreeSet<RelPath>,
+        global: &GlobalState,
+        cx: &mut Context<'_>,
+    ) -> Option<RelPath> {
+        let origin = cx.store().installed(&copy)?.copy_of?;
+        if !global.replica.may_write(&origin) || self.work.is_busy(&copy) {
+            return None;
+        }
+        let (copy, deletion) = self.unpublished.remove(WaitsFor::Event, &copy)?;
+        let is_outdated = |path, change: &Change| change.is_outdated(path, &self.work, cx.store());
+        match self.unpublished.queue().get(&to) {
+            _ if is_outdated(&copy, &deletion) => return Some(copy),
+            // The copy is restored.
+            _ if !global.replica.may_write(&to) => self.replace_row(&copy, None, global, cx),
+            Some(_) if self.work.is_busy(&to) => self.work.rescan_after(copy),
+            Some(end) if is_outdated(&to, end) => return Some(copy),
+            Some(end) if !needs_lock_first(&self.work, &to, end, global, cx.store()) => {
+                if self.unpublished.pairs().other_end(&to).is_none() {
+                    first.extend([copy.clone(), to]);
+                }
+                self.unpublished.requeue(copy, deletion);
+            }
+            _ => self.unpublished.insert(WaitsFor::MoveTarget, copy, deletion),
+        }
+        None
     }
 
     /// Returns the files whose changes wait to be published, or for the user's choice.

@@ -5,7 +5,7 @@ use super::run_state::Phase;
 use super::unpublished::WaitsFor;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
-use crate::engine::io::Output;
+use crate::engine::io::{LookNo, Output};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -64,6 +64,13 @@ impl Folder {
             Phase::Scanning { joining } => Some(joining),
             _ => None,
         }
+    }
+
+    /// Passes the end of a look to the parts that request looks.
+    pub(in crate::engine) fn looked(&mut self, no: LookNo) {
+        self.renames.looked(no);
+        self.followers.looked(no);
+        self.mass.looked(no);
     }
 
     /// Starts normal operation; returns whether a joiner's files of unknown origin are few enough to publish without asking.

@@ -41,6 +41,8 @@ pub(in crate::engine) enum WaitsFor {
     JoinChoice,
     /// The report that the path from which the file was moved is empty.
     MoveSource,
+    /// The event with the file that this conflict copy was renamed to. It is queued again before each event.
+    MoveTarget,
     /// The other reports of the rename that it is part of.
     Rename,
     /// The end of an install at its path. Only imports wait; other changes are scanned again.
@@ -145,6 +147,7 @@ impl Unpublished {
         let reasons = [
             WaitsFor::Event,
             WaitsFor::MoveSource,
+            WaitsFor::MoveTarget,
             WaitsFor::Install,
             WaitsFor::ChangesBelow,
             WaitsFor::DeletionsBelow,
@@ -242,10 +245,11 @@ impl Unpublished {
 
     /// Drops the changes that a new scan finds again. Held deletions and a joiner's files stay.
     pub(in crate::engine) fn forget_seen(&mut self) {
-        for reason in WaitsFor::REPORTS
-            .into_iter()
-            .chain([WaitsFor::ChangesBelow, WaitsFor::DeletionsBelow])
-        {
+        for reason in WaitsFor::REPORTS.into_iter().chain([
+            WaitsFor::MoveTarget,
+            WaitsFor::ChangesBelow,
+            WaitsFor::DeletionsBelow,
+        ]) {
             self.changes[reason].clear();
         }
         self.pairs = Pairs::default();

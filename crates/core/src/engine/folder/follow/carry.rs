@@ -1,5 +1,6 @@
 //! Decides when this device carries a version to its new path.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::outdated::Outdated;
@@ -7,6 +8,7 @@ use super::route::Route;
 use super::{FollowDeps, Followers};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::connections::Connections;
+use crate::engine::folder::own_events::installed_name;
 use crate::engine::folder::pace::Pace;
 use crate::engine::folder::run_state::{Phase, RunState};
 use crate::engine::folder::unpublished::WaitsFor;
@@ -16,7 +18,7 @@ use crate::engine::global::draft::Draft;
 use crate::engine::replica::Replica;
 use crate::engine::timers;
 use crate::fold::Version;
-use crate::ledger::{Item, Put, PutFlags};
+use crate::ledger::{Item, MAX_ITEMS, Put, PutFlags};
 use crate::lock::Token;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -146,7 +148,7 @@ impl Followers {
         }
         let carry = carry?;
         let to = &carry.route.to;
-        if defers_carry(deps, path, to) {
+        if defers_carry(deps, path, to, cx.store()) {
             self.deferred.insert(path.clone(), to.clone());
             return None;
         }
@@ -185,7 +187,7 @@ impl Followers {
             return;
         }
         let deferred = self.deferred.iter();
-        let free = deferred.filter(|(path, to)| !defers_carry(deps, path, to));
+        let free = deferred.filter(|(path, to)| !defers_carry(deps, path, to, cx.store()));
         for path in free.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
             self.check(&path, !deps.work.needs(&path), deps, global, cx);
         }
@@ -212,6 +214,7 @@ impl Followers {
         let is_due = pace.may_publish()
             && !state.is_suspended()
             && state.phase == Phase::Running
+            && !self.sources.is_waiting()
             && !self.ready.is_empty();
         is_due.then(|| {
             (
@@ -238,9 +241,11 @@ impl Followers {
             ..Draft::default()
         };
         let is_receiving = peers.is_pulling() || !deps.work.is_empty();
+        let (seen, mut unseen) = (self.sources.take_seen(), BTreeSet::new());
         for (path, since) in self.ready.clone() {
             let waited = cx.now.boot.since(since);
-            if draft.is_full() || (is_receiving && waited < timers::CARRY_BATCH) {
+            if draft.is_full() || unseen.len() >= MAX_ITEMS || (is_receiving && waited < timers::CARRY_BATCH)
+            {
                 continue;
             }
             if let Some(carry) = self.check_carry(&path, !deps.work.needs(&path), deps, global, cx)
@@ -248,10 +253,18 @@ impl Followers {
                 && [&path, &carry.route.to]
                     .iter()
                     .all(|end| !draft.written.contains(*end))
-                && carry.credit_author(&global.replica, &mut draft, cx.store())
             {
-                carry.add_to(path, &mut draft, cx.store());
+                if let Some(source) = carry.source(&path, cx.store()).filter(|it| !seen.contains(it)) {
+                    unseen.insert(source);
+                } else if carry.credit_author(&global.replica, &mut draft, cx.store()) {
+                    carry.add_to(path, &mut draft, cx.store());
+                }
             }
+        }
+        self.sources.request(unseen, cx);
+        // Directories need no check, but belong in one event with their files.
+        if self.sources.is_waiting() && (seen.is_empty() || draft.items.is_empty()) {
+            return None;
         }
         if draft.items.is_empty() {
             self.not_before = cx.now.boot.after(timers::CARRY_RETRY);
@@ -263,6 +276,15 @@ impl Followers {
 }
 
 impl Carry {
+    /// Returns the file on this device whose bytes the Put would name.
+    fn source(&self, path: &RelPath, store: Store<'_>) -> Option<RelPath> {
+        let node = self
+            .version
+            .node()
+            .filter(|node| node.size() > 0 && !self.is_outdated)?;
+        installed_name(path, node, store)
+    }
+
     /// Makes a draft name the version's author if it may become a conflict copy.
     /// Returns `false` if the draft names another device.
     fn credit_author(&self, replica: &Replica, draft: &mut Draft, store: Store<'_>) -> bool {
@@ -383,9 +405,14 @@ impl Carry {
 }
 
 /// Returns whether an unpublished change keeps a version from being carried to its new path.
-fn defers_carry(deps: FollowDeps<'_>, path: &RelPath, to: &RelPath) -> bool {
+fn defers_carry(deps: FollowDeps<'_>, path: &RelPath, to: &RelPath, store: Store<'_>) -> bool {
+    let state = store.path_state(path).unwrap_or_default();
     // A held deletion is not known to be the user's intention yet.
     deps.unpublished.is_waiting(path)
+        || state
+            .shown
+            .iter()
+            .any(|(copy, _)| deps.unpublished.is_waiting(copy))
         || deps.renames.covers(path)
         || deps.unpublished.guard().covers(path)
         || deps.unpublished.guard().covers(to)

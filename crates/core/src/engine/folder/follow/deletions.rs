@@ -10,6 +10,7 @@ use super::route::MAX_RENAMES;
 use super::{FollowDeps, Followers};
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
+use crate::engine::folder::own_events::has_other_holder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::global::GlobalState;
@@ -79,7 +80,7 @@ impl Followers {
             })
         };
         let is_in_vain = (deps.selection.excludes(&to) || deps.ignoring.is_ignored(&to, None, None))
-            && store.installed(&to).is_none_or(|row| row.entry.node != *node)
+            && !has_other_holder(carried, [path, &to], store)
             && deletions(path).any(|(head, to)| {
                 !is_own(&head)
                     && is_lost(&head, to)

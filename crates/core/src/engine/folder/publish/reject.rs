@@ -6,6 +6,7 @@
 
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::own_events::source_copy;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::global::GlobalState;
@@ -42,6 +43,14 @@ impl Folder {
             return true;
         }
         self.local_only.remove(path);
+        // Without its row, the copy is restored instead of discarded.
+        if let Some(copy) = change
+            .after()
+            .and_then(|file| source_copy(path, file, cx.store()))
+            && !self.work.is_busy(&copy)
+        {
+            self.replace_row(&copy, None, global, cx);
+        }
         match &change.after {
             Some(after) if wanted => {
                 if after.entry.node.content().is_some()

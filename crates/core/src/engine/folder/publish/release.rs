@@ -55,6 +55,9 @@ impl Folder {
     /// Queues the moved files, imports and dates that need not wait any more; returns whether an event is due.
     pub(in crate::engine) fn release_changes(&mut self, cx: &mut Context<'_>) -> bool {
         self.unpublished.give_up_waiting(cx.now.boot);
+        for (copy, change) in self.unpublished.take_all(WaitsFor::MoveTarget) {
+            self.unpublished.requeue(copy, change);
+        }
         self.unpublished.release_behind_installs(&self.work, cx);
         // Whether a joiner's dates count is known only once the whole folder has been compared. Other changes go first, so that
         // few are left to compare the dates with.

@@ -72,6 +72,7 @@ impl MassChanges {
             && run.fetching.is_empty()
             && run.flushing.is_empty()
             && run.wake_at.is_none()
+            && !self.sources.is_waiting()
         {
             if !run.is_planned {
                 self.plan_restore(run, peers, deps, global, cx);
@@ -80,7 +81,15 @@ impl MassChanges {
                 deps.work
                     .flush_contents(std::mem::take(&mut run.unflushed).into_iter(), cx);
             } else if !run.batch.is_empty() {
-                return RestoreStep::Publish(self.draft_batch(run, peers, deps, global, cx));
+                let paths = run.batch.iter().map(|(_, path)| path);
+                let in_place: BTreeSet<_> = paths
+                    .filter(|path| cx.store().installed(path).is_some())
+                    .cloned()
+                    .collect();
+                if in_place.is_subset(&self.sources.take_seen()) {
+                    return RestoreStep::Publish(self.draft_batch(run, peers, deps, global, cx));
+                }
+                self.sources.request(in_place, cx);
             } else if !run.queue.is_empty() {
                 self.fetch_batch(run, peers, deps, global, cx);
             } else if !run.leased.is_empty() {
