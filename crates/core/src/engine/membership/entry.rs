@@ -315,8 +315,7 @@ impl Joining {
             read_chain(ticket.group, None, events).filter(|shown| shown.is_member(&global.replica.me));
         let Some(shown) = shown else {
             if let Some(id) = reply {
-                let reply = Err(CommandError::Refused(RefuseReason::BadInvite));
-                cx.emit(Output::Reply { id, reply });
+                cx.pair_failed(id, PairError::BadAnswer);
             }
             return None;
         };

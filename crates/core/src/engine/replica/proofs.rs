@@ -187,13 +187,20 @@ pub(in crate::engine) fn read_chain(
             };
             shown.apply(&verified, &log, |device, head| Some(point(device, head)));
         }
-        let (author, next) = (header.author.short(), header.seq + 1);
-        if !verified.body.items.iter().any(takes_rights) {
-            raise(&mut before, author, next);
-        }
-        for item in &verified.body.items {
-            if let Item::Grant(grant) = item {
-                raise(listed.entry(grant.device.short()).or_default(), author, next);
+        // Rights that a branch gave count only for those who have seen that branch, which includes the start of its log.
+        let known = shown.admin_events().find(|known| known.id == verified.id);
+        for name in [header.author.short(), known.map_or(log.name, |known| known.log)] {
+            if !verified.body.items.iter().any(takes_rights) {
+                raise(&mut before, name, header.seq + 1);
+            }
+            for item in &verified.body.items {
+                if let Item::Grant(grant) = item {
+                    raise(
+                        listed.entry(grant.device.short()).or_default(),
+                        name,
+                        header.seq + 1,
+                    );
+                }
             }
         }
     }
