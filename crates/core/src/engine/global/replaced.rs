@@ -207,6 +207,12 @@ impl GlobalState {
         store: Store<'_>,
     ) -> Vec<Dot> {
         base.extend(have.iter().flat_map(|have| &have.dots));
+        let ended = base
+            .iter()
+            .filter(|dot| state.head(**dot).is_none())
+            .copied()
+            .collect();
+        base.extend(self.behind_rejected(path, ended, store));
         let fenced = self.own_fenced_writes(path, state, store);
         base.extend(
             fenced

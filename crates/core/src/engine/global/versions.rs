@@ -62,7 +62,7 @@ impl GlobalState {
     }
 
     /// Returns whether the installed entry at a path is this device's own write, fenced by a lock that has ended, and based on
-    /// every current head.
+    /// every current head; or one that its former role did not allow, and its present one does.
     pub(in crate::engine) fn may_claim(
         &self,
         path: &RelPath,
@@ -72,6 +72,9 @@ impl GlobalState {
         let Some(have) = have.filter(|have| have.copy_of.is_none() && !path.is_own()) else {
             return false;
         };
+        if self.put_to_repeat(path, have, store).is_some() {
+            return true;
+        }
         let state = store.path_state(path).unwrap_or_default();
         let mut fenced = state.fenced.iter();
         let Some(own) =

@@ -119,7 +119,7 @@ impl Joining {
 
     /// Before the folder is compared with the group's, drops the installed row of a path if none of its versions counts: this
     /// device wrote the file while it was not a member, and the group's version must not replace it. Later, reports the
-    /// file as rejected: a role change has overtaken its publication.
+    /// file as rejected if a role change has overtaken its publication, and it cannot be published again.
     pub(in crate::engine) fn doubt_own(
         &mut self,
         path: &RelPath,
@@ -139,7 +139,11 @@ impl Joining {
         // A removed device also compares its folder before it syncs again, and may get the Revoke before its new Grant.
         if is_own && (self.is_about_to_compare(folder) || folder.state.phase == Phase::Removed) {
             folder.record_installed(path, None, cx);
-        } else if is_own && !have.entry.node.is_dir() && folder.state.takes_changes() {
+        } else if is_own
+            && !have.entry.node.is_dir()
+            && folder.state.takes_changes()
+            && global.put_to_repeat(path, &have, cx.store()).is_none()
+        {
             folder.notify_rejected(path, cx);
         }
     }

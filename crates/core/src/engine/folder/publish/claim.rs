@@ -1,5 +1,5 @@
 //! Claims: a version that this device wrote while another device held the lock becomes the file once the lock has ended, if the
-//! holder changed nothing.
+//! holder changed nothing. A version that a role change rejected is claimed if the new role allows it.
 //!
 //! The file stays in place in the meantime; its need is suspended until the version has been published again.
 
@@ -54,7 +54,13 @@ impl Folder {
             return;
         };
         let state = cx.store().path_state(&path).unwrap_or_default();
-        let base = global.base_of(&path, Some(&have), Vec::new(), &state, cx.store());
+        let import = global
+            .put_to_repeat(&path, &have, cx.store())
+            .is_some_and(|put| put.flags.import);
+        let base = match import {
+            true => Vec::new(),
+            false => global.base_of(&path, Some(&have), Vec::new(), &state, cx.store()),
+        };
         let entry = global.published_entry(&path, Some(&have), &have.entry, cx.store());
         let dots = vec![draft.next_dot(global.replica.own_log().name)];
         self.record_installed(&path, Some(Installed { dots, ..have }), cx);
@@ -63,7 +69,10 @@ impl Folder {
             path,
             entry,
             base,
-            flags: PutFlags::default(),
+            flags: PutFlags {
+                import,
+                metadata: false,
+            },
             moved_from: None,
         }));
     }
