@@ -49,7 +49,8 @@ pub(super) struct Survey {
 impl Survey {
     pub(super) fn of(dir: &GitDir, view: &StoreView, locks: &UserLocks) -> Self {
         let mut survey = Self::default();
-        let mut paths = Vec::new();
+        // After a deletion, this directory may exist only for the objects in it.
+        let mut paths = Vec::from_iter(dir.file("objects"));
         view.for_each_live(dir.path(), |path, _| {
             survey.is_partial |= path.as_bytes().ends_with(b".promisor");
             if dir

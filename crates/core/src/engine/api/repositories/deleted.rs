@@ -53,12 +53,19 @@ impl GitDir {
                 continue;
             };
             let role = role_of(name.as_bytes());
-            if let Some(winner) = state.winner().filter(|winner| winner.entry.is_some()) {
-                has_new_ref |= matches!(role, Role::Ref | Role::RefTable | Role::StackList)
+            let is_others_ref = |version: &Version| {
+                matches!(role, Role::Ref | Role::RefTable | Role::StackList)
                     && !name.starts_with("refs/remotes/")
-                    && original(view, &path, winner).1.dot.device != deletion.dot.device
-                    && winner.node().is_some_and(|node| !node.is_dir())
-                    && (is_finished || !knew(view, &deletion, winner));
+                    && original(view, &path, version).1.dot.device != deletion.dot.device
+                    && version.node().is_some_and(|node| !node.is_dir())
+            };
+            // A commit that lost to the deleter's lock is only a conflict copy, which the repair rescues afterwards.
+            has_new_ref |= state
+                .fenced
+                .iter()
+                .any(|it| is_others_ref(it) && !knew(view, &deletion, it));
+            if let Some(winner) = state.winner().filter(|winner| winner.entry.is_some()) {
+                has_new_ref |= is_others_ref(winner) && (is_finished || !knew(view, &deletion, winner));
                 continue;
             }
             // A file that the other device removed too, such as a ref that it packed, stays removed.
