@@ -41,6 +41,8 @@ mod timers;
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
+#[doc(hidden)] // Internal.
+pub use folder::follow::hidden::HiddenEdit;
 pub use folder::join_progress::removed::RemovedCopies;
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};

@@ -14,7 +14,7 @@ pub(super) mod drafts;
 mod events;
 mod exclusions;
 mod explain;
-mod follow;
+pub(super) mod follow;
 mod ignoring;
 pub(super) mod join_progress;
 pub(super) mod leases;
@@ -110,7 +110,7 @@ impl Folder {
             unsent: Unsent::recover(settings),
             pace: Pace::default(),
             renames: Renames::recover(settings),
-            followers: Followers::default(),
+            followers: Followers::recover(settings),
             dir_moves: DirMoves::recover(settings),
             vanished: Vanished::default(),
             local_only: LocalOnly::default(),

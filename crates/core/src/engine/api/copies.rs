@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::engine::SyncEngine;
+use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::join_progress::removed::RemovedCopies;
 use crate::engine::folder::publish::lost::LostChanges;
 use crate::engine::io::{CommandId, CopyDepth, CopyReport, FolderState, StateView};
@@ -80,5 +81,17 @@ impl RemovedCopies {
     #[must_use]
     pub fn of(engine: &SyncEngine, wall_ms: u64) -> Option<&Self> {
         engine.parts.folder.join.removed(wall_ms)
+    }
+}
+
+impl HiddenEdit {
+    /// Returns the edits that have recently followed a move into a hidden directory, if a device made either.
+    #[must_use]
+    pub fn all(engine: &SyncEngine, wall_ms: u64, view: &dyn StateView) -> Vec<Self> {
+        engine
+            .parts
+            .folder
+            .followers
+            .hidden_edits(wall_ms, engine.store(view))
     }
 }

@@ -79,7 +79,7 @@ impl Parts {
 
     /// Routes each item of a work event to the paths or the locks; the author's log already ends with the event.
     pub(super) fn apply_work(&mut self, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
-        let Some(mut applied) = self.folder.begin_event(event, log, &self.global) else {
+        let Some(mut applied) = self.folder.begin_event(event, log, &self.global, cx) else {
             return;
         };
         for (i, item) in (0..).zip(&event.body.items) {

@@ -31,7 +31,10 @@ impl Folder {
         event: &VerifiedEvent,
         log: &LogState,
         global: &GlobalState,
+        cx: &mut Context<'_>,
     ) -> Option<Applied> {
+        self.followers
+            .note_hidden(event, &self.dir_moves, &global.replica, cx);
         self.followers.note_edits(event, log, &global.replica);
         let group = global.replica.group.as_ref()?;
         Some(Applied {

@@ -8,6 +8,7 @@
 
 mod carry;
 pub(super) mod deletions;
+pub(in crate::engine) mod hidden;
 mod outdated;
 pub(super) mod route;
 
@@ -69,6 +70,8 @@ pub(in crate::engine) struct Followers {
     moved: BTreeMap<RelPath, MoveTarget>,
     /// Whether the queue has changes in moved directories that were made while the daemon was stopped or paused.
     has_late_changes: bool,
+    /// Newest first.
+    hidden: Vec<hidden::HiddenEdit>,
     sources: SourceCheck<CARRY>,
 }
 

@@ -18,6 +18,7 @@ const NAMES: &[&str] = &[
     "former",
     "gap",
     "group",
+    "hidden_edits",
     "ignored_by",
     "join_counts",
     "joining",

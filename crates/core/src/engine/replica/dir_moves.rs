@@ -401,7 +401,10 @@ pub(in crate::engine) fn is_creation(version: &Version) -> bool {
 
 /// Returns whether a path is in a trash directory: a user who moves a file there gives it up, and an edit takes precedence.
 pub(in crate::engine) fn is_trash(path: &RelPath) -> bool {
-    path.components().any(|name| name.starts_with(b".Trash"))
+    path.components().any(|name| {
+        name.get(..6)
+            .is_some_and(|start| start.eq_ignore_ascii_case(b".trash"))
+    })
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Warnings about a rebuilt database, lost changes, removed copies and a recovering lock voter.
+//! Warnings about a rebuilt database, lost changes, removed copies, hidden edits and a recovering lock voter.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use p2p_sync_core::engine::{LostChanges, RemovedCopies};
+use p2p_sync_core::engine::{HiddenEdit, LostChanges, RemovedCopies};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::{counted, escape};
 
@@ -70,6 +70,10 @@ impl EventLoop {
             );
         }
         list.extend(RemovedCopies::of(&self.engine, clock::now().wall_ms).map(removed_copies));
+        if self.fatal.is_none() {
+            let edits = HiddenEdit::all(&self.engine, clock::now().wall_ms, &self.services.view);
+            list.extend(edits.iter().map(hidden_edit));
+        }
         list
     }
 }
@@ -84,5 +88,13 @@ fn removed_copies(removed: &RemovedCopies) -> Warning {
             "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring one back: \
              syncctl restore PATH. The web UI lists them all, under Files > Deleted"
         ),
+    }
+}
+
+fn hidden_edit(edit: &HiddenEdit) -> Warning {
+    let [from, to] = [&edit.from, &edit.to].map(|path| escape(path.as_bytes()));
+    Warning {
+        code: "EDIT_HIDDEN",
+        message: format!("An edit of {from} followed a move into a hidden directory, and is now in {to}"),
     }
 }

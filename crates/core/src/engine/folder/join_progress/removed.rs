@@ -36,9 +36,7 @@ impl JoinProgress {
     /// Returns the removed copies for as long as they are reported.
     pub(in crate::engine) fn removed(&self, wall_ms: u64) -> Option<&RemovedCopies> {
         let age = |it: &RemovedCopies| Duration::from_millis(wall_ms.saturating_sub(it.wall_ms));
-        self.removed
-            .as_ref()
-            .filter(|it| age(it) < timers::REMOVED_COPIES_REPORT)
+        self.removed.as_ref().filter(|it| age(it) < timers::FILE_NOTICE)
     }
 
     pub(in crate::engine::folder) fn note_removed(&mut self, path: &RelPath, cx: &mut Context<'_>) {
