@@ -57,6 +57,7 @@ use self::unpublished::Unpublished;
 use self::unsent::Unsent;
 use self::vanished::Vanished;
 use self::work::Work;
+use self::work::successors::Successors;
 use crate::engine::io::{EngineConfig, Recovered, ScanNo};
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::rel_path::RelPath;
@@ -76,6 +77,7 @@ pub(super) struct Folder {
     pub(super) join: JoinProgress,
     pub(super) mass: MassChanges,
     pub(super) work: Work,
+    successors: Successors,
     pub(super) ignoring: Ignoring,
     pub(super) selection: Selection,
     pub(super) leasing: Leasing,
@@ -117,6 +119,7 @@ impl Folder {
             join: JoinProgress::recover(settings),
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::new(recovered.needs.clone()),
+            successors: Successors::default(),
             ignoring: Ignoring::recover(settings),
             selection: Selection::recover(recovered),
             leasing: Leasing::new(config.automatic_locks),

@@ -34,6 +34,7 @@ impl Folder {
     /// Queues removals, deepest paths first. They overtake puts that wait for their window, except those that want the removed
     /// content. Few are queued ahead, since any other file may still turn out to have been moved.
     pub(in crate::engine) fn schedule_removes(&mut self, global: &GlobalState, store: Store<'_>) {
+        self.successors.release(&mut self.work);
         let limit = if self.work.ready_puts.is_empty() {
             self.work.ready_removes.append(&mut self.work.deferred_removes);
             INSTALL_GROUP
@@ -64,7 +65,13 @@ impl Folder {
             {
                 continue;
             }
-            if self.work.waits_for_set(&path, store) || self.work.waits_for_origin(&path, have.as_ref()) {
+            if self.work.waits_for_set(&path, store)
+                || self.work.waits_for_origin(&path, have.as_ref())
+                || have.is_some_and(|have| {
+                    self.successors
+                        .hold(&path, &have.entry.node, &mut self.work, store)
+                })
+            {
                 continue;
             }
             self.work.enqueue(Queued {

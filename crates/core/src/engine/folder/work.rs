@@ -20,6 +20,7 @@ mod removals;
 mod resume;
 mod schedule;
 pub(in crate::engine) mod similar;
+pub(super) mod successors;
 pub(in crate::engine) mod urgent;
 pub(super) mod waiting;
 
