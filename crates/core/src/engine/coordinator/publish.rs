@@ -103,6 +103,9 @@ impl Parts {
         let deletions = followers.repeated_deletions(deps, &self.global, cx.store());
         self.publish_drafts(deletions, cx);
         let (followers, deps) = self.folder.split_followers();
+        let late_saves = followers.yield_late_saves(deps, &self.global, cx.store());
+        self.publish_drafts(late_saves, cx);
+        let (followers, deps) = self.folder.split_followers();
         if let Some(draft) = followers.draft_due(&self.peers, deps, &self.global, cx) {
             self.publish_draft(draft, cx);
             self.hold(cx);

@@ -9,6 +9,7 @@
 mod carry;
 pub(super) mod deletions;
 pub(in crate::engine) mod hidden;
+mod late_saves;
 mod outdated;
 pub(super) mod route;
 
@@ -54,6 +55,8 @@ pub(in crate::engine) struct Followers {
     unchecked: BTreeSet<RelPath>,
     /// Paths with concurrent deletions, one of which may be a move.
     deleted: BTreeSet<RelPath>,
+    /// Paths with a new conflict, whose winner may be a [late save](late_saves).
+    conflicts: BTreeSet<RelPath>,
     /// Paths with a version to carry, and since when.
     ready: BTreeMap<RelPath, BootInstant>,
     /// Paths with a version that waits for a local change at either end, with its new path.

@@ -59,6 +59,10 @@ impl Folder {
             }
             if shown != state.shown {
                 self.auto_merge.copies_changed(path, &state.shown, &shown);
+                let is_new = |(_, dot): &(RelPath, Dot)| state.shown.iter().all(|(_, known)| known != dot);
+                if shown.iter().any(is_new) && !self.auto_merge.rules.needs_ancestor(path) {
+                    self.followers.note_conflict(path);
+                }
                 global.rename_copies(path, &state.shown, &shown, &mut affected, (bylines, cx));
                 let state = PathState {
                     shown,

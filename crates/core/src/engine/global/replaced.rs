@@ -16,7 +16,7 @@ use crate::tree::{Entry, Installed, Node};
 
 /// The maximum time between two saves of a file by one device that count as one where other devices write the file as well:
 /// within it, no user has looked at the copy of the first save and begun to merge the two.
-const ONE_SAVE_MS: u64 = 10_000;
+pub(in crate::engine) const ONE_SAVE_MS: u64 = 10_000;
 /// The maximum number of fenced saves through which a file's earlier saves are looked for.
 const MAX_FENCED_SAVES: usize = 64;
 

@@ -215,11 +215,22 @@ fn is_carried(view: &dyn StateView, version: &Version) -> bool {
     read_event(view, version.dot).is_none_or(|event| moved_from(&event, version.dot).is_some())
 }
 
+/// Returns the save that an import stands for, if its author has given the file's name to a later one.
+fn late_save_of(view: &dyn StateView, path: &RelPath, import: &Version) -> Option<Version> {
+    let event = import.import.then(|| read_event(view, import.dot))??;
+    let Item::Discard { drop, .. } = event.body.items.get(usize::try_from(import.dot.item).ok()? + 1)? else {
+        return None;
+    };
+    view.version(path, *drop.first()?)
+        .filter(|save| save.node() == import.node())
+}
+
 /// Walks back from both sides, newest first. Returns `None` if the history is too long.
 fn diverge(view: &dyn StateView, path: &RelPath, ours: &[Dot], theirs: &[Dot]) -> Option<Divergence> {
     type Queue = BTreeMap<(WriteOrder, Dot), (Version, u8)>;
     let enqueue = |queue: &mut Queue, dots: &[Dot], flags: u8| {
         for version in dots.iter().filter_map(|dot| view.version(path, *dot)) {
+            let version = late_save_of(view, path, &version).unwrap_or(version);
             queue
                 .entry((version.order(), version.dot))
                 .or_insert((version, 0))
@@ -326,7 +337,7 @@ fn last_shared(view: &dyn StateView, from: &RelPath, edit: &Version, to: &RelPat
 
 /// Returns whether one of the versions was discarded as a conflict copy. Its changes may have been rejected, copied to the
 /// other side by hand, or merged by a release that did not record parents. A discard that carries the version to
-/// `moved_to` does not count.
+/// `moved_to`, or that repeats it as an import, does not count.
 fn any_discarded(
     view: &dyn StateView,
     path: &RelPath,
@@ -341,9 +352,10 @@ fn any_discarded(
             _ => false,
         };
         let is_carry = |item: &Item| {
-            matches!(item, Item::Put(put) if moved_to.contains(&&put.path)
-                && put.moved_from.as_ref() == Some(path)
-                && Some(&put.entry.node) == version.node())
+            matches!(item, Item::Put(put) if Some(&put.entry.node) == version.node() && match &put.moved_from {
+                Some(from) => from == path && moved_to.contains(&&put.path),
+                None => put.flags.import && put.path == *path,
+            })
         };
         items.iter().any(is_discard) && !items.iter().any(is_carry)
     };
