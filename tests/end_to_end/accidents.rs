@@ -1,13 +1,17 @@
 //! Files stay when a folder moves, returns or is deleted by mistake, and ordinary work needs no answer.
 
+mod edits;
+mod modes;
 mod moved;
+mod rights;
+mod unread;
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use p2p_sync_tests::harness::{Device, Group, Random};
+use p2p_sync_tests::harness::{Device, DeviceOptions, Group, Random};
 
 use crate::folders::until;
 use crate::monitoring::wait_for;
@@ -20,6 +24,21 @@ fn shell(dir: &Path, script: &str) -> Result<()> {
     let output = command.env("GIT_CONFIG_GLOBAL", "/dev/null").output()?;
     ensure!(output.status.success(), "{script}: {output:?}");
     Ok(())
+}
+
+/// Returns a pair whose daemons are bound by file permissions, even if the tests run as root.
+fn unprivileged_pair() -> Result<Group> {
+    let mut options = DeviceOptions::default();
+    if rustix::process::geteuid().is_root() {
+        options.wrapper = [
+            "setpriv",
+            "--inh-caps=-all",
+            "--bounding-set=-dac_override,-dac_read_search",
+        ]
+        .map(str::to_owned)
+        .into();
+    }
+    Group::with_options(2, &options)
 }
 
 fn fill(device: &Device, dir: &str, count: usize, text: &str) -> Result<()> {
@@ -221,5 +240,45 @@ fn switching_branches_and_deleting_a_build_directory_need_no_attention() -> Resu
         !status.contains("MASS_") && !status.contains("FILES_RE"),
         "{status}"
     );
+    Ok(())
+}
+
+#[test]
+fn a_restart_asks_nothing_about_changes_that_were_applied() -> Result<()> {
+    let mut group = Group::of(2)?;
+    fill(&group[1], "photos", 260, "original")?;
+    group.settle()?;
+    fill(&group[0], "photos", 110, "edited")?;
+    group.settle()?;
+    shell(
+        &group[0].folder(),
+        "mkdir sorted; cd photos; mv $(seq 110 259) ../sorted",
+    )?;
+    settle_as_left(&group, 0)?;
+    for device in [1, 1, 0] {
+        group[device].restart()?;
+        group[device].wait_in_sync()?;
+        let status = group[device].status()?.0.to_string();
+        ensure!(!status.contains("MASS_CHANGES"), "{status}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_retention_in_minutes_gets_a_warning() -> Result<()> {
+    let mut anna = Device::started("anna")?;
+    for (keep, warns) in [("6m", true), ("6 months", false), ("0d", false)] {
+        anna.configure(&format!("[versions]\nkeep = '{keep}'\n"))?;
+        anna.restart()?;
+        anna.wait_in_sync()?;
+        ensure!(
+            anna.ctl(["doctor"])?.stdout.contains("6 minutes") == warns,
+            "{keep}"
+        );
+        ensure!(
+            anna.status()?.0.to_string().contains("SHORT_RETENTION") == warns,
+            "{keep}"
+        );
+    }
     Ok(())
 }

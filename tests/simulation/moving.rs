@@ -3,6 +3,9 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod conflicts;
+mod expected_place;
+mod narrowed_scope;
+mod own_events;
 mod racing;
 mod reused_names;
 mod whole;
