@@ -15,7 +15,8 @@ pub(crate) enum MemberCommand {
     #[command(
         after_help = "Replaces the member's role and scopes. A demotion takes effect when the device
 learns of it. With --now it takes effect immediately: changes this device has
-not yet received are rejected, but stay in the member's own folder.
+not yet received are rejected, and go to the member's quarantine. The member
+sends its new and edited files again where the new role allows them.
 
 An owner can be demoted only by a more senior owner.
 
