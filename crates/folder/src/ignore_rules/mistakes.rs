@@ -30,8 +30,8 @@ fn has_dots(pattern: &str) -> bool {
 
 fn syntax_mistake(pattern: &str) -> Option<&'static str> {
     const QUOTES: [char; 6] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{2018}', '\u{2019}'];
-    if pattern.trim_start().starts_with('#') {
-        // An indented comment was not meant to match anything.
+    if matches!(pattern.trim_start().chars().next(), None | Some('#')) {
+        // A blank line or an indented comment was not meant to match anything.
         return None;
     }
     // "Invoice #12" is a name.
@@ -39,22 +39,20 @@ fn syntax_mistake(pattern: &str) -> Option<&'static str> {
         pattern[..at].ends_with([' ', '\t']) && !pattern[at + 1..].starts_with(|c: char| c.is_ascii_digit())
     };
     let names = pattern.trim_start_matches('/');
-    Some(
-        if pattern.starts_with(char::is_whitespace) || pattern.ends_with('\t') {
-            "has white space that counts as part of the name; remove it"
-        } else if pattern.match_indices('#').any(is_comment) {
-            "has a comment that counts as part of the name; move it to a line of its own, or write \\# in a name"
-        } else if names
-            .strip_prefix(QUOTES)
-            .is_some_and(|rest| rest.split('/').any(|name| name.ends_with(QUOTES)))
-        {
-            "has quotes that count as part of the name; remove them"
-        } else if has_dots(pattern) || pattern.starts_with("~/") || pattern.starts_with("$HOME/") {
-            "is a shell path, but patterns start at the folder, as in /private/"
-        } else {
-            return None;
-        },
-    )
+    Some(if pattern.starts_with(char::is_whitespace) {
+        "has indentation that counts as part of the name; remove it"
+    } else if pattern.match_indices('#').any(is_comment) {
+        "has a comment that counts as part of the name; move it to a line of its own, or write \\# in a name"
+    } else if names
+        .strip_prefix(QUOTES)
+        .is_some_and(|rest| rest.split('/').any(|name| name.ends_with(QUOTES)))
+    {
+        "has quotes that count as part of the name; remove them"
+    } else if has_dots(pattern) || pattern.starts_with("~/") || pattern.starts_with("$HOME/") {
+        "is a shell path, but patterns start at the folder, as in /private/"
+    } else {
+        return None;
+    })
 }
 
 /// Returns the rest of a pattern that starts with the folder's own path.
@@ -97,7 +95,6 @@ mod tests {
             "/\"a b\"/c",
             " a",
             "\ta",
-            "a\t",
             "a/ # b",
             "*.key #b",
         ] {
