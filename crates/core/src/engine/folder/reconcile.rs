@@ -67,10 +67,7 @@ impl Folder {
             }
             if self.work.waits_for_set(&path, store)
                 || self.work.waits_for_origin(&path, have.as_ref())
-                || have.is_some_and(|have| {
-                    self.successors
-                        .hold(&path, &have.entry.node, &mut self.work, store)
-                })
+                || have.is_some_and(|have| self.successors.hold(&path, &have, &mut self.work, store))
             {
                 continue;
             }

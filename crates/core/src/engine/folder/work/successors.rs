@@ -16,7 +16,7 @@ use crate::engine::context::path_map::below;
 use crate::ids::{Dot, ShortId};
 use crate::ledger::Item;
 use crate::rel_path::RelPath;
-use crate::tree::Node;
+use crate::tree::Installed;
 
 /// The maximum number of successive renames that are followed.
 const MAX_RENAMES: usize = 16;
@@ -42,14 +42,16 @@ impl Successors {
     pub(in crate::engine::folder) fn hold(
         &mut self,
         path: &RelPath,
-        node: &Node,
+        have: &Installed,
         work: &mut Work,
         store: Store<'_>,
     ) -> bool {
-        let successor = match node.content() {
+        let successor = match have.entry.node.content() {
             None => below(&self.waiting, path).next().map(|(_, it)| it.clone()),
             Some(content) if work.bytes() == 0 || work.is_wanted(&content) => None,
-            Some(_) => self.find(path, node.size(), work, store),
+            // A rejected change is no earlier version of the successor.
+            Some(_) if have.dots.is_empty() => None,
+            Some(_) => self.find(path, have.entry.node.size(), work, store),
         };
         let Some(successor) = successor else { return false };
         work.hold_back(path);
