@@ -45,6 +45,7 @@ mod tests {
         "ChangeRole",
         "ConfirmDeletes",
         "ConnectPeer",
+        "CountMatches",
         "CreateInvite",
         "DeclineOffer",
         "DropQuarantined",

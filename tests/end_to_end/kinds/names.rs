@@ -114,7 +114,11 @@ fn longest_and_deepest_paths_are_carried_and_longer_ones_are_named() -> Result<(
     group[0].ctl_ok(["rescan"])?;
     wait_named(&mut group[0], "longer than 4096 bytes or 256 levels", true)?;
     group[0].write("goes-on", "after it")?;
-    group[0].wait_in_sync()?;
+    let waited = group[0].ctl(["wait", "--for", "in-sync", "--json"])?;
+    ensure!(
+        waited.code == Some(1) && waited.stderr.contains("NOT_READ"),
+        "{waited:?}"
+    );
     wait_at(&mut group[1], "", 0, "goes-on", "after it")?;
     fs::remove_dir_all(group[0].path(deep))?;
     wait_named(&mut group[0], "longer than 4096 bytes or 256 levels", false)?;
