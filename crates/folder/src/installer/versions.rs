@@ -29,6 +29,7 @@ mod policy;
 mod probe;
 mod purge;
 mod read;
+mod recent;
 mod requests;
 mod seen;
 mod unindexed;
@@ -126,6 +127,10 @@ struct State {
     open: Option<OpenIndex>,
     /// The number of bytes kept since the last purge.
     grown: u64,
+    /// The days and offsets of the records of the versions that were kept since the last pass.
+    recent: BTreeSet<(u32, u64)>,
+    /// Whether the next pass must list all versions.
+    needs_full_pass: bool,
     unindexed: Unindexed,
 }
 
@@ -290,6 +295,7 @@ impl Kept {
             item.record.content = Some(hash(&dir, &item.record.name, stop)?);
         }
         self.append(item.day, &dir, std::slice::from_ref(&item.record))
+            .map(drop)
     }
 
     fn is_pinned(&self, item: &Item) -> bool {
@@ -322,11 +328,11 @@ impl Kept {
                 content: None,
             })
         };
-        self.append(day, dir, &[record])
+        self.append(day, dir, &[record]).map(drop)
     }
 
-    /// Appends records to a day's index with one write.
-    fn append(&self, day: u32, dir: &Handle, records: &[Record]) -> io::Result<()> {
+    /// Appends records to a day's index with one write, and returns their offsets.
+    fn append(&self, day: u32, dir: &Handle, records: &[Record]) -> io::Result<Vec<u64>> {
         let mut state = self.state();
         // The directory may have been emptied by hand.
         let is_good = |open: &OpenIndex| open.day == day && is_linked(&open.file);
@@ -344,7 +350,7 @@ impl Kept {
             });
         }
         let Some(open) = state.open.as_mut() else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let mut at = open.file.stat()?.size;
         let mut bytes = Vec::new();
@@ -362,10 +368,10 @@ impl Kept {
             let _ = open.file.truncate(start);
             return Err(e);
         }
-        for (record, offset) in records.iter().zip(offsets) {
-            state.note(day, offset, record);
+        for (record, offset) in records.iter().zip(&offsets) {
+            state.note(day, *offset, record);
         }
-        Ok(())
+        Ok(offsets)
     }
 
     /// Reads a day's index into memory and truncates its torn tail.

@@ -1,6 +1,7 @@
 //! The thread that maintains old versions and the cache of merge ancestors, and the requests that remove from both.
 //!
-//! A pass runs hourly, after files were replaced, and when a write was refused for lack of disk space.
+//! New versions are packed within seconds. A full pass runs hourly, when they may exceed the size limit, and when a write was
+//! refused for lack of disk space.
 
 use std::io;
 use std::ops::{ControlFlow, Range};
@@ -30,7 +31,7 @@ use crate::sync::history::{AncestorCache, Ask};
 const PASS_INTERVAL: Duration = Duration::from_secs(3600);
 /// The shortest time between two checks for work.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// A pass lists all versions. Unless disk space is short, the next one waits this many times as long as that took.
+/// A full pass lists all versions. Unless disk space is short, the next one waits this many times as long as that took.
 const REST_FACTOR: u32 = 30;
 /// The maximum of that wait.
 const MAX_REST: Duration = Duration::from_secs(300);
@@ -190,10 +191,21 @@ impl OldVersions {
         Ok(outcome)
     }
 
-    /// Runs a pass and returns the time that it spent on packing.
+    fn is_outdated(&self, job: &Maintenance) -> bool {
+        self.stop.load(Ordering::Relaxed) || (self.settings().is_frozen && !job.is_frozen)
+    }
+
+    /// Packs the new versions, and returns whether a full pass is due.
+    fn pack_recent(&self, job: &Maintenance) -> bool {
+        let kept = self.installer.kept();
+        // The full pass reports an error that lasts.
+        kept.has_grown() && !kept.pack_recent(job, &|| self.is_outdated(job)).unwrap_or(false)
+    }
+
+    /// Runs a full pass and returns the time that it spent on packing.
     fn maintain(&self, job: &Maintenance) -> Duration {
         let kept = self.installer.kept();
-        let stop = || self.stop.load(Ordering::Relaxed) || (self.settings().is_frozen && !job.is_frozen);
+        let stop = || self.is_outdated(job);
         match kept.maintain(job, &|path| self.history(path), SystemTime::now(), &stop) {
             Ok(done) => {
                 self.reserve.set_old_versions(done.disk_bytes);
@@ -269,7 +281,7 @@ struct Schedule {
     versions: Arc<OldVersions>,
     /// The next periodic pass.
     pass_at: Instant,
-    /// The earliest pass for new versions.
+    /// The earliest full pass for new versions.
     rested_at: Instant,
     /// The earliest check for work, and whether one was requested before then.
     check_at: Instant,
@@ -297,13 +309,11 @@ impl Job for Schedule {
         (job.reserve, job.needs) = (versions.reserve.get(), versions.reserve.take_needs());
         let has_thawed = std::mem::replace(&mut self.was_frozen, job.is_frozen) && !job.is_frozen;
         let is_periodic = has_thawed || self.pass_at <= now;
-        if is_periodic
-            || !job.needs.is_empty()
-            || (self.rested_at <= now && versions.installer.kept().has_grown())
-        {
+        if is_periodic || !job.needs.is_empty() || (versions.pack_recent(&job) && self.rested_at <= now) {
+            let began = Instant::now();
             let packing_time = versions.maintain(&job);
             self.rested_at =
-                Instant::now() + (now.elapsed().saturating_sub(packing_time) * REST_FACTOR).min(MAX_REST);
+                Instant::now() + (began.elapsed().saturating_sub(packing_time) * REST_FACTOR).min(MAX_REST);
         }
         if is_periodic {
             self.pass_at = now + PASS_INTERVAL;

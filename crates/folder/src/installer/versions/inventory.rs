@@ -167,7 +167,7 @@ impl Kept {
 }
 
 /// If a crash has left both the plain file and the recipe of a version, the plain file counts.
-fn read_item(
+pub(super) fn read_item(
     dir: &Handle,
     day: u32,
     name: Vec<u8>,

@@ -64,7 +64,7 @@ impl Kept {
         let unnoted = items.iter().filter(|item| item.noted_on != Some(day));
         let records: Vec<Record> = unnoted.map(|item| Record::of(item, millis(now))).collect();
         let mut noted_on = Some(day);
-        if let Err(error) = self.append(day, &dir, &records) {
+        let offsets = self.append(day, &dir, &records).unwrap_or_else(|error| {
             // The files are moved anyway, so that they can be pruned to free disk space.
             tracing::warn!(%error, "Cannot write to the index of old versions; will retry");
             let mut state = self.state();
@@ -72,12 +72,17 @@ impl Kept {
                 state.unindexed.add(item.tx, day, Record::of(item, millis(now)));
             }
             noted_on = None;
-        }
+            Vec::new()
+        });
         let places = items.iter().map(|item| self.keep_one(tmp, item, day, &dir));
-        Ok(KeepOutcome {
-            places: places.collect(),
-            noted_on,
-        })
+        let places = places.collect();
+        let mut state = self.state();
+        state.grown += items.iter().map(|item| item.fingerprint.size).sum::<u64>();
+        state.needs_full_pass |= offsets.len() < items.len();
+        for offset in offsets {
+            state.add_recent((day, offset));
+        }
+        Ok(KeepOutcome { places, noted_on })
     }
 
     fn keep_one(&self, tmp: &Handle, item: &Keep<'_>, day: u32, dir: &Handle) -> io::Result<Option<RelPath>> {
@@ -96,7 +101,6 @@ impl Kept {
         if !moved {
             return Ok(None);
         }
-        state.grown += item.fingerprint.size;
         if FileType::from_raw_mode(item.fingerprint.mode) != FileType::Symlink {
             state.pinned.insert((day, name.clone()));
         }

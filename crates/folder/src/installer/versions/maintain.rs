@@ -8,9 +8,12 @@ use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_core::rel_path::RelPath;
+
 use super::inventory::{Item, References};
 use super::policy::{DAY_MS, PathHistory, Rank, rank};
 use super::probe::Probes;
+use super::recent::Summary;
 use super::{Kept, Purged, Retention, day_text, lock, millis};
 use crate::free_space::{Reserve, size_of};
 
@@ -59,13 +62,15 @@ pub(super) struct Maintainer {
     incompressible: BTreeSet<Vec<u8>>,
     /// Versions that are damaged or unreadable. They stay plain.
     failed: BTreeSet<Vec<u8>>,
+    /// `None` until a full pass has succeeded.
+    pub(super) summary: Option<Summary>,
 }
 
 /// One pass.
-struct Pass<'a> {
+pub(super) struct Pass<'a> {
     kept: &'a Kept,
     job: &'a Maintenance,
-    state: MutexGuard<'a, Maintainer>,
+    pub(super) state: MutexGuard<'a, Maintainer>,
     age: &'a dyn Fn(&Item) -> u64,
     stop: &'a dyn Fn() -> bool,
     /// Versions that packing has dealt with. Others may still shrink, and do not count towards the size limit yet.
@@ -86,22 +91,19 @@ impl Kept {
     ) -> io::Result<Maintained> {
         let clock = self.see_clock(millis(now));
         let age = |item: &Item| clock.age(item.record.kept_at_ms, millis(now));
-        let stop = || stop() || self.waiting.load(Ordering::Relaxed) > 0;
-        let mut pass = Pass {
-            kept: self,
-            job,
-            state: lock(&self.maintainer),
-            age: &age,
-            stop: &stop,
-            tried: BTreeSet::new(),
-        };
-        self.state().grown = 0;
+        let stop = || stop() || self.is_awaited();
+        let mut pass = Pass::new(self, job, &age, &stop);
+        let mut state = self.state();
+        (state.grown, state.needs_full_pass, pass.state.summary) = (0, false, None);
+        state.recent.clear();
+        drop(state);
         pass.state.probes.poll(self);
         self.recover_probes()?;
         let (mut items, mut references) = self.collect_garbage()?;
         let began = self.dir.get().instant();
         self.complete_items(&mut items, &stop);
-        let has_packed = pass.pack_all(&items, &mut references);
+        let has_packed = pass.pack_all(&items, &mut references, &|_| false);
+        pass.forget_others(&items);
         let mut done = Maintained {
             packing_time: self.dir.get().instant() - began,
             ..Maintained::default()
@@ -110,11 +112,13 @@ impl Kept {
             (items, references) = self.collect_garbage()?;
         }
         done.disk_bytes = references.total(&items);
+        let mut room = u64::MAX;
         if !job.is_frozen {
-            done.removed = pass.trim(&items, &rank(&items, history)?, references)?;
+            (done.removed, room) = pass.trim(&items, &rank(&items, history)?, &mut references)?;
             done.disk_bytes -= done.removed.bytes;
             self.remove_empty_days(now)?;
         }
+        pass.state.summary = Some(Summary::new(&items, references, room, &pass.state.probes));
         if stop() {
             self.request_pass();
         }
@@ -131,8 +135,15 @@ impl Kept {
         guard
     }
 
-    fn request_pass(&self) {
-        self.state().grown += super::pack::MIN_PACKED;
+    /// Returns whether a user's request waits for the maintenance lock.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    pub(super) fn request_pass(&self) {
+        let mut state = self.state();
+        state.grown += super::pack::MIN_PACKED;
+        state.needs_full_pass = true;
     }
 
     /// Returns whether no program can write to a version any more. Where that is unknown, `quiet_ms` without a write decide.
@@ -161,7 +172,23 @@ impl Kept {
     }
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    pub(super) fn new(
+        kept: &'a Kept,
+        job: &'a Maintenance,
+        age: &'a dyn Fn(&Item) -> u64,
+        stop: &'a dyn Fn() -> bool,
+    ) -> Self {
+        Self {
+            kept,
+            job,
+            state: lock(&kept.maintainer),
+            age,
+            stop,
+            tried: BTreeSet::new(),
+        }
+    }
+
     fn is_settled(&mut self, item: &Item, quiet_ms: u64) -> bool {
         !(self.stop)()
             && self
@@ -169,15 +196,22 @@ impl Pass<'_> {
                 .is_settled(&mut self.state.probes, item, (self.age)(item), quiet_ms)
     }
 
-    /// Packs the versions that are likely to shrink; returns whether the chunk store may have changed.
-    fn pack_all(&mut self, items: &[Item], durable: &mut References) -> bool {
+    /// Packs the versions that are likely to shrink; returns whether the chunk store may have changed. `is_packed_before`
+    /// names the paths that have a packed version which is not among `items`.
+    pub(super) fn pack_all(
+        &mut self,
+        items: &[Item],
+        durable: &mut References,
+        is_packed_before: &dyn Fn(&RelPath) -> bool,
+    ) -> bool {
         let (kept, reserve) = (self.kept, self.job.reserve);
         let deadline = kept.dir.get().instant() + PACKING_TIME;
         let (mut by_path, mut by_size, mut has_base) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
         for item in items {
             *by_path.entry(&item.record.path).or_insert(0_u64) += 1;
             *by_size.entry(item.record.size).or_insert(0_u64) += 1;
-            has_base.extend(item.is_packed.then_some(&item.record.path));
+            let is_base = item.is_packed || item.record.path.as_ref().is_some_and(is_packed_before);
+            has_base.extend(is_base.then_some(&item.record.path));
         }
         let mut has_packed = false;
         for item in items.iter().filter(|item| item.can_be_packed()) {
@@ -186,7 +220,8 @@ impl Pass<'_> {
                 kept.request_pass();
                 return has_packed;
             }
-            let has_relatives = by_path[&path] > 1 || by_size[&item.record.size] > 1;
+            let has_relatives =
+                has_base.contains(&path) || by_path[&path] > 1 || by_size[&item.record.size] > 1;
             let is_worthwhile =
                 !self.state.failed.contains(name) && (has_relatives || self.is_compressible(item));
             if is_worthwhile && (has_base.contains(&path) || kept.check_space(reserve, item.disk).is_ok()) {
@@ -218,9 +253,14 @@ impl Pass<'_> {
             }
             self.tried.insert(name.clone());
         }
-        self.state.incompressible.retain(|name| self.tried.contains(name));
-        self.state.failed.retain(|name| self.tried.contains(name));
         has_packed
+    }
+
+    /// Drops the findings about versions that no longer exist.
+    fn forget_others(&mut self, items: &[Item]) {
+        let names: BTreeSet<_> = items.iter().map(|item| &item.record.name).collect();
+        self.state.incompressible.retain(|name| names.contains(name));
+        self.state.failed.retain(|name| names.contains(name));
     }
 
     fn is_compressible(&mut self, item: &Item) -> bool {
@@ -231,8 +271,14 @@ impl Pass<'_> {
         !known.contains(&item.record.name)
     }
 
-    /// Removes expired and thinned versions, and then the least valuable ones while space is short.
-    fn trim(&mut self, items: &[Item], ranks: &[Rank], mut references: References) -> io::Result<Purged> {
+    /// Removes expired and thinned versions, and then the least valuable ones while space is short. Also returns the bytes
+    /// that may be added before the next trim.
+    fn trim(
+        &mut self,
+        items: &[Item],
+        ranks: &[Rank],
+        references: &mut References,
+    ) -> io::Result<(Purged, u64)> {
         let (kept, job) = (self.kept, self.job);
         let (mut doomed, mut candidates, mut freed) = (Vec::new(), Vec::new(), 0);
         let newest_ms = items.iter().map(|item| item.record.kept_at_ms).max();
@@ -262,7 +308,8 @@ impl Pass<'_> {
             freeable += bytes;
             counted += if *counts { bytes } else { 0 };
         }
-        let for_limit = freed + u64::saturating_sub(counted, kept.limit(job.retention.max_size));
+        let limit = kept.limit(job.retention.max_size);
+        let for_limit = freed + u64::saturating_sub(counted, limit);
         let (shortage, headroom) = self.shortage(freeable);
         for (rank, item, counts) in candidates {
             let is_intermediate = rank < Rank::Previous;
@@ -275,10 +322,13 @@ impl Pass<'_> {
             }
         }
         kept.remove_with_chunks(&doomed)?;
-        Ok(Purged {
+        let removed = Purged {
             files: doomed.len() as u64,
             bytes: freed,
-        })
+        };
+        // Without the extra hundredth, a store at its limit would need a full pass for every save.
+        let room = limit.saturating_sub(freeable.saturating_sub(freed));
+        Ok((removed, room.saturating_add(limit / 100)))
     }
 
     /// Returns the bytes to free for the largest refused write that can be helped, and some headroom. A file that will not fit

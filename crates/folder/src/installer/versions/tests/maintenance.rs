@@ -290,3 +290,37 @@ fn pruning_removes_only_the_selection() {
     prune(true, false, Duration::ZERO);
     assert_eq!(folder.contents(), ["other"]);
 }
+
+#[test]
+fn new_versions_are_packed_without_visiting_the_older_ones() {
+    let mut folder = Folder::new();
+    let is_done = |folder: &Folder| folder.rig.kept.pack_recent(&folder.job, &|| false).unwrap();
+    assert!(!is_done(&folder), "the first pass is a full one");
+    folder.pass(Duration::ZERO);
+    // A pass that listed this day would fail.
+    fs::write(folder.rig.path(".p2p-sync/versions/20200101"), "").unwrap();
+    let (mut text, mut saves) = (noise(1, 2048), Vec::new());
+    for save in 0..3 {
+        text.insert_str(save * 250_000, "an insertion");
+        let plain = folder.replace("log", &text);
+        saves.push(text.clone());
+        assert!(folder.rig.kept.has_grown() && is_done(&folder));
+        assert!(!plain.exists() && !folder.rig.kept.has_grown());
+    }
+    fs::remove_file(folder.rig.path(".p2p-sync/versions/20200101")).unwrap();
+    assert!(folder.contents() == saves);
+    assert!(folder.pass(Duration::ZERO).disk_bytes < 2048 * KIB);
+}
+
+#[test]
+fn a_full_pass_is_due_once_new_versions_may_exceed_the_limit() {
+    let mut folder = Folder::new();
+    folder.job.retention = bytes_limit(250 * KIB);
+    folder.pass(Duration::ZERO);
+    let is_done = [1, 2, 3].map(|seed| {
+        folder.replace("log", &noise(seed, 100));
+        folder.rig.kept.pack_recent(&folder.job, &|| false).unwrap()
+    });
+    assert_eq!(is_done, [true, true, false]);
+    assert!(folder.rig.kept.has_grown());
+}
