@@ -61,9 +61,18 @@ impl Resolver {
             None => typed.to_owned(),
             Some(Err(_)) => return Err(refuse("is in a directory whose name is not UTF-8")),
             Some(Ok(path)) if path.is_empty() => return Err(refuse("is the whole folder")),
+            Some(Ok(path)) if self.crosses_link(&path, !slash.is_empty()) => {
+                return Err(refuse("leads through a symbolic link; name the real directory"));
+            }
             Some(Ok(path)) => format!("{negation}{}{slash}", self.anchored(&path)),
         };
         Ok(Rule { text, reading })
+    }
+
+    /// Links are synced as links, so no file has a path that continues behind one.
+    fn crosses_link(&self, path: &str, is_dir: bool) -> bool {
+        let mut dirs = Path::new(path).ancestors().skip(usize::from(!is_dir));
+        dirs.any(|dir| dir.file_name().is_some() && self.folder.join(dir).is_symlink())
     }
 
     /// Returns the path in the folder, if a leading slash starts a full path instead of anchoring a pattern.
@@ -98,7 +107,9 @@ impl Resolver {
         let names = pattern.trim_end_matches('/');
         let is_anchored = names.contains('/') && !names.starts_with("**/");
         let inside = place::below(&self.folder, &self.here.join(names));
-        if !is_anchored || inside.as_ref().is_none_or(|it| it == names.as_bytes()) {
+        if !names.contains('/') && names.contains('[') && existing_names(&self.here, names) == 1 {
+            (inside, Some("read as a name in the current directory".to_owned()))
+        } else if !is_anchored || inside.as_ref().is_none_or(|it| it == names.as_bytes()) {
             (None, None)
         } else if existing_names(&self.here, names) > existing_names(&self.folder, names) {
             (inside, Some("read from the current directory".to_owned()))
@@ -160,9 +171,10 @@ mod tests {
     fn the_reading_that_exists_is_taken_and_named() {
         let home = tempfile::tempdir().unwrap();
         let folder = home.path().canonicalize().unwrap();
-        for dir in ["D [1]/Bank", "D [1]/both/x", "both/x"] {
+        for dir in ["D [1]/Bank", "D [1]/both/x", "both/x", "D [1]/Pics [raw]"] {
             std::fs::create_dir_all(folder.join(dir)).unwrap();
         }
+        std::os::unix::fs::symlink("both", folder.join("link")).unwrap();
         let resolver = Resolver {
             here: folder.join("D [1]"),
             folder,
@@ -176,12 +188,17 @@ mod tests {
             ("neither/x", "neither/x", true),
             ("./both/x/", r"/D \[1]/both/x/", false),
             ("Bank/", "Bank/", false),
+            ("Pics [raw]/", r"/D \[1]/Pics \[raw]/", true),
+            ("*.[oa]", "*.[oa]", false),
+            ("../link", "/link", false),
             ("**/Bank/x", "**/Bank/x", false),
             (".env", ".env", false),
         ] {
             let rule = resolver.rule(typed).unwrap();
             assert_eq!((&*rule.text, rule.reading.is_some()), (text, is_named));
         }
-        assert!(resolver.rule("..").is_err());
+        for typed in ["..", "../link/", "../link/x"] {
+            assert!(resolver.rule(typed).is_err(), "{typed}");
+        }
     }
 }
