@@ -45,6 +45,7 @@ use mistakes::Mistakes;
 pub(crate) use monitoring::DEFAULT_ABSENT_AFTER;
 pub(crate) use notify::NOTICE;
 pub use p2p_sync_daemon_web::Web;
+pub(crate) use retention::DEFAULT_OWN_SAVES;
 pub use retention::MaxSize;
 pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::Values;
@@ -296,6 +297,7 @@ impl Settings {
                 mode: layer.folder.mode.unwrap_or_default().0,
                 publishes_kept_back: layer.folder.withhold == Some(false),
                 lock_files: layer.lock.files.unwrap_or_default(),
+                own_saves: values.own_saves,
                 notifies_desktop: layer.notify.desktop.unwrap_or(true),
                 ..Folders::default()
             },

@@ -42,6 +42,7 @@ mod offline;
 mod old_versions;
 mod on_demand;
 mod open_documents;
+mod own_saves;
 mod page;
 mod pairing;
 mod pairing_by_name;

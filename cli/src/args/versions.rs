@@ -43,7 +43,7 @@ pub(crate) struct PruneArgs {
     /// Only versions replaced at least this long ago, such as 12h or 7d
     #[arg(long, value_name = "AGE", value_parser = duration)]
     pub(crate) older_than: Option<Duration>,
-    /// Also remove previous versions and the last copies of deleted files
+    /// Also remove previous versions, the last copies of deleted files, and own saves
     #[arg(long)]
     pub(crate) all: bool,
     /// Only show how much would be removed

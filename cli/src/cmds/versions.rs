@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::own_save_service_client::OwnSaveServiceClient;
 use p2p_sync_proto::v1::version_service_client::VersionServiceClient;
 use p2p_sync_proto::words::{counted, escape, number, size, span};
 use serde_json::{Value, json};
@@ -30,6 +31,18 @@ async fn usage(session: &mut Session<'_>) -> Result<(), Stop> {
             .await
     };
     let usage = session.call_on(TIMEOUT, call).await?;
+    let call = async |channel| {
+        let mut client = OwnSaveServiceClient::new(channel);
+        match client.get_own_save_usage(v1::GetOwnSaveUsageRequest {}).await {
+            // An older daemon keeps none.
+            Err(status) if status.code() == tonic::Code::Unimplemented => {
+                Ok(tonic::Response::new(v1::GetOwnSaveUsageResponse::default()))
+            }
+            result => result,
+        }
+    };
+    let own = session.call_on(TIMEOUT, call).await?;
+    let copies = own.copies.unwrap_or_default();
     let kinds = [usage.intermediate, usage.previous, usage.last_copies].map(Option::unwrap_or_default);
     let total = v1::VersionAmount {
         versions: kinds.iter().map(|kind| kind.versions).sum(),
@@ -49,10 +62,11 @@ async fn usage(session: &mut Session<'_>) -> Result<(), Stop> {
         "previous": with_amount(json!({}), kinds[1]),
         "last_copies": with_amount(json!({}), kinds[2]),
         "largest": largest,
+        "own_saves": with_amount(json!({ "max_bytes": own.max_bytes }), copies),
     });
     session
         .out
-        .answer(&with_amount(json, total), || usage_text(&usage, total))
+        .answer(&with_amount(json, total), || usage_text(&usage, total, &own))
 }
 
 fn with_amount(mut object: Value, amount: v1::VersionAmount) -> Value {
@@ -61,8 +75,22 @@ fn with_amount(mut object: Value, amount: v1::VersionAmount) -> Value {
     object
 }
 
-fn usage_text(usage: &v1::GetVersionUsageResponse, total: v1::VersionAmount) -> String {
-    let limits = format!("Limits: {}, {}", span(usage.keep_seconds), size(usage.max_bytes));
+fn usage_text(
+    usage: &v1::GetVersionUsageResponse,
+    total: v1::VersionAmount,
+    own: &v1::GetOwnSaveUsageResponse,
+) -> String {
+    let mut limits = format!("Limits: {}, {}", span(usage.keep_seconds), size(usage.max_bytes));
+    if let Some(copies) = own.copies.filter(|_| own.max_bytes > 0) {
+        let (count, used) = (
+            counted(copies.versions, "copy", "copies"),
+            size(copies.disk_bytes),
+        );
+        limits = format!(
+            "{limits}\nOwn saves: {count} using {used} of {}",
+            size(own.max_bytes)
+        );
+    }
     if total.versions == 0 {
         return format!("No old versions on this device\n{limits}");
     }
@@ -115,7 +143,7 @@ async fn prune(session: &mut Session<'_>, args: PruneArgs) -> Result<(), Stop> {
     let mut removed = selected;
     if !args.dry_run && selected.versions > 0 {
         let warning = if args.all {
-            ", including any last copies of deleted files"
+            ", including any last copies of deleted files and unsent saves"
         } else {
             ""
         };

@@ -21,6 +21,7 @@ use p2p_sync_proto::v1::lock_service_server::LockService;
 use p2p_sync_proto::v1::member_service_server::MemberService;
 use p2p_sync_proto::v1::merge_service_server::MergeService;
 use p2p_sync_proto::v1::overview_service_server::OverviewService;
+use p2p_sync_proto::v1::own_save_service_server::OwnSaveService;
 use p2p_sync_proto::v1::progress_service_server::ProgressService;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
 use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalService;
@@ -67,6 +68,7 @@ pub trait FolderApi:
     + OverviewService
     + TransferService
     + VersionService
+    + OwnSaveService
     + Files
     + Queries
     + RuleFiles

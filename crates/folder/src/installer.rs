@@ -64,6 +64,8 @@ use self::versions::Keep;
 pub use self::versions::{
     Kept, KeptFile, Maintained, Maintenance, PathHistory, Prune, Purged, Retention, SizeLimit, Usage,
 };
+#[doc(hidden)] // Internal.
+pub use self::versions::{SavedFiles, Saves};
 use crate::free_space::{Reserve, SharedReserve};
 use crate::in_use::InUse;
 use crate::journal::{Intent, IntentAction, JournalError, JournalService, OwnLog, Tx};

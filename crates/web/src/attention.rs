@@ -44,7 +44,7 @@ pub(super) fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
         "PATH_STUCK" => ("/#stuck", "Show why"),
         "FOLDER_FAILED" | "DEVICE_REMOVED" | "JOIN_QUEUED" | "FOLDER_PAUSED" => ("/", "Overview"),
         "DISK_FULL" | "DISK_LOW" => (OLD_VERSIONS, "Free space"),
-        "SHORT_RETENTION" => (OLD_VERSIONS, "Change"),
+        "SAVES_NOT_KEPT" | "SHORT_RETENTION" => (OLD_VERSIONS, "Change"),
         "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
         "LOCKS_BLOCKED" | "VOTER_REMOVED" => (LOCKING, "Lock settings"),
         "IGNORED_BUT_RECORDED" => (super::ignoring::recorded::FORGET, "Keep private\u{2026}"),

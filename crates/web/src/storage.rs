@@ -25,11 +25,14 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
         .get_version_usage(Request::new(v1::GetVersionUsageRequest {}))
         .await?
         .into_inner();
+    let own = Request::new(v1::GetOwnSaveUsageRequest {});
+    let own = site.rpcs.get_own_save_usage(own).await?.into_inner();
     let kept = period(usage.keep_seconds);
     let kinds = [
         ("Intermediate saves", usage.intermediate),
         ("Previous versions", usage.previous),
         ("Last copies of deleted or unsynced files", usage.last_copies),
+        ("Copies of own saves", own.copies),
     ];
     Ok(html! {
         p.faint {

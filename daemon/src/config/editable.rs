@@ -14,6 +14,7 @@ use crate::support::logging;
 pub(crate) const MODE: &str = "folder.mode";
 const KEEP: &str = "versions.keep";
 const MAX_SIZE: &str = "versions.max_size";
+const OWN_SAVES: &str = "versions.own_saves";
 const PEERS: &str = "network.peers";
 const RELAYS: &str = "network.relays";
 pub(crate) const MIN_FREE: &str = "folder.min_free";
@@ -84,6 +85,7 @@ impl Settings {
             (LOCK_FILES, self.folders.lock_files.join("\n")),
             (AUTHOR_QUOTA, exact_size(self.author_quota)),
             (MAX_SIZE, max_size),
+            (OWN_SAVES, exact_size(self.folders.own_saves)),
             (PEERS, peers.join("\n")),
             (RELAYS, self.relays.join("\n")),
         ];
@@ -143,6 +145,7 @@ impl Settings {
 
     pub(crate) fn may_keep_fewer_versions_than(&self, other: &Self) -> bool {
         self.keep_versions < other.keep_versions
+            || self.folders.own_saves < other.folders.own_saves
             || (other.keep_deleted && !self.keep_deleted)
             || match (self.max_versions, other.max_versions) {
                 (MaxSize::Bytes(own), MaxSize::Bytes(other)) => own < other,
@@ -172,6 +175,7 @@ impl Settings {
                 self.max_versions =
                     retention::max_size(Some(text)).or(Err("Enter a size, or at most 100% of the disk"))?;
             }
+            OWN_SAVES => self.folders.own_saves = retention::own_saves(Some(text)).map_err(explain)?,
             PEERS => self.peers = values::peers(&list(text)).map_err(explain)?,
             RELAYS => self.relays = values::relays(&list(text)).map_err(explain)?,
             MIN_FREE => {

@@ -25,6 +25,8 @@ pub struct Folders {
     pub(crate) publishes_kept_back: bool,
     /// `[lock] files`.
     pub(crate) lock_files: Vec<String>,
+    /// `[versions] own_saves`, in bytes.
+    pub(crate) own_saves: u64,
     /// `[notify] desktop`.
     pub(crate) notifies_desktop: bool,
     /// What the web UI calls [`Settings::folder`]; empty for its name. Only the web UI sets this and the theme.
@@ -176,6 +178,7 @@ impl Settings {
             folders: Folders {
                 mode,
                 lock_files: self.folders.lock_files.clone(),
+                own_saves: self.folders.own_saves,
                 notifies_desktop: self.folders.notifies_desktop,
                 ..Folders::default()
             },

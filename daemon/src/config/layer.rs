@@ -54,7 +54,7 @@ pub(super) const KEYS: [(&str, &[&str]); 11] = [
             "exempt_lan",
         ],
     ),
-    ("versions", &["keep", "keep_deleted", "max_size"]),
+    ("versions", &["keep", "keep_deleted", "max_size", "own_saves"]),
     ("ledger", &["author_quota"]),
     ("notify", &["command", "arrived", "absent_after", "desktop"]),
     ("metrics", &["listen"]),
@@ -227,6 +227,8 @@ pub struct Versions {
     pub keep_deleted: Option<bool>,
     /// How much room they may take.
     pub max_size: Option<String>,
+    /// The disk space for copies of own saves.
+    pub own_saves: Option<String>,
 }
 
 /// `[ledger]`.
@@ -361,6 +363,7 @@ impl Layer {
         fill(&mut self.versions.keep, lower.versions.keep);
         fill(&mut self.versions.keep_deleted, lower.versions.keep_deleted);
         fill(&mut self.versions.max_size, lower.versions.max_size);
+        fill(&mut self.versions.own_saves, lower.versions.own_saves);
         fill(&mut self.ledger.author_quota, lower.ledger.author_quota);
         fill(&mut self.notify.command, lower.notify.command);
         fill(&mut self.notify.arrived, lower.notify.arrived);
@@ -462,6 +465,7 @@ impl Layer {
             ("metrics", "listen") => self.metrics.listen = Some(text.to_owned()),
             ("versions", "keep_deleted") => self.versions.keep_deleted = Some(boolean()?),
             ("versions", "max_size") => self.versions.max_size = Some(text.to_owned()),
+            ("versions", "own_saves") => self.versions.own_saves = Some(text.to_owned()),
             ("web", "listen") => self.web.listen = Some(text.to_owned()),
             ("web", "tls") => self.web.tls = Some(boolean()?),
             ("web", "public_urls") => self.web.public_urls = Some(list()),

@@ -16,6 +16,7 @@ pub enum MaxSize {
 /// What is kept by default.
 const DEFAULT_KEEP: &str = "30d";
 const DEFAULT_MAX_SIZE: &str = "25%";
+pub(crate) const DEFAULT_OWN_SAVES: u64 = 2 << 30;
 
 const DAY: u64 = 24 * 3600;
 
@@ -66,6 +67,16 @@ pub(super) fn max_size(text: Option<&str>) -> Result<MaxSize, ConfigError> {
     size.ok_or_else(|| ConfigError::Value {
         key: "versions.max_size",
         why: format!("{text:?} is not a size like \"10GiB\" or a percentage of the disk like \"25%\""),
+    })
+}
+
+/// Reads `versions.own_saves`.
+pub(super) fn own_saves(text: Option<&str>) -> Result<u64, ConfigError> {
+    text.map_or(Ok(DEFAULT_OWN_SAVES), |text| {
+        bytes(text).ok_or_else(|| ConfigError::Value {
+            key: "versions.own_saves",
+            why: format!("{text:?} is not a size like \"2GiB\", or \"0\" for no copies"),
+        })
     })
 }
 

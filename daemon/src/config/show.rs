@@ -170,6 +170,10 @@ impl Settings {
             set("versions.keep", text(&retention::time(self.keep_versions))),
             set("versions.keep_deleted", self.keep_deleted.into()),
             set("versions.max_size", text(&max_versions)),
+            set(
+                "versions.own_saves",
+                text(&format!("{}B", self.folders.own_saves)),
+            ),
             set("ledger.author_quota", text(&format!("{}B", self.author_quota))),
             set("notify.command", list(&self.notify_command)),
             set("notify.arrived", list(&self.arrived_command)),

@@ -38,6 +38,7 @@ pub(super) struct Values {
     pub(super) relays: Vec<String>,
     pub(super) keep_versions: Duration,
     pub(super) max_versions: MaxSize,
+    pub(super) own_saves: u64,
     pub(super) author_quota: u64,
     pub(super) speed_limits: Limits,
     pub(super) web: Web,
@@ -62,6 +63,7 @@ impl Values {
         let relays = mistakes.take(relays(network.relays.as_deref().unwrap_or_default()));
         let keep_versions = mistakes.take(retention::keep(versions.keep.as_deref()));
         let max_versions = mistakes.take(retention::max_size(versions.max_size.as_deref()));
+        let own_saves = mistakes.take(retention::own_saves(versions.own_saves.as_deref()));
         let author_quota = mistakes.take(ledger::author_quota(layer.ledger.author_quota.as_deref()));
         let speed_limits = limit::limits(&layer.limit, mistakes);
         let web = super::web::read(&layer.web, environment, mistakes);
@@ -85,6 +87,7 @@ impl Values {
             relays: relays?,
             keep_versions: keep_versions?,
             max_versions: max_versions?,
+            own_saves: own_saves?,
             author_quota: author_quota?,
             speed_limits: speed_limits?,
             web: web?,

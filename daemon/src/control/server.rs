@@ -28,6 +28,7 @@ use p2p_sync_proto::v1::lock_service_server::LockServiceServer;
 use p2p_sync_proto::v1::member_service_server::MemberServiceServer;
 use p2p_sync_proto::v1::merge_service_server::MergeServiceServer;
 use p2p_sync_proto::v1::overview_service_server::OverviewServiceServer;
+use p2p_sync_proto::v1::own_save_service_server::OwnSaveServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
 use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
@@ -225,6 +226,7 @@ impl ControlService {
             .add_service(SelectionServiceServer::new(rpcs.clone()))
             .add_service(TransferServiceServer::new(rpcs.clone()))
             .add_service(TreeServiceServer::new(rpcs.clone()))
+            .add_service(OwnSaveServiceServer::new(rpcs.clone()))
             .add_service(VersionServiceServer::new(rpcs.clone()))
             .add_service(WaitServiceServer::new(rpcs.clone()))
             .add_service(OverviewServiceServer::new(rpcs.clone()))
@@ -327,6 +329,7 @@ async fn set_health(reporter: &HealthReporter, failed: bool) {
         <SelectionServiceServer<Rpcs> as NamedService>::NAME,
         <TransferServiceServer<Rpcs> as NamedService>::NAME,
         <TreeServiceServer<Rpcs> as NamedService>::NAME,
+        <OwnSaveServiceServer<Rpcs> as NamedService>::NAME,
         <VersionServiceServer<Rpcs> as NamedService>::NAME,
         <WaitServiceServer<Rpcs> as NamedService>::NAME,
         <OverviewServiceServer<Rpcs> as NamedService>::NAME,

@@ -9,6 +9,7 @@ use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport, PurgeStage};
 use p2p_sync_core::ids::{DeviceId, EventId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{Prune, Purged};
+use p2p_sync_proto::v1::own_save_service_server::OwnSaveService;
 use p2p_sync_proto::v1::version_service_server::VersionService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
@@ -23,6 +24,19 @@ use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, StatusSnapshot, Vers
 /// How long a purge waits for a change of its file to be published.
 const PREVIEW_ATTEMPTS: u32 = 150;
 const PREVIEW_PAUSE: Duration = Duration::from_millis(200);
+
+#[tonic::async_trait]
+impl OwnSaveService for Rpcs {
+    async fn get_own_save_usage(
+        &self,
+        _: Request<v1::GetOwnSaveUsageRequest>,
+    ) -> Result<Response<v1::GetOwnSaveUsageResponse>, Status> {
+        let versions = self.versions_backend()?;
+        let (copies, max_bytes) = blocking(move || versions.own_saves()).await?;
+        let copies = Some(amount(copies));
+        Ok(Response::new(v1::GetOwnSaveUsageResponse { copies, max_bytes }))
+    }
+}
 
 #[tonic::async_trait]
 impl VersionService for Rpcs {

@@ -96,6 +96,8 @@ pub(crate) struct Shared {
     pub(crate) mode: FolderMode,
     /// The time between two scrubs; `None` disables them.
     pub(crate) scrub_interval: Option<Duration>,
+    /// The budget for copies of own saves, in bytes.
+    pub(crate) own_saves: u64,
     pub(crate) conventions: p2p_sync_folder::lock_files::Conventions,
 }
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::engine::{Input, Notification, SyncEngine};
+use p2p_sync_core::engine::{Input, Notification, StateView as _, SyncEngine};
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::checksums::Checksums;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_folder::installer::InstallToken;
+use p2p_sync_folder::installer::{InstallToken, Saves};
 use p2p_sync_folder::journal::{FolderStamp, Renewal};
 use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_folder::scanner::{ScanError, Scanner};
@@ -28,7 +28,7 @@ use crate::sync::adapters::{SharedStore, StreamLimits, SwarmStreams};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::documents::Documents;
 use crate::sync::event_loop::changing::{Changes, Changing};
-use crate::sync::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, Services};
+use crate::sync::event_loop::{Activity, Channels, EventLoop, LoopError, Monitor, SaveChecks, Services};
 use crate::sync::history::git::committed::Committed;
 use crate::sync::history::{AncestorCache, History, Mergers, ancestors};
 use crate::sync::ledger::Ledger;
@@ -76,6 +76,12 @@ pub(super) struct Running {
     versions: VersionsTask,
 }
 
+fn open_saves(device: Option<&Shared>, opened: &Opened) -> Result<Arc<Saves>, DaemonError> {
+    let budget = device.map_or(crate::config::DEFAULT_OWN_SAVES, |device| device.own_saves);
+    let is_first_scan = opened.store.view()?.next_installed_below(None, None).is_none();
+    Ok(Saves::open(&opened.installer, budget, is_first_scan).map_err(ScanError::Io)?)
+}
+
 impl Running {
     pub(super) fn start(
         options: &Options,
@@ -89,6 +95,8 @@ impl Running {
         let writer = Arc::new(opened.store.writer(move |result| {
             let _ = persisted_sender.send(result);
         })?);
+        let saves = open_saves(device, &opened)?;
+        let save_checks = SaveChecks::new(saves.clone(), &engine.status());
         let kept = opened.installer.kept();
         writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
         let shared = |store: &Store| {
@@ -199,11 +207,16 @@ impl Running {
         let activity = Activity::new(opened.in_use, opened.journal_recovered);
         let (scan_sender, scan_events) = mpsc::channel(CHANGE_BATCHES);
         let (source, first) = (options.ignore.clone(), activity.first());
-        let every = options.scan_interval;
+        let (every, store) = (options.scan_interval, shared(&opened.store));
+        let saving = scan::Saving {
+            saves,
+            store: store.clone(),
+            status: ends.status.subscribe(),
+        };
         let scan = scan::spawn(
             (scanner, opened.stamp.clone()),
             watcher.clone(),
-            Committed::new(options.folder.clone(), shared(&opened.store)),
+            (Committed::new(options.folder.clone(), store), saving),
             (source, rules.clone()),
             first,
             every,
@@ -292,6 +305,7 @@ impl Running {
             history,
             describe_merge: crate::control::describe_merge,
             versions: versions.shared.clone(),
+            saves: save_checks,
             ledger: Arc::new(Ledger::new(opened.store.ledger(), judge_sender)),
             stats,
             status: ends.status,

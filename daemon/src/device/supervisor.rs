@@ -287,6 +287,7 @@ impl Supervisor {
             notifications: folder.notifications.clone(),
             mode: settings.folders.mode,
             scrub_interval: settings.scrub_interval,
+            own_saves: settings.folders.own_saves,
             conventions: settings.folders.conventions(),
         };
         let options = self.options.clone();

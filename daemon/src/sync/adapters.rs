@@ -17,7 +17,7 @@ use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 use p2p_sync_folder::file_set::find_snapshot;
-use p2p_sync_folder::installer::{Believed, Kept};
+use p2p_sync_folder::installer::{Believed, Kept, SavedFiles};
 use p2p_sync_folder::scanner::{DirWatch, InstalledIndex};
 use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
@@ -158,6 +158,17 @@ impl InstalledIndex for SharedStore {
     fn is_hidden_copy(&self, path: &RelPath) -> bool {
         use p2p_sync_core::engine::StateView as _;
         self.read(|view| view.copy_origin(path)).is_some()
+    }
+}
+
+impl SavedFiles for SharedStore {
+    fn content_at(&self, path: &RelPath) -> Option<ContentHash> {
+        self.installed(path)?.entry.node.content()
+    }
+
+    fn has_content(&self, content: &ContentHash) -> bool {
+        use p2p_sync_core::engine::StateView as _;
+        self.read(|view| view.path_with_content(content).is_some())
     }
 }
 

@@ -28,6 +28,7 @@ mod purging;
 mod refreshing;
 mod repositories;
 mod rules;
+mod saves;
 mod scrubbing;
 mod services;
 mod status;
@@ -67,6 +68,7 @@ use self::echoes::Echoes;
 use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
+pub(crate) use self::saves::SaveChecks;
 pub(crate) use self::services::{Channels, Services};
 use crate::network::NetworkCommand;
 use crate::store::StoreError;
@@ -292,6 +294,7 @@ impl EventLoop {
                     self.redeem_ticket()?;
                     stale_status = self.check_repositories();
                     self.publish_status();
+                    stale_status |= saves::check(self)?;
                     continue;
                 }
                 Some(command) = channels.control.recv() => self.control(command)?,
@@ -397,6 +400,7 @@ impl EventLoop {
                 let status = self.engine.status();
                 self.services.slot.set_group(status.group);
                 self.services.lender.set_members(&status);
+                self.services.saves.set_members(&status);
                 self.send(NetworkCommand::Members(members));
             }
             Output::SeekLan => self.send(NetworkCommand::SeekLan),
@@ -423,6 +427,7 @@ impl EventLoop {
                 self.note_lock_file(&notification);
                 self.note_fenced(&notification);
                 self.arrivals.note(&notification);
+                self.services.saves.note(&notification);
                 self.notify(notification);
             }
         }

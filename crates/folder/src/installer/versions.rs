@@ -17,6 +17,8 @@
 //!
 //! A background pass (`maintain`) replaces a plain file by a recipe, `<tx>+<name>`, that lists compressed chunks (`chunks`). The
 //! version keeps its record and its place; [`Kept::open_version`] reads both forms.
+//!
+//! The copies of this device's own saves have a directory and a budget of their own (`saves`).
 
 mod by_content;
 mod chunks;
@@ -31,6 +33,7 @@ mod purge;
 mod read;
 mod recent;
 mod requests;
+mod saves;
 mod seen;
 mod unindexed;
 
@@ -38,7 +41,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::SystemTime;
 
 use p2p_sync_core::ids::ContentHash;
@@ -54,6 +57,7 @@ pub use self::maintain::{Maintained, Maintenance};
 pub use self::policy::PathHistory;
 pub use self::purge::{Purged, Retention, SizeLimit};
 pub use self::requests::{Prune, Usage};
+pub use self::saves::{SavedFiles, Saves};
 use self::unindexed::Unindexed;
 use super::slots::{SHORT_NAME, cut, day_name};
 use crate::journal::Tx;
@@ -104,7 +108,9 @@ impl KeptFile {
 #[derive(Debug)]
 pub struct Kept {
     path: PathBuf,
-    dir: WorkDir,
+    dir: Arc<WorkDir>,
+    /// Unset unless the daemon keeps own saves.
+    saves: OnceLock<Arc<Saves>>,
     state: Mutex<State>,
     /// The last recorded time of the wall clock, in milliseconds since 1970; locked while it is being recorded.
     noted: Mutex<Option<u64>>,
@@ -147,7 +153,8 @@ impl Kept {
     fn new(path: PathBuf, dir: WorkDir) -> Self {
         Self {
             path,
-            dir,
+            dir: Arc::new(dir),
+            saves: OnceLock::new(),
             state: Mutex::default(),
             noted: Mutex::default(),
             maintainer: Mutex::default(),
@@ -181,10 +188,24 @@ impl Kept {
     /// # Errors
     /// If a directory cannot be read.
     pub fn of_path(&self, path: &RelPath) -> io::Result<Vec<KeptFile>> {
-        self.find(|record| record.path.as_ref() == Some(path))
+        let mut files = self.find(|record| record.path.as_ref() == Some(path))?;
+        files.extend(
+            self.saves()
+                .into_iter()
+                .flat_map(|saves| saves.replaced(Some(path))),
+        );
+        files.sort_by_key(|file| std::cmp::Reverse(file.kept_at_ms));
+        Ok(files)
     }
 
-    /// Returns all versions, newest first.
+    /// Returns the copies of own saves.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn saves(&self) -> Option<&Saves> {
+        self.saves.get().map(|saves| &**saves)
+    }
+
+    /// Returns all versions except own saves, newest first.
     ///
     /// # Errors
     /// As [`of_path`](Self::of_path).

@@ -90,6 +90,12 @@ pub(super) const RETENTION: &[Field] = &[
         input: Input::Quantity(Quantity::of(SIZES)),
     },
     Field {
+        key: "versions.own_saves",
+        label: "Space for copies of own saves",
+        hint: "Lets you restore what you overwrite or delete on this device while no other is online. 0 turns this off.",
+        input: Input::Quantity(Quantity::of(&["GiB", "MiB", "TiB"])),
+    },
+    Field {
         key: "versions.keep_deleted",
         label: "Keep deleted files forever",
         hint: "The last version of each file that another device deletes is exempt from these limits.",

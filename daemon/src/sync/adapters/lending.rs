@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::Status;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
+use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_platform::ext::FileExt;
 use tokio::runtime::Handle;
 
-use super::SharedStore;
+use super::{MAX_PLACES, SharedStore};
 use crate::transfer::ContentIndex as _;
 
 /// How long a borrower waits for the lender's disk before it downloads instead.
@@ -106,9 +107,11 @@ impl Lender {
         let packed = |place: &_| Some(Arc::from(self.index.open_packed(place).ok()?.0));
         let installed = self.index.files(content).iter().find_map(|(path, _)| plain(path));
         installed.or_else(|| {
-            self.index
-                .kept(content)
-                .iter()
+            // Own saves are not lent, since some are private.
+            let versions = &self.index.old_versions;
+            let kept = versions.with_content_if(content, MAX_PLACES, |_| true);
+            kept.iter()
+                .chain(&find_snapshot(versions.path(), content))
                 .find_map(|place| plain(place).or_else(|| packed(place)))
         })
     }

@@ -1,16 +1,18 @@
 //! The contents that a folder sends to other members.
 //!
 //! **At an ignored path, nothing that this device wrote and no old version is sent**, even if the ledger recorded it before the
-//! rule. A file that came from another member is no secret, and this may be its last copy.
+//! rule. A file that came from another member is no secret, and this may be its last copy. The copy of an own save is sent only if
+//! it was published, and was in the folder while that was shared.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::content::Manifest;
+use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Installed;
+use p2p_sync_core::tree::{Installed, Node};
 use p2p_sync_folder::file_set::{find_snapshot, list_snapshots};
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_platform::ext::FileExt;
@@ -93,6 +95,22 @@ impl ContentIndex for Served {
     fn kept(&self, content: &ContentHash) -> Vec<RelPath> {
         let versions = &self.store.old_versions;
         let mut places = versions.with_content_if(content, MAX_PLACES, |path| self.allows(path));
+        let is_shared = |path: &RelPath, size, is_private: bool| {
+            let node = Node::File {
+                content: *content,
+                size,
+            };
+            !is_private
+                && self.allows(path)
+                && self
+                    .store
+                    .read(|view| !view.versions_with(path, &node).is_empty())
+        };
+        places.extend(
+            versions
+                .saves()
+                .and_then(|saves| saves.place_of(content, is_shared)),
+        );
         places.extend(find_snapshot(versions.path(), content).filter(|_| self.allows_snapshot(content)));
         places
     }

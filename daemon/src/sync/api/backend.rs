@@ -72,6 +72,8 @@ pub(crate) struct MergeText {
 pub(crate) trait VersionsBackend: Send + Sync {
     /// Returns the disk usage of the versions, and how long they are kept. Blocks.
     fn usage(&self) -> Result<(Usage, Duration), ControlError>;
+    /// Returns the disk usage of the copies of own saves, and their budget. Blocks.
+    fn own_saves(&self) -> Result<(Purged, u64), ControlError>;
     /// Returns `[versions] keep_deleted`.
     fn keeps_deleted(&self) -> bool;
     /// Removes versions. Blocks.

@@ -77,6 +77,7 @@ pub(crate) struct Services {
     /// Words a merge for the log.
     pub(crate) describe_merge: fn(&MergeRecord, &StatusSnapshot) -> Option<MergeText>,
     pub(crate) versions: Arc<OldVersions>,
+    pub(crate) saves: super::SaveChecks,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) stats: Arc<TransferStats>,
     pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,

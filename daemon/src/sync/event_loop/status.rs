@@ -93,9 +93,9 @@ impl EventLoop {
         self.services
             .versions
             .set_mass_changes(self.engine.listed_events(wall_ms), reports.clone());
-        self.services
-            .versions
-            .set_frozen(self.fatal.is_some() || self.engine.needs_all_versions());
+        let is_frozen = self.fatal.is_some() || self.engine.needs_all_versions();
+        self.services.versions.set_frozen(is_frozen);
+        self.services.saves.set_frozen(is_frozen);
         let mut engine = self.engine.status();
         let has_unsent = self.unsent_databases() > 0;
         if engine.state == FolderState::InSync && (has_unsent || self.repositories.is_unchecked()) {
@@ -131,6 +131,7 @@ impl EventLoop {
             .chain(self.displaced_warnings())
             .chain(self.closed_dirs.iter().map(closed))
             .chain(self.purge_warning())
+            .chain(self.services.saves.warning())
             .chain(self.healing_warnings())
             .chain(self.device_warnings())
             .chain(self.damage_warnings())

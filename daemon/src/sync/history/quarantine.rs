@@ -327,7 +327,8 @@ fn forget(
         path: old_versions.path().to_owned(),
         source,
     };
-    let files = old_versions.all().map_err(io)?;
+    let mut files = old_versions.all().map_err(io)?;
+    files.extend(old_versions.of_path(path).map_err(io)?);
     let files = files_of(view, old_versions, path, &versions, files);
     let purged = old_versions.forget(&files).map_err(io)?;
     let dropped = Dropped {

@@ -15,6 +15,7 @@ mod first;
 mod full;
 mod outlet;
 mod problems;
+mod saving;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -36,6 +37,7 @@ use self::again::Again;
 use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
+pub(crate) use self::saving::Saving;
 use crate::support::worker::{self, Job, Sender, Worker};
 use crate::sync::history::git::committed::Committed;
 use crate::watcher::{FileWatcher, GONE_DELAY};
@@ -126,7 +128,7 @@ pub(crate) struct ScanTask {
 pub(crate) fn spawn(
     (scanner, stamp): (Scanner, FolderStamp),
     watcher: Arc<FileWatcher>,
-    committed: Committed,
+    (committed, saving): (Committed, Saving),
     (source, rules): (RuleSource, Arc<Rules>),
     first: Vec<RelPath>,
     unwatched: Duration,
@@ -139,6 +141,7 @@ pub(crate) fn spawn(
     worker.first = first;
     worker.stamp = Some(stamp.clone());
     worker.committed = Some(Arc::new(committed));
+    worker.saving = Some(saving);
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
     let scanner = scanner.with_restore_check(move || stamp.detect_restore());
@@ -181,6 +184,7 @@ struct ScanWorker {
     stop: Arc<AtomicBool>,
     watcher: Option<Arc<FileWatcher>>,
     committed: Option<Arc<Committed>>,
+    saving: Option<Saving>,
     again: Again,
     /// Paths that a crash may have left incomplete, until they are scanned.
     first: Vec<RelPath>,
@@ -241,6 +245,7 @@ impl ScanWorker {
             stop,
             watcher: None,
             committed: None,
+            saving: None,
             again: Again::default(),
             first: Vec::new(),
             looks: Vec::new(),

@@ -18,7 +18,7 @@ use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_folder::free_space::SharedReserve;
-use p2p_sync_folder::installer::{Installer, Maintenance, Prune, Purged, Retention, Usage};
+use p2p_sync_folder::installer::{Installer, Maintenance, Prune, Purged, Retention, Saves, Usage};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
@@ -225,6 +225,17 @@ impl OldVersions {
         }
     }
 
+    fn maintain_saves(&self, job: &Maintenance) {
+        let is_in_folder = |content: &_| {
+            self.read(|view| view.path_with_content(content).is_some())
+                .unwrap_or(true)
+        };
+        let (kept, stop) = (self.installer.kept(), || self.is_outdated(job));
+        if let Err(error) = kept.maintain_saves(job, &is_in_folder, SystemTime::now(), &stop) {
+            warn!(%error, "Cannot clean up the copies of own saves");
+        }
+    }
+
     fn expire_texts(&self, keep: Duration) -> io::Result<()> {
         self.texts.expire(keep, |content| {
             self.read(|view| view.path_with_content(content).is_some())
@@ -317,6 +328,7 @@ impl Job for Schedule {
         }
         if is_periodic {
             self.pass_at = now + PASS_INTERVAL;
+            versions.maintain_saves(&job);
             if !job.is_frozen
                 && let Err(error) = versions.expire_texts(job.retention.keep)
             {
@@ -345,6 +357,11 @@ impl VersionsBackend for OldVersions {
             .kept()
             .usage(retention.max_size, &|path| self.history(path));
         Ok((usage.map_err(|error| self.error(error))?, retention.keep))
+    }
+
+    fn own_saves(&self) -> Result<(Purged, u64), ControlError> {
+        let usage = self.installer.kept().saves().map(Saves::usage).transpose();
+        Ok(usage.map_err(|error| self.error(error))?.unwrap_or_default())
     }
 
     fn keeps_deleted(&self) -> bool {

@@ -6,9 +6,9 @@ use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::join_progress::removed::RemovedCopies;
 use crate::engine::folder::publish::lost::LostChanges;
-use crate::engine::io::{CommandId, CopyDepth, CopyReport, FolderState, StateView};
+use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView};
 use crate::engine::peers::holders::Scope;
-use crate::ids::DeviceId;
+use crate::ids::{ContentHash, DeviceId};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
@@ -29,6 +29,30 @@ impl SyncEngine {
             });
             (parts.peers).start_check(id, scope, depth, &parts.global, &parts.folder, cx);
         });
+    }
+
+    /// Like [`check_copies`](Self::check_copies), by the members' records, for the synced files at these paths whose content
+    /// `filter` accepts. Returns those files.
+    #[doc(hidden)] // Internal.
+    pub fn check_saves(
+        &mut self,
+        id: CommandId,
+        paths: &[RelPath],
+        filter: &dyn Fn(&ContentHash) -> bool,
+        now: Now,
+        view: &dyn StateView,
+    ) -> Vec<FileAt> {
+        let mut asked = Vec::new();
+        self.with(now, view, |parts, cx| {
+            let files = paths
+                .iter()
+                .filter_map(|path| parts.folder.file_to_keep(path, cx));
+            let files: Vec<_> = files.filter(|(file, _)| filter(&file.content)).collect();
+            asked.extend(files.iter().map(|(file, _)| file.clone()));
+            let scope = Scope::Saves(files);
+            (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
+        });
+        asked
     }
 
     /// Returns what a check has found so far; `None` if it was collected or cancelled, or this device has left the group.

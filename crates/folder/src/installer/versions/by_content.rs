@@ -9,10 +9,13 @@ impl Kept {
     /// Returns the slots and [places](super::KeptFile::place) that should have this content. The caller must verify the bytes.
     #[must_use]
     pub fn with_content(&self, content: &ContentHash, limit: usize) -> Vec<RelPath> {
-        self.with_content_if(content, limit, |_| true)
+        let mut places = self.with_content_if(content, limit, |_| true);
+        let saves = self.saves().filter(|_| places.len() < limit);
+        places.extend(saves.and_then(|saves| saves.place_of(content, |_, _, _| true)));
+        places
     }
 
-    /// Like [`Self::with_content`], without the versions of the paths that `filter` rejects.
+    /// Like [`Self::with_content`], without own saves and the versions of the paths that `filter` rejects.
     #[must_use]
     pub fn with_content_if(
         &self,

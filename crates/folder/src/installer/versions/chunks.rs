@@ -8,6 +8,7 @@
 //! chunks  until the end of the file: hash (32 bytes), uncompressed length (u32, little-endian)
 //! ```
 
+use std::collections::BTreeSet;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::sync::{Mutex, PoisonError};
 
@@ -25,6 +26,8 @@ pub(super) const CHUNKS: &str = "chunks";
 /// Larger files stay plain, because a recipe is read into memory.
 pub(super) const MAX_PACKED: u64 = 64 << 30;
 pub(super) const MAX_CHUNK: usize = Grain::Coarse.max_len();
+/// Above this number of chunks, one `syncfs` ahead of the `fsync` calls saves time.
+const MANY_CHUNKS: usize = 256;
 const MAGIC: &[u8; 8] = b"p2psver1";
 const ENTRY: usize = 36;
 const MAX_RECIPE: u64 = (MAX_PACKED / Grain::Coarse.min_len() as u64 + 1024) * ENTRY as u64;
@@ -100,6 +103,21 @@ impl ChunkStore {
         let dir = make_dir(&self.0, &name.as_bytes()[..1])?;
         let file = dir.open(&name, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
         (&file).write_all(frame)
+    }
+
+    /// Makes written chunks durable.
+    pub(super) fn sync(&self, chunks: &BTreeSet<ContentHash>) -> io::Result<()> {
+        if chunks.len() > MANY_CHUNKS {
+            self.0.sync_all()?;
+        }
+        for hash in chunks {
+            self.open(hash)?.sync_if_it_can()?;
+        }
+        let digits: BTreeSet<u8> = chunks.iter().map(|hash| hash.as_bytes()[0] >> 4).collect();
+        for digit in digits {
+            self.0.open_dir(format!("{digit:x}"))?.sync_if_it_can()?;
+        }
+        Ok(self.0.sync_if_it_can()?)
     }
 
     /// Calls `visit` with the directory and hash of every chunk.

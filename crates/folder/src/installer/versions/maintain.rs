@@ -113,7 +113,9 @@ impl Kept {
         }
         done.disk_bytes = references.total(&items);
         let mut room = u64::MAX;
-        if !job.is_frozen {
+        if job.is_frozen {
+            pass.evict_saves(0, 0)?;
+        } else {
             (done.removed, room) = pass.trim(&items, &rank(&items, history)?, &mut references)?;
             done.disk_bytes -= done.removed.bytes;
             self.remove_empty_days(now)?;
@@ -310,7 +312,7 @@ impl<'a> Pass<'a> {
         }
         let limit = kept.limit(job.retention.max_size);
         let for_limit = freed + u64::saturating_sub(counted, limit);
-        let (shortage, headroom) = self.shortage(freeable);
+        let (shortage, headroom) = self.evict_saves(freed, freeable)?;
         for (rank, item, counts) in candidates {
             let is_intermediate = rank < Rank::Previous;
             let is_urgent = freed < shortage + if is_intermediate { headroom } else { 0 };
@@ -329,6 +331,21 @@ impl<'a> Pass<'a> {
         // Without the extra hundredth, a store at its limit would need a full pass for every save.
         let room = limit.saturating_sub(freeable.saturating_sub(freed));
         Ok((removed, room.saturating_add(limit / 100)))
+    }
+
+    /// Lets own saves give way to the refused writes before other versions, of which `freed` bytes go anyway. Returns the
+    /// remaining [`Self::shortage`].
+    fn evict_saves(&self, freed: u64, freeable: u64) -> io::Result<(u64, u64)> {
+        let Some(saves) = self.kept.saves().filter(|_| !self.job.needs.is_empty()) else {
+            return Ok(self.shortage(freeable));
+        };
+        // A full disk can keep their directory from being created.
+        let Ok((own, _)) = saves.usage() else {
+            return Ok(self.shortage(freeable));
+        };
+        let (shortage, headroom) = self.shortage(freeable + own.bytes);
+        saves.give_way((shortage + headroom).saturating_sub(freed), &self.job.needs)?;
+        Ok(self.shortage(freeable))
     }
 
     /// Returns the bytes to free for the largest refused write that can be helped, and some headroom. A file that will not fit

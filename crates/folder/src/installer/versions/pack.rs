@@ -17,7 +17,6 @@ use super::chunks::{CHUNKS, ChunkStore, MAX_CHUNK, MAX_PACKED, Recipe, damaged};
 use super::inventory::{Item, References};
 use super::{Kept, day_text, prefix, recipe_name};
 use crate::free_space::Reserve;
-use crate::vfs::Handle;
 use crate::work_dir::make_dir;
 
 /// Smaller files stay plain: a recipe and a chunk take a block each.
@@ -25,8 +24,6 @@ pub(super) const MIN_PACKED: u64 = 16 << 10;
 const LEVEL: i32 = 3;
 /// The recipe that is being written.
 const NEW_RECIPE: &str = "recipe.new";
-/// Above this number of chunks, one `syncfs` ahead of the `fsync` calls saves time.
-const MANY_CHUNKS: usize = 256;
 /// The number of places at which a file is tested for compressibility.
 const SAMPLES: u64 = 4;
 
@@ -103,7 +100,8 @@ impl Kept {
         if item.record.content != Some(content) {
             return Err(damaged());
         }
-        self.sync_chunks(&store, &unsynced)?;
+        store.sync(&unsynced)?;
+        self.dir.get().sync_if_it_can()?;
         let recipe = Recipe {
             record: Some(item.record.clone()),
             chunks,
@@ -131,29 +129,20 @@ impl Kept {
             .kernel()
             .map_or(Ok(()), |fd| reserve.check(fd, bytes))
     }
-
-    fn sync_chunks(&self, store: &ChunkStore, chunks: &BTreeSet<ContentHash>) -> io::Result<()> {
-        if chunks.len() > MANY_CHUNKS {
-            store.0.sync_all()?;
-        }
-        for hash in chunks {
-            store.open(hash)?.sync_if_it_can()?;
-        }
-        let digits: BTreeSet<u8> = chunks.iter().map(|hash| hash.as_bytes()[0] >> 4).collect();
-        for digit in digits {
-            store.0.open_dir(format!("{digit:x}"))?.sync_if_it_can()?;
-        }
-        store.0.sync_if_it_can()?;
-        Ok(self.dir.get().sync_if_it_can()?)
-    }
 }
 
 /// Passes the content-defined chunks of a file to `each`, and returns the hash of the file.
-fn split(file: &Handle, mut each: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<ContentHash> {
+pub(super) fn split(
+    mut file: impl io::Read,
+    mut each: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<ContentHash> {
     let mut hasher = blake3::Hasher::new();
     let mut buffer = Vec::with_capacity(5 * MAX_CHUNK);
     loop {
-        let read = file.take(4 * MAX_CHUNK as u64).read_to_end(&mut buffer)?;
+        let read = file
+            .by_ref()
+            .take(4 * MAX_CHUNK as u64)
+            .read_to_end(&mut buffer)?;
         hasher.update(&buffer[buffer.len() - read..]);
         let (mut at, enough) = (0, if read == 0 { 1 } else { MAX_CHUNK });
         while buffer.len() - at >= enough {

@@ -10,6 +10,7 @@ use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::FileExt;
 
 use super::chunks::{CHUNKS, ChunkStore, MAX_CHUNK, PackedFile, Recipe, damaged};
+use super::saves::{Saves, content_at};
 use super::{Kept, KeptFile, day_and_name, day_text, kept_file, lock, recipe_name, versions_path};
 
 impl Kept {
@@ -20,7 +21,11 @@ impl Kept {
     pub fn inspect(folder: &Path) -> io::Result<Self> {
         let path = versions_path(folder);
         let dir = crate::vfs::Handle::from(File::open(&path)?).into();
-        Ok(Self::new(path, dir))
+        let kept = Self::new(path, dir);
+        let root = crate::vfs::Root::open(folder).map_err(io::Error::other)?;
+        kept.saves
+            .get_or_init(|| Saves::read(root, kept.dir.clone()).into());
+        Ok(kept)
     }
 
     /// Returns all versions on disk, oldest first, including those that are missing from an index.
@@ -29,9 +34,12 @@ impl Kept {
     /// If a directory cannot be read.
     pub fn list(&self) -> io::Result<Vec<KeptFile>> {
         let items = self.items()?.into_iter();
-        Ok(items
+        let mut files: Vec<_> = items
             .filter_map(|item| kept_file(item.day, item.record))
-            .collect())
+            .collect();
+        files.extend(self.saves().into_iter().flat_map(|saves| saves.replaced(None)));
+        files.sort_by_key(|file| file.kept_at_ms);
+        Ok(files)
     }
 
     /// Opens the version at a [`place`](KeptFile::place) and returns it with its length. A slot that
@@ -40,6 +48,9 @@ impl Kept {
     /// # Errors
     /// `NotFound` if it was removed.
     pub fn open_version(&self, place: &RelPath) -> io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
+        if let Some((saves, content)) = self.saves().zip(content_at(place)) {
+            return saves.open_copy(&content);
+        }
         let (day, name) = day_and_name(place).or_else(|error| self.follow_slot(place).ok_or(error))?;
         let dir = self.dir.get().open_dir(day_text(day))?;
         let relinking = lock(&self.relinking);

@@ -10,6 +10,7 @@ use p2p_sync_core::rel_path::RelPath;
 use super::inventory::{Item, if_present};
 use super::maintain::URGENT_QUIET_MS;
 use super::policy::{PathHistory, Rank, rank};
+use super::saves::content_at;
 use super::{Kept, KeptFile, Purged, SizeLimit, millis, place};
 use crate::installer::Installer;
 
@@ -118,6 +119,10 @@ impl Kept {
         if !prune.dry_run {
             self.remove_with_chunks(&doomed)?;
         }
+        if let Some(saves) = self.saves() {
+            let own = saves.prune(prune)?;
+            (pruned.files, pruned.bytes) = (pruned.files + own.files, pruned.bytes + own.bytes);
+        }
         Ok(pruned)
     }
 
@@ -142,10 +147,17 @@ impl Kept {
         };
         let doomed: Vec<&Item> = items.iter().filter(is_listed).collect();
         self.remove_with_chunks(&doomed)?;
-        Ok(Purged {
-            files: doomed.len() as u64,
-            bytes: doomed.iter().map(|item| item.record.size).sum(),
-        })
+        let mut removed = Purged::default();
+        doomed.iter().for_each(|item| removed.count(item.record.size));
+        let own = files
+            .iter()
+            .filter_map(|file| Some((content_at(&file.place)?, file.size)));
+        let own: BTreeMap<_, _> = own.collect();
+        if let Some(saves) = self.saves() {
+            saves.erase(&own.keys().copied().collect())?;
+            own.values().for_each(|size| removed.count(*size));
+        }
+        Ok(removed)
     }
 
     /// Removes versions and the chunks that only they use. The caller holds the maintenance lock.
@@ -183,12 +195,15 @@ impl Installer {
             )
         };
         let doomed: Vec<&Item> = items.iter().filter(is_covered).collect();
-        let paths: BTreeSet<_> = doomed.iter().map(|item| &item.record.path).collect();
+        let (own, own_paths) = kept.saves().map(|saves| saves.covered(job)).unwrap_or_default();
+        let paths = doomed.iter().map(|item| item.record.path.as_ref());
+        let paths: BTreeSet<_> = paths.chain(own_paths.iter().map(Some)).collect();
         if paths.len() as u64 > job.max_files {
             return Ok(PurgeOutcome::OverLimit);
         }
         kept.remove_items(&doomed)?;
         kept.collect_garbage()?;
+        kept.saves().map_or(Ok(()), |saves| saves.erase(&own))?;
         let own = self
             .root
             .own_parent()

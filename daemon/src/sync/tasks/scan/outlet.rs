@@ -11,7 +11,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{IgnoreError, RuleSource, Rules};
 use tokio::sync::mpsc;
 
-use super::{Committed, ScanEvent, ScanReport, ScanWorker, Scanner, send};
+use super::{Committed, Saving, ScanEvent, ScanReport, ScanWorker, Scanner, send};
 use crate::watcher::FileWatcher;
 
 pub(super) struct Outlet<'s> {
@@ -19,7 +19,9 @@ pub(super) struct Outlet<'s> {
     events: mpsc::Sender<ScanEvent>,
     watcher: Option<Arc<FileWatcher>>,
     committed: Option<Arc<Committed>>,
+    saving: Option<Saving>,
     stop: Arc<AtomicBool>,
+    rules: Arc<Rules>,
     source: RuleSource,
     moved: Vec<MovedPattern>,
     rules_stamp: u64,
@@ -33,7 +35,9 @@ impl<'s> Outlet<'s> {
             events: worker.events.clone(),
             watcher: worker.watcher.clone(),
             committed: worker.committed.clone(),
+            saving: worker.saving.clone(),
             stop: worker.stop.clone(),
+            rules: worker.rules.clone(),
             source: worker.source.clone(),
             moved: worker.moved.clone(),
             rules_stamp: worker.rules_stamp,
@@ -56,12 +60,18 @@ impl<'s> Outlet<'s> {
             let _ = self.events.blocking_send(ScanEvent::Committed(answers));
         }
         let stamp = self.source.stamp();
-        if std::mem::replace(&mut self.rules_stamp, stamp) != stamp {
-            // The worker reports a failure with its next command.
-            let _ = send_rules(&self.source, &self.moved, &self.events);
+        // The worker reports a failure with its next command.
+        if std::mem::replace(&mut self.rules_stamp, stamp) != stamp
+            && let Ok(rules) = send_rules(&self.source, &self.moved, &self.events)
+        {
+            self.rules = rules;
         }
-        if !changes.is_empty() {
-            send(&self.events, changes);
+        let publish = |changes| send(&self.events, changes);
+        let is_unfinished = |path: &RelPath| self.watcher.as_ref().is_some_and(|it| it.is_unfinished(path));
+        match &self.saving {
+            _ if changes.is_empty() => {}
+            Some(saving) => saving.keep(changes, &self.rules, &is_unfinished, &self.stop, publish),
+            None => publish(changes),
         }
     }
 

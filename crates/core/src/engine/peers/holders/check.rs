@@ -37,6 +37,8 @@ pub(in crate::engine) enum Scope {
     Removal(Vec<SizedFile>),
     /// Files about which all members are asked at once, one time.
     Poll(Vec<SizedFile>),
+    /// Files about which members are asked in turn, one time. Unverified copies count.
+    Saves(Vec<SizedFile>),
 }
 
 /// A file of the current batch.
@@ -100,7 +102,7 @@ impl CopyCheck {
                     recent: cx.store().installed_below(None).into_iter().collect(),
                 });
             }
-            Scope::Removal(files) | Scope::Poll(files) => queue = std::mem::take(files),
+            Scope::Removal(files) | Scope::Poll(files) | Scope::Saves(files) => queue = std::mem::take(files),
         }
         Self {
             scope,
@@ -259,7 +261,7 @@ impl CopyCheck {
     /// Ends the check, or schedules another round if that can still make it succeed.
     fn end_round(&mut self, now: BootInstant) {
         let count = self.deferred.len();
-        let is_patient = !matches!(self.scope, Scope::Poll(_));
+        let is_patient = !matches!(self.scope, Scope::Poll(_) | Scope::Saves(_));
         let stalled = self.stalled.filter(|(before, _)| count >= *before);
         let (_, until) = *self
             .stalled

@@ -1,0 +1,317 @@
+//! Own saves: copies of the files that were written on this device (docs/internals/old-versions.md#own-saves).
+//!
+//! **A scanned save keeps its copy until a member holds it, or [`Saves::unkept`] names it.** Its record is durable before the save
+//! is published, so a copy that a crash interrupts is made again.
+//!
+//! `.p2p-sync/versions/saves` contains:
+//!
+//! | name | content |
+//! |---|---|
+//! | `index` | the records (`table`) |
+//! | `<hash>` | a plain copy, named after its content |
+//! | `<hash>+` | the recipe of a packed copy, whose chunks are in `chunks/` |
+//! | `<hash>.new` | a copy that is not durable yet |
+//! | `since` | nothing; files that are older than it were found by a first scan |
+
+mod copy;
+mod store;
+mod table;
+mod upkeep;
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use p2p_sync_core::engine::{FoundBy, LocalChange, Observed};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
+use p2p_sync_platform::ext::FileExt;
+use p2p_sync_platform::fs::OFlags;
+
+use self::store::Store;
+use self::table::{Form, Save, Table};
+use super::chunks::{CHUNKS, ChunkStore, PackedFile, Recipe};
+use super::inventory::if_present;
+use super::{KeptFile, lock, millis};
+use crate::free_space::SharedReserve;
+use crate::installer::Installer;
+use crate::vfs::{Handle, PathError, Root};
+use crate::work_dir::{WorkDir, make_dir};
+
+const DIR: &str = "saves";
+const SINCE: &str = "since";
+
+/// The copies of one folder's own saves. Internal.
+#[derive(Debug)]
+pub struct Saves {
+    root: Root,
+    versions: Arc<WorkDir>,
+    budget: u64,
+    reserve: SharedReserve,
+    /// The modification time of [`SINCE`].
+    since_ns: i64,
+    is_shared: AtomicBool,
+    is_frozen: AtomicBool,
+    /// Never locked during disk access.
+    table: Mutex<Table>,
+    /// Locked before `table`, for every write to the directory and to add or remove a save.
+    store: Mutex<Store>,
+}
+
+/// The ledger's knowledge of the folder's files. Internal.
+pub trait SavedFiles {
+    /// Returns the recorded content of a file.
+    fn content_at(&self, path: &RelPath) -> Option<ContentHash>;
+    /// Returns whether any recorded file has this content.
+    fn has_content(&self, content: &ContentHash) -> bool;
+}
+
+impl Saves {
+    /// Starts to keep the saves of a folder, in at most `budget` bytes. With `is_first_scan`, its present files are not saves.
+    ///
+    /// # Errors
+    /// If the folder cannot be opened. A failure to read or write copies is reported by [`Self::unkept`].
+    pub fn open(installer: &Installer, budget: u64, is_first_scan: bool) -> Result<Arc<Self>, PathError> {
+        let kept = &installer.own.kept;
+        let root = Root::open(installer.folder())?.with_volume(installer.volume());
+        let mut saves = Self::read(root, Arc::clone(&kept.dir));
+        (saves.budget, saves.reserve) = (budget, installer.reserve.clone());
+        let now_ns = (saves.now_ms() * 1_000_000).cast_signed();
+        saves.since_ns = saves.start_time(is_first_scan).unwrap_or(now_ns);
+        Ok(Arc::clone(kept.saves.get_or_init(|| Arc::new(saves))))
+    }
+
+    /// Reads the saves without writing anything.
+    pub(super) fn read(root: Root, versions: Arc<WorkDir>) -> Self {
+        let dir = if_present(versions.get().open_dir(DIR));
+        let table = dir.and_then(|dir| dir.as_ref().map(Table::read).transpose());
+        let table = table.inspect_err(|error| tracing::warn!(%error, "Cannot read the copies of own saves"));
+        Self {
+            root,
+            versions,
+            budget: 0,
+            reserve: crate::free_space::Reserve::Default.into(),
+            since_ns: 0,
+            is_shared: AtomicBool::new(false),
+            is_frozen: AtomicBool::new(false),
+            table: Mutex::new(table.ok().flatten().unwrap_or_default()),
+            store: Mutex::default(),
+        }
+    }
+
+    /// Returns the time from which new files are saves, by the clock of the folder's file system.
+    fn start_time(&self, is_now: bool) -> io::Result<i64> {
+        let dir = make_dir(&self.versions.get(), DIR.as_bytes())?;
+        if is_now || self.budget == 0 {
+            if_present(dir.remove(SINCE))?;
+        }
+        Ok(dir.open(SINCE, OFlags::RDONLY | OFlags::CREATE)?.stat()?.mtime_ns)
+    }
+
+    /// Records whether the folder has other members, and returns whether they are its first.
+    pub fn set_shared(&self, is_shared: bool) -> bool {
+        !self.is_shared.swap(is_shared, Ordering::Relaxed) && is_shared
+    }
+
+    /// While set, only copies that a member holds are removed.
+    pub fn set_frozen(&self, is_frozen: bool) {
+        self.is_frozen.store(is_frozen, Ordering::Relaxed);
+    }
+
+    /// Returns whether the folder has other members.
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        self.is_shared.load(Ordering::Relaxed)
+    }
+
+    /// Durably records the saves among the changes of a scan, and returns the contents to pass to [`Self::copy`].
+    /// `is_unfinished` names the new files that a program is still writing.
+    pub fn record<'c>(
+        &self,
+        changes: impl Iterator<Item = &'c LocalChange>,
+        files: &dyn SavedFiles,
+        is_unfinished: &dyn Fn(&RelPath) -> bool,
+    ) -> Vec<ContentHash> {
+        let changes: Vec<_> = changes
+            .filter(|it| self.budget > 0 && !it.path.is_own())
+            .collect();
+        let (mut due, store) = (Vec::new(), lock(&self.store));
+        for change in &changes {
+            if let Some(after) = change.after.as_ref().filter(|it| it.entry.node.size() > 0) {
+                due.extend(self.record_one(change, after, files, is_unfinished));
+            }
+        }
+        let mut table = self.table();
+        for change in changes {
+            let content = change.after.as_ref().and_then(|it| it.entry.node.content());
+            table.forget_unkept(&change.path, content);
+        }
+        drop((table, store));
+        self.flush();
+        due
+    }
+
+    fn record_one(
+        &self,
+        change: &LocalChange,
+        after: &Observed,
+        files: &dyn SavedFiles,
+        is_unfinished: &dyn Fn(&RelPath) -> bool,
+    ) -> Option<ContentHash> {
+        let (path, content) = (&change.path, after.entry.node.content()?);
+        let is_edit = files.content_at(path).is_some_and(|before| before != content);
+        let known = self.table().get(&content).filter(|it| !it.is_obsolete()).cloned();
+        let stat = after.fingerprint;
+        // 0 stands for an unknown change time.
+        let changed_ns = if stat.ctime_ns == 0 {
+            stat.mtime_ns
+        } else {
+            stat.ctime_ns
+        };
+        let is_old = change.found_by != FoundBy::Watcher && changed_ns <= self.since_ns;
+        // A moved or copied file needs no more protection than its original has.
+        if known.is_none() && !is_edit && (is_old || files.has_content(&content)) {
+            return None;
+        }
+        let mut save = Save {
+            path: path.clone(),
+            saved_ms: self.now_ms(),
+            size: after.entry.node.size(),
+            mtime_ns: stat.mtime_ns,
+            mode: stat.mode,
+            is_edit,
+            is_held: false,
+            is_private: !self.is_shared(),
+            gone_ms: None,
+            form: Form::Due {
+                is_changing: is_edit || is_unfinished(path),
+            },
+        };
+        if let Some(known) = known {
+            let is_settled = known.gone_ms.is_none() && known.form != Form::Outdated;
+            if is_settled && (!is_edit || known.path == *path) && self.is_in_place(&known) {
+                return None;
+            }
+            save.is_edit |= known.is_edit;
+            if !is_edit {
+                save.saved_ms = known.saved_ms;
+            }
+        }
+        self.table().renew(content, save).then_some(content)
+    }
+
+    /// Returns whether the file at a save's path seems to be that save still.
+    fn is_in_place(&self, save: &Save) -> bool {
+        let stat = self.root.lstat(&save.path).ok().flatten();
+        stat.is_some_and(|stat| (stat.size, stat.mtime_ns) == (save.size, save.mtime_ns))
+    }
+
+    /// Returns whether this is a save that no member is known to hold.
+    #[must_use]
+    pub fn is_unheld(&self, content: &ContentHash) -> bool {
+        self.table().get(content).is_some_and(|save| !save.is_held)
+    }
+
+    /// Returns the paths of those saves, except the ones that are known to have left the folder.
+    #[must_use]
+    pub fn unheld_paths(&self) -> Vec<RelPath> {
+        let table = self.table();
+        let unheld = table.iter().filter(|(_, it)| !it.is_held && it.gone_ms.is_none());
+        unheld.map(|(_, save)| save.path.clone()).collect()
+    }
+
+    /// Notes that a member holds these contents, without disk access. [`Self::flush`] removes the copies of new files.
+    pub fn note_held(&self, contents: impl Iterator<Item = ContentHash>) {
+        let mut table = self.table();
+        for content in contents {
+            table.update(&content, |save| (save.is_held, save.is_private) = (true, false));
+        }
+    }
+
+    /// Returns the number of saves that have no copy and that no member is known to hold, and the path of one.
+    #[must_use]
+    pub fn unkept(&self) -> Option<(u64, RelPath)> {
+        self.table().unkept()
+    }
+
+    /// Returns the place of a content's copy. `filter` gets the save's path and size, and whether it was replaced before the
+    /// folder was shared.
+    pub fn place_of(
+        &self,
+        content: &ContentHash,
+        filter: impl Fn(&RelPath, u64, bool) -> bool,
+    ) -> Option<RelPath> {
+        let save = self.table().get(content).cloned()?;
+        let name = save.form.name(content)?;
+        let exists = || self.dir().is_ok_and(|dir| dir.stat_at(name.as_bytes()).is_ok());
+        (filter(&save.path, save.size, save.is_private) && exists()).then(|| place(content))?
+    }
+
+    /// Returns the copies of the saves that are no longer at their path.
+    pub(super) fn replaced(&self, path: Option<&RelPath>) -> Vec<KeptFile> {
+        let saves = self
+            .table()
+            .select(|_, save| save.form.is_stored() && path.is_none_or(|path| *path == save.path));
+        let file = |(content, save): (ContentHash, Save)| {
+            Some(KeptFile {
+                place: place(&content)?,
+                tx: content.to_hex()[..16].to_owned(),
+                path: Some(save.path),
+                kept_at_ms: save.saved_ms,
+                size: save.size,
+                mtime_ns: save.mtime_ns,
+                mode: save.mode,
+                content: Some(content),
+            })
+        };
+        let replaced = saves.into_iter().filter(|(_, save)| !self.is_in_place(save));
+        replaced.filter_map(file).collect()
+    }
+
+    pub(super) fn open_copy(
+        &self,
+        content: &ContentHash,
+    ) -> io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
+        let dir = self.dir()?;
+        if let Some(file) = if_present(dir.open_file(content.to_hex()))? {
+            let size = file.stat()?.size;
+            return Ok((Box::new(file), size));
+        }
+        let recipe = Recipe::read(&dir.open_file(table::recipe_name(content))?)?;
+        let file = PackedFile::new(ChunkStore(dir.open_dir(CHUNKS)?), recipe);
+        let size = file.size;
+        Ok((Box::new(file), size))
+    }
+
+    fn dir(&self) -> io::Result<Handle> {
+        Ok(self.versions.get().open_dir(DIR)?)
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        lock(&self.table)
+    }
+
+    fn now_ms(&self) -> u64 {
+        millis(self.root.dir().wall())
+    }
+}
+
+fn place(content: &ContentHash) -> Option<RelPath> {
+    RelPath::parse(
+        [
+            OWN_DIR,
+            format!("/versions/{DIR}/{}", content.to_hex()).as_bytes(),
+        ]
+        .concat(),
+    )
+    .ok()
+}
+
+/// Returns the content of the copy at a place; `None` for any other kind of version.
+pub(super) fn content_at(place: &RelPath) -> Option<ContentHash> {
+    place.components().nth(2).filter(|dir| *dir == DIR.as_bytes())?;
+    ContentHash::from_hex(str::from_utf8(place.file_name()).ok()?).ok()
+}
+
+#[cfg(test)]
+mod tests;

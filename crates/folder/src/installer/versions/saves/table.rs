@@ -1,0 +1,284 @@
+//! The saves in memory, and their records.
+//!
+//! A record is that of an index of old versions, and the last one of a content counts. Its name is the text
+//! `1 <flags>[ <gone>]`: the format's version; `e` for an edit, `h` if a member holds it or it was removed, `p` if it is private; and when the save
+//! was found to have left the folder, in milliseconds since 1970. The files in the directory show which saves have a copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::rel_path::RelPath;
+
+use crate::installer::versions::INDEX;
+use crate::installer::versions::chunks::Recipe;
+use crate::installer::versions::index::{Record, Records};
+use crate::installer::versions::inventory::if_present;
+use crate::vfs::Handle;
+
+/// How a save is stored, with the allocated bytes of its file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// It is about to be copied. A file that is changing is likely to be saved again.
+    Due {
+        is_changing: bool,
+    },
+    /// Its file changed before it was copied. The next scan finds a newer save, or a new name.
+    Outdated,
+    /// It did not fit, or had to give way.
+    Missing,
+    Plain(u64),
+    Packed(u64),
+}
+
+impl Form {
+    pub(super) const fn is_stored(self) -> bool {
+        matches!(self, Self::Plain(_) | Self::Packed(_))
+    }
+
+    pub(super) const fn disk(self) -> u64 {
+        match self {
+            Self::Plain(bytes) | Self::Packed(bytes) => bytes,
+            Self::Due { .. } | Self::Outdated | Self::Missing => 0,
+        }
+    }
+
+    pub(super) fn name(self, content: &ContentHash) -> Option<String> {
+        match self {
+            Self::Plain(_) => Some(content.to_hex()),
+            Self::Packed(_) => Some(recipe_name(content)),
+            Self::Due { .. } | Self::Outdated | Self::Missing => None,
+        }
+    }
+}
+
+pub(super) fn recipe_name(content: &ContentHash) -> String {
+    format!("{}+", content.to_hex())
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Save {
+    pub(super) path: RelPath,
+    pub(super) saved_ms: u64,
+    pub(super) size: u64,
+    pub(super) mtime_ns: i64,
+    pub(super) mode: u32,
+    /// Whether it replaced another content at its path.
+    pub(super) is_edit: bool,
+    /// Whether a member has confirmed that it has this content.
+    pub(super) is_held: bool,
+    /// Whether it has not been in the folder since that was shared.
+    pub(super) is_private: bool,
+    /// When it was found to have left the folder; if its copy was removed after that, the time of the removal.
+    pub(super) gone_ms: Option<u64>,
+    pub(super) form: Form,
+}
+
+impl Save {
+    /// Returns whether neither a copy nor a record is needed any more.
+    pub(super) const fn is_obsolete(&self) -> bool {
+        self.is_held && (!self.is_edit || matches!(self.form, Form::Missing))
+    }
+
+    pub(super) fn to_record(&self, content: ContentHash) -> Record {
+        let flags = [(self.is_edit, "e"), (self.is_held, "h"), (self.is_private, "p")];
+        let flags = flags
+            .map(|(is_set, flag)| if is_set { flag } else { "" })
+            .concat();
+        let gone = self.gone_ms.map(|ms| format!(" {ms}")).unwrap_or_default();
+        Record {
+            name: format!("1 {flags}{gone}").into_bytes(),
+            path: Some(self.path.clone()),
+            kept_at_ms: self.saved_ms,
+            size: self.size,
+            mtime_ns: self.mtime_ns,
+            mode: self.mode,
+            content: Some(content),
+        }
+    }
+
+    fn from_record(record: Record) -> Option<(ContentHash, Self)> {
+        let mut words = str::from_utf8(&record.name).ok()?.strip_prefix("1 ")?.split(' ');
+        let flags = words.next()?;
+        let save = Self {
+            path: record.path?,
+            saved_ms: record.kept_at_ms,
+            size: record.size,
+            mtime_ns: record.mtime_ns,
+            mode: record.mode,
+            is_edit: flags.contains('e'),
+            is_held: flags.contains('h'),
+            is_private: flags.contains('p'),
+            gone_ms: words.next().and_then(|ms| ms.parse().ok()),
+            form: Form::Missing,
+        };
+        Some((record.content?, save))
+    }
+
+    /// Describes a copy whose record is lost. A plain one gets its hash as its path.
+    fn from_file(dir: &Handle, name: &str, form: Form) -> Option<Self> {
+        let file = dir.open_file(name).ok()?;
+        if matches!(form, Form::Packed(_)) {
+            return Some(Self::from_record(Recipe::read(&file).ok()?.record?)?.1);
+        }
+        let stat = file.stat().ok()?;
+        Some(Self {
+            path: RelPath::parse(name).ok()?,
+            saved_ms: u64::try_from(stat.mtime_ns / 1_000_000).unwrap_or_default(),
+            size: stat.size,
+            mtime_ns: stat.mtime_ns,
+            mode: stat.mode,
+            is_edit: false,
+            is_held: false,
+            is_private: true,
+            gone_ms: None,
+            form,
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    saves: BTreeMap<ContentHash, Save>,
+    /// The stored saves in the order in which they give way: the held ones first, then by age.
+    order: BTreeSet<(bool, u64, ContentHash)>,
+    /// The saves that are neither stored nor held.
+    unkept: BTreeSet<(RelPath, ContentHash)>,
+    outdated: BTreeSet<(RelPath, ContentHash)>,
+    /// The allocated bytes of the plain copies and the recipes.
+    bytes: u64,
+    /// The saves whose last record is out of date.
+    pub(super) changed: BTreeSet<ContentHash>,
+}
+
+impl Table {
+    pub(super) fn read(dir: &Handle) -> io::Result<Self> {
+        let mut table = Self::default();
+        if let Some(index) = if_present(dir.open_file(INDEX))? {
+            for (content, save) in Records::new(&index).filter_map(|(_, record)| Save::from_record(record)) {
+                table.set(content, Some(save));
+            }
+        }
+        table.set_forms(dir, stored_forms(dir)?);
+        Ok(table)
+    }
+
+    /// Makes the table agree with the files that the directory has.
+    pub(super) fn set_forms(&mut self, dir: &Handle, forms: BTreeMap<ContentHash, Form>) {
+        for (content, _) in self.select(|content, it| it.form.is_stored() && !forms.contains_key(content)) {
+            self.update(&content, |save| save.form = Form::Missing);
+        }
+        for (content, form) in forms {
+            let lost = || Save::from_file(dir, &form.name(&content)?, form);
+            let save = self.saves.get(&content).cloned().or_else(lost);
+            self.set(content, save.map(|save| Save { form, ..save }));
+        }
+    }
+
+    pub(super) fn get(&self, content: &ContentHash) -> Option<&Save> {
+        self.saves.get(content)
+    }
+
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&ContentHash, &Save)> {
+        self.saves.iter()
+    }
+
+    pub(super) fn select(&self, filter: impl Fn(&ContentHash, &Save) -> bool) -> Vec<(ContentHash, Save)> {
+        let selected = self.iter().filter(|(content, save)| filter(content, save));
+        selected.map(|(content, save)| (*content, save.clone())).collect()
+    }
+
+    pub(super) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn unkept(&self) -> Option<(u64, RelPath)> {
+        Some((self.unkept.len() as u64, self.unkept.first()?.0.clone()))
+    }
+
+    /// Returns the stored saves in the order in which they give way.
+    pub(super) fn by_rank(&self) -> impl Iterator<Item = (&ContentHash, &Save)> {
+        self.order
+            .iter()
+            .filter_map(|(.., content)| self.saves.get_key_value(content))
+    }
+
+    /// Replaces or removes a save, without marking it as changed.
+    pub(super) fn set(&mut self, content: ContentHash, save: Option<Save>) {
+        if let Some(old) = self.saves.remove(&content) {
+            self.bytes -= old.form.disk();
+            self.order.remove(&(!old.is_held, old.saved_ms, content));
+            let key = (old.path, content);
+            self.unkept.remove(&key);
+            self.outdated.remove(&key);
+        }
+        let Some(save) = save else { return };
+        self.bytes += save.form.disk();
+        if save.form.is_stored() {
+            self.order.insert((!save.is_held, save.saved_ms, content));
+        } else if save.form == Form::Missing && !save.is_held {
+            self.unkept.insert((save.path.clone(), content));
+        } else if save.form == Form::Outdated {
+            self.outdated.insert((save.path.clone(), content));
+        }
+        self.saves.insert(content, save);
+    }
+
+    pub(super) fn update(&mut self, content: &ContentHash, change: impl FnOnce(&mut Save)) {
+        let Some(old) = self.saves.get(content) else {
+            return;
+        };
+        let mut save = old.clone();
+        change(&mut save);
+        if save.is_obsolete()
+            || save
+                != (Save {
+                    form: save.form,
+                    ..old.clone()
+                })
+        {
+            self.changed.insert(*content);
+        }
+        self.set(*content, Some(save));
+    }
+
+    /// Adds a save, which takes over an existing copy of its content. Returns whether it needs a new one.
+    pub(super) fn renew(&mut self, content: ContentHash, save: Save) -> bool {
+        let stored = self.get(&content).map(|it| it.form).filter(|it| it.is_stored());
+        let form = stored.unwrap_or(save.form);
+        self.set(content, Some(Save { form, ..save }));
+        self.changed.insert(content);
+        stored.is_none()
+    }
+
+    /// Makes a save [obsolete](Save::is_obsolete).
+    pub(super) fn forget(&mut self, content: ContentHash) {
+        self.update(&content, |save| (save.is_held, save.is_edit) = (true, false));
+    }
+
+    /// Forgets the saves without a copy that a change of their path has replaced. The status has named them until now.
+    pub(super) fn forget_unkept(&mut self, path: &RelPath, now: Option<ContentHash>) {
+        let first = (path.clone(), ContentHash::new([0; 32]));
+        let replaced = [&self.unkept, &self.outdated]
+            .into_iter()
+            .flat_map(|saves| saves.range(first.clone()..).take_while(|(at, _)| at == path))
+            .map(|(_, content)| *content)
+            .filter(|it| Some(*it) != now && self.saves[it].gone_ms.is_none());
+        for content in replaced.collect::<Vec<_>>() {
+            self.forget(content);
+        }
+    }
+}
+
+/// Lists the complete copies in the directory.
+pub(super) fn stored_forms(dir: &Handle) -> io::Result<BTreeMap<ContentHash, Form>> {
+    let form = |name: Vec<u8>| {
+        let (hash, form): (_, fn(u64) -> Form) = match name.strip_suffix(b"+") {
+            Some(hash) => (hash, Form::Packed),
+            None => (&name[..], Form::Plain),
+        };
+        let content = ContentHash::from_hex(str::from_utf8(hash).ok()?).ok()?;
+        Some((content, form(dir.allocated_at(&name))))
+    };
+    Ok(dir.names()?.into_iter().filter_map(form).collect())
+}

@@ -1,0 +1,268 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::Read as _;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::time::BootInstant;
+use p2p_sync_core::tree::{Entry, Node};
+
+use super::*;
+use crate::free_space::Reserve;
+use crate::installer::versions::{Kept, Maintenance};
+
+const MIB: u64 = 1 << 20;
+const DAY: Duration = Duration::from_hours(24);
+
+struct Rig {
+    dir: tempfile::TempDir,
+    kept: Kept,
+    files: BTreeMap<RelPath, ContentHash>,
+}
+
+impl SavedFiles for BTreeMap<RelPath, ContentHash> {
+    fn content_at(&self, path: &RelPath) -> Option<ContentHash> {
+        self.get(path).copied()
+    }
+
+    fn has_content(&self, content: &ContentHash) -> bool {
+        self.values().any(|it| it == content)
+    }
+}
+
+fn open(folder: &Path, budget: u64) -> Kept {
+    let path = folder.join(".p2p-sync/versions");
+    fs::create_dir_all(&path).unwrap();
+    let kept = Kept::open(path.clone(), Handle::from(fs::File::open(path).unwrap()).into()).unwrap();
+    let mut saves = Saves::read(Root::open(folder).unwrap(), Arc::clone(&kept.dir));
+    (saves.budget, saves.reserve) = (budget, Reserve::Bytes(0).into());
+    kept.saves.get_or_init(|| saves.into());
+    kept
+}
+
+fn random(seed: u64, size: u64) -> Vec<u8> {
+    let mut stream = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+    let mut bytes = vec![0; size as usize];
+    stream.read_exact(&mut bytes).unwrap();
+    bytes
+}
+
+fn allocated(path: &Path) -> u64 {
+    let is_copy = |path: &Path| path.file_name().unwrap().len() >= 64;
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| allocated(&entry.unwrap().path())).sum(),
+        Err(_) if is_copy(path) => 512 * std::os::unix::fs::MetadataExt::blocks(&fs::metadata(path).unwrap()),
+        Err(_) => 0,
+    }
+}
+
+impl Rig {
+    fn new(budget: u64) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        Self {
+            kept: open(dir.path(), budget),
+            dir,
+            files: BTreeMap::new(),
+        }
+    }
+
+    fn saves(&self) -> &Saves {
+        self.kept.saves().unwrap()
+    }
+
+    fn reopen(&mut self) {
+        self.kept = open(self.dir.path(), self.saves().budget);
+    }
+
+    /// Writes or deletes a file, and records that change without copying it.
+    fn scan(&mut self, name: &str, bytes: Option<&[u8]>) -> Vec<ContentHash> {
+        let (path, full) = (RelPath::parse(name).unwrap(), self.dir.path().join(name));
+        bytes
+            .map_or_else(|| fs::remove_file(&full), |bytes| fs::write(&full, bytes))
+            .unwrap();
+        let after = bytes.map(|bytes| Observed {
+            entry: Entry {
+                node: Node::File {
+                    content: ContentHash::of(bytes),
+                    size: bytes.len() as u64,
+                },
+                mode: 0o644,
+                mtime_ns: 0,
+            },
+            fingerprint: self.saves().root.lstat(&path).unwrap().unwrap().fingerprint(),
+            manifest: None,
+        });
+        let change = LocalChange {
+            path: path.clone(),
+            seen_at: BootInstant::default(),
+            after,
+            found_by: FoundBy::Watcher,
+        };
+        let due = self
+            .saves()
+            .record([&change].into_iter(), &self.files, &|_| false);
+        self.files.remove(&path);
+        self.files
+            .extend(bytes.map(|bytes| (path, ContentHash::of(bytes))));
+        due
+    }
+
+    fn save(&mut self, name: &str, bytes: &[u8]) -> ContentHash {
+        let due = self.scan(name, Some(bytes));
+        self.saves().copy(&due, &|| false);
+        // Saves are ordered by the millisecond.
+        std::thread::sleep(Duration::from_millis(2));
+        ContentHash::of(bytes)
+    }
+
+    fn hold(&self, content: ContentHash) {
+        self.saves().note_held([content].into_iter());
+        self.saves().flush();
+    }
+
+    fn maintain(&self, later: Duration) {
+        let (is_in_folder, now) = (|it: &_| self.files.has_content(it), SystemTime::now() + later);
+        self.kept
+            .maintain_saves(&Maintenance::default(), &is_in_folder, now, &|| false)
+            .unwrap();
+    }
+
+    fn has(&self, content: &ContentHash) -> bool {
+        self.kept.with_content(content, 1).first().is_some_and(|place| {
+            let (file, size) = self.kept.open_version(place).unwrap();
+            let mut bytes = vec![0; size as usize];
+            file.read_exact_at(&mut bytes, 0).unwrap();
+            assert_eq!(ContentHash::of(&bytes), *content);
+            true
+        })
+    }
+}
+
+#[test]
+fn every_save_is_kept_held_or_reported_within_the_budget() {
+    for seed in 0..4 {
+        let (mut rig, mut unheld) = (Rig::new(4 * MIB), BTreeSet::new());
+        let mut image = random(seed, MIB + 300_000);
+        for (step, dice) in random(seed, 3 * 40).chunks(3).enumerate() {
+            let name = ["a", "b", "c"][usize::from(dice[1] % 3)];
+            let current = rig.files.get(&RelPath::parse(name).unwrap()).copied();
+            // A save that status has named until it was replaced is no longer reported.
+            let unkept = current.filter(|it| !rig.has(it));
+            match dice[0] % 8 {
+                0 => rig.reopen(),
+                1 => rig.maintain(Duration::ZERO),
+                2 => current
+                    .filter(|it| unheld.remove(it))
+                    .into_iter()
+                    .for_each(|it| rig.hold(it)),
+                3 if current.is_some() => drop(rig.scan(name, None)),
+                4 | 5 => {
+                    image[usize::from(dice[2]) * 5000..][..8].copy_from_slice(&(step as u64).to_le_bytes());
+                    unheld.insert(rig.save(name, &image));
+                }
+                _ => drop(
+                    unheld.insert(rig.save(name, &random(1000 + step as u64, 1 + u64::from(dice[2]) * 9000))),
+                ),
+            }
+            unheld.retain(|it| Some(*it) != unkept || rig.files.has_content(it));
+            let missing = unheld.iter().filter(|it| !rig.has(it)).count() as u64;
+            assert_eq!(
+                rig.saves().unkept().map_or(0, |it| it.0),
+                missing,
+                "seed {seed}, step {step}"
+            );
+            let used = rig.saves().usage().unwrap().0.bytes;
+            let on_disk = allocated(&rig.dir.path().join(".p2p-sync/versions/saves"));
+            assert!(
+                used <= 4 * MIB && used.abs_diff(on_disk) < 64 << 10,
+                "{used} counted, {on_disk} on disk"
+            );
+        }
+    }
+}
+
+#[test]
+fn held_copies_go_first_and_others_stay_during_a_mass_change() {
+    let mut rig = Rig::new(MIB);
+    let mut saves: Vec<_> = (0..3)
+        .map(|seed| rig.save("plan", &random(seed, 300_000)))
+        .collect();
+    let kept =
+        |rig: &Rig, saves: &[ContentHash]| saves.iter().map(|it| u8::from(rig.has(it))).collect::<Vec<_>>();
+    rig.hold(saves[2]);
+    rig.reopen();
+    saves.push(rig.save("plan", &random(3, 300_000)));
+    assert_eq!(
+        (kept(&rig, &saves), rig.saves().unkept()),
+        (vec![1, 1, 0, 1], None)
+    );
+    saves.push(rig.save("plan", &random(4, 300_000)));
+    assert_eq!(kept(&rig, &saves), [0, 1, 0, 1, 1]);
+    rig.saves().set_frozen(true);
+    saves.push(rig.save("plan", &random(5, 300_000)));
+    assert_eq!(kept(&rig, &saves), [0, 1, 0, 1, 1, 0]);
+    assert_eq!(rig.saves().unkept().unwrap().0, 2);
+}
+
+#[test]
+fn a_copy_expires_by_the_time_since_its_file_was_replaced() {
+    let mut rig = Rig::new(MIB);
+    let first = rig.save("plan", b"first");
+    (0..=8).for_each(|step| rig.maintain(5 * step * DAY));
+    let second = rig.save("plan", b"the second");
+    (8..=13).for_each(|step| rig.maintain(5 * step * DAY));
+    assert!(rig.has(&first));
+    rig.maintain(71 * DAY);
+    rig.reopen();
+    assert!(!rig.has(&first) && rig.has(&second) && rig.saves().unkept().is_none());
+}
+
+#[test]
+fn a_file_that_changes_before_its_copy_leaves_no_wrong_copy() {
+    let mut rig = Rig::new(8 * MIB);
+    rig.save("image", b"empty");
+    for size in [1000, 2 * MIB] {
+        let mut bytes = random(size, size);
+        let due = rig.scan("image", Some(&bytes));
+        bytes[500] ^= 1;
+        fs::write(rig.dir.path().join("image"), &bytes).unwrap();
+        rig.saves().copy(&due, &|| false);
+        assert!(!rig.has(&due[0]) && rig.saves().unkept().is_none());
+        let newer = rig.save("image", &bytes);
+        assert!(rig.has(&newer));
+    }
+    // The second attempt has used the chunks of the first.
+    assert!(rig.saves().usage().unwrap().0.bytes < 3 * MIB);
+
+    let due = rig.scan("part", Some(b"download"));
+    fs::remove_file(rig.dir.path().join("part")).unwrap();
+    rig.saves().copy(&due, &|| false);
+    rig.save("renamed", b"download");
+    assert!(rig.has(&due[0]));
+}
+
+#[test]
+fn copies_survive_a_lost_index_and_resume_after_their_directory_is_deleted() {
+    let mut rig = Rig::new(8 * MIB);
+    let saves = [1, 2].map(|seed| rig.save("plan", &random(seed, 2 * MIB)));
+    let dir = rig.dir.path().join(".p2p-sync/versions/saves");
+    fs::remove_file(dir.join("index")).unwrap();
+    rig.reopen();
+    rig.maintain(Duration::ZERO);
+    assert!(saves.iter().all(|it| rig.has(it)));
+    fs::remove_dir_all(dir).unwrap();
+    let next = rig.save("plan", &random(2, 2 * MIB + 1));
+    assert!(rig.has(&next) && !rig.has(&saves[1]));
+}
+
+/// A golden vector: it changes only together with the version.
+#[test]
+fn records_name_their_version_and_flags() {
+    let mut rig = Rig::new(MIB);
+    rig.save("plan", b"first");
+    let content = rig.save("plan", b"second");
+    let mut save = rig.saves().table().get(&content).unwrap().clone();
+    assert_eq!(save.to_record(content).name, b"1 ep");
+    (save.is_held, save.is_private, save.gone_ms) = (true, false, Some(17));
+    assert_eq!(save.to_record(content).name, b"1 eh 17");
+}

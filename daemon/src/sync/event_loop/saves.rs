@@ -1,0 +1,163 @@
+//! Asks the members whether they hold this device's saves, and warns about saves that have no copy anywhere.
+//!
+//! A member that is in sync may ignore or exclude the path, so that report only prompts the question.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use p2p_sync_core::engine::{BatchNo, CommandId, CopyState, FileAt, Notification, Status, SyncEngine};
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::installer::Saves;
+use p2p_sync_proto::words::{counted, escape};
+
+use super::{EventLoop, LoopError};
+use crate::sync::api::Warning;
+
+/// The number of paths in one check, which delays other inputs while it reads their rows.
+const CHECK_PATHS: usize = 4096;
+/// How often connected members are asked again for the files that they left out.
+const ASK_AGAIN: Duration = Duration::from_hours(1);
+
+#[derive(Debug)]
+pub(crate) struct SaveChecks {
+    saves: Arc<Saves>,
+    connected: BTreeSet<DeviceId>,
+    listed_at: Instant,
+    pending: BTreeSet<RelPath>,
+    running: Option<(CommandId, Vec<FileAt>)>,
+    /// The paths that a member may yet download.
+    deferred: Vec<RelPath>,
+    /// The members that had finished downloading at the last check, and the last write to the store.
+    asked_at: (Vec<DeviceId>, BatchNo),
+}
+
+impl SaveChecks {
+    pub(crate) fn new(saves: Arc<Saves>, status: &Status) -> Self {
+        let checks = Self {
+            saves,
+            connected: BTreeSet::new(),
+            listed_at: Instant::now(),
+            pending: BTreeSet::new(),
+            running: None,
+            deferred: Vec::new(),
+            asked_at: (Vec::new(), BatchNo(0)),
+        };
+        checks.set_members(status);
+        checks
+    }
+
+    pub(super) fn set_members(&self, status: &Status) {
+        let mut others = status
+            .peers
+            .iter()
+            .filter(|peer| Some(peer.device) != status.device);
+        if self.saves.set_shared(others.any(|peer| peer.role.is_some())) {
+            let saves = Arc::clone(&self.saves);
+            tokio::task::spawn_blocking(move || saves.share());
+        }
+    }
+
+    pub(super) fn set_frozen(&self, is_frozen: bool) {
+        self.saves.set_frozen(is_frozen);
+    }
+
+    pub(super) fn note(&mut self, notification: &Notification) {
+        if let Notification::PathPublished { path, removed: false } = notification
+            && !self.connected.is_empty()
+        {
+            self.pending.insert(path.clone());
+        }
+    }
+
+    pub(super) fn warning(&self) -> Option<Warning> {
+        let (count, example) = self.saves.unkept()?;
+        Some(Warning {
+            code: "SAVES_NOT_KEPT",
+            message: format!(
+                "No space for a copy of {} that no other device has confirmed ({}{}). Connect another device, free disk \
+                 space, or raise [versions] own_saves",
+                counted(count, "save", "saves"),
+                escape(example.as_bytes()),
+                if count > 1 { ", \u{2026}" } else { "" }
+            ),
+        })
+    }
+
+    /// Applies the result of a check that has ended; returns whether there was one.
+    fn collect(&mut self, engine: &mut SyncEngine) -> bool {
+        let Some((id, files)) = self.running.take() else {
+            return false;
+        };
+        let Some(report) = engine.take_copy_report(id) else {
+            // Leaving the group cancels the check.
+            self.running = engine.copy_progress(id).map(|_| (id, files));
+            return false;
+        };
+        let held = files
+            .iter()
+            .filter(|file| !report.lacking.contains_key(&file.path));
+        self.saves.note_held(held.map(|file| file.content));
+        let saves = Arc::clone(&self.saves);
+        tokio::task::spawn_blocking(move || saves.flush());
+        let lacking = report
+            .lacking
+            .into_iter()
+            .filter(|(_, state)| *state != CopyState::LeftOut);
+        self.deferred.extend(lacking.map(|(path, _)| path));
+        true
+    }
+
+    /// Returns the paths to ask about now.
+    fn take_due(&mut self, status: &Status, engine: &SyncEngine, written: BatchNo) -> Vec<RelPath> {
+        let members = status.peers.iter();
+        let members =
+            members.filter(|it| it.connected && it.role.is_some() && Some(it.device) != status.device);
+        let connected: BTreeSet<_> = members.clone().map(|peer| peer.device).collect();
+        if !connected.is_subset(&self.connected)
+            || (!connected.is_empty() && self.listed_at.elapsed() > ASK_AGAIN)
+        {
+            self.listed_at = Instant::now();
+            self.pending.extend(self.saves.unheld_paths());
+        }
+        self.connected = connected;
+        let finished = members.filter(|peer| peer.in_sync || engine.paths_lacked_by(&peer.device).is_some());
+        let now = (finished.map(|peer| peer.device).collect::<Vec<_>>(), written);
+        if self.running.is_some() {
+            return Vec::new();
+        }
+        if now != self.asked_at {
+            self.pending.extend(self.deferred.drain(..));
+        }
+        let count = if now.0.is_empty() { 0 } else { CHECK_PATHS };
+        self.asked_at = now;
+        std::iter::from_fn(|| self.pending.pop_first())
+            .take(count)
+            .collect()
+    }
+}
+
+/// Continues the checks; returns whether the status must be published again.
+pub(super) fn check(event_loop: &mut EventLoop) -> Result<bool, LoopError> {
+    let EventLoop {
+        engine,
+        services,
+        submitted,
+        next_command,
+        ..
+    } = event_loop;
+    let (checks, status) = (&mut services.saves, Arc::clone(&services.status.borrow()));
+    let has_ended = checks.collect(engine);
+    let paths = checks.take_due(&status.engine, engine, *submitted);
+    if paths.is_empty() {
+        return Ok(has_ended);
+    }
+    *next_command += 1;
+    let (id, saves, mut files) = (CommandId(*next_command), Arc::clone(&checks.saves), Vec::new());
+    event_loop.with_engine(|engine, now, view| {
+        files = engine.check_saves(id, &paths, &|content| saves.is_unheld(content), now, view);
+    })?;
+    event_loop.services.saves.running = Some((id, files));
+    Ok(true)
+}
