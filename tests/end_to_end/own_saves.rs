@@ -219,7 +219,7 @@ fn a_copy_that_a_power_cut_interrupts_is_made_again() -> Result<()> {
     let bytes = fs::read(outside.path().join("video"))?;
     let copy = device.path(SAVES).join(blake3::hash(&bytes).to_hex().as_str());
     let unfinished = copy.with_extension("new");
-    device.write("video", &bytes)?;
+    fs::rename(outside.path().join("video"), device.path("video"))?;
     wait_until("the copy to start", PATIENCE, || {
         Ok((unfinished.exists() || copy.exists())
             .then_some(())
@@ -266,5 +266,36 @@ fn small_changes_of_a_large_file_take_little_space() -> Result<()> {
     for bytes in [&saves[0], &saves[1], &saves[7]] {
         ensure!(can_restore(&device, "disk.img", bytes)?);
     }
+    Ok(())
+}
+
+#[test]
+fn a_withheld_file_is_not_served_from_a_copy_that_was_made_after_its_rule_ended() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].stop()?;
+    group[0].restart()?;
+    let diary = save(&group[0], "diary", 1000, 1)?;
+    group[0].ctl_ok(["ignore", "add", "--group", "diary"])?;
+    scanned(&group[0])?;
+    group[0].ctl_ok(["versions", "prune", "--all", "--yes"])?;
+    group[1].start()?;
+    group[1].connect(&group[0])?;
+    wait_until("the rule to arrive", PATIENCE, || {
+        Ok(group[1]
+            .path(".p2psyncignore")
+            .exists()
+            .then_some(())
+            .ok_or_else(String::new))
+    })?;
+    scanned(&group[1])?;
+    group[1].ctl_ok(["ignore", "remove", "--group", "diary"])?;
+    let copy = group[0].path(SAVES).join(blake3::hash(&diary).to_hex().as_str());
+    wait_until("the file to be withheld and copied", PATIENCE, || {
+        let status = group[0].status()?.0.to_string();
+        Ok((status.contains("FILES_WITHHELD") && copy.exists())
+            .then_some(())
+            .ok_or(status))
+    })?;
+    ensure!(!can_restore(&group[1], "diary", &diary)?);
     Ok(())
 }

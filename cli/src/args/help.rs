@@ -130,8 +130,8 @@ ROLE is the author's role at the time; none means the version was unauthorized
 (see `syncctl quarantine`).
 
 STORED shows whether this device has the contents. Files that p2p-sync replaces
-or deletes are kept as old versions. Files that a local program overwrites are
-not, but other devices may still have them.
+or deletes are kept as old versions, and so are your own saves while there is
+space. Other devices may have the rest.
 
 Examples:
   syncctl history docs/plan.odt

@@ -132,6 +132,7 @@ impl Running {
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
         let checksums = Checksums::default();
         let rules = Arc::new(options.ignore.read()?);
+        save_checks.set_rules(&rules);
         let served_rules = watch::Sender::new(rules.clone());
         let served = Served {
             device: engine.device().short(),

@@ -15,7 +15,7 @@ use libp2p::Stream;
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Fingerprint, Installed};
+use p2p_sync_core::tree::{Fingerprint, Installed, Node};
 use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::installer::{Believed, Kept, SavedFiles};
 use p2p_sync_folder::scanner::{DirWatch, InstalledIndex};
@@ -169,6 +169,11 @@ impl SavedFiles for SharedStore {
     fn has_content(&self, content: &ContentHash) -> bool {
         use p2p_sync_core::engine::StateView as _;
         self.read(|view| view.path_with_content(content).is_some())
+    }
+
+    fn was_published(&self, path: &RelPath, node: &Node) -> bool {
+        use p2p_sync_core::engine::StateView as _;
+        self.read(|view| !view.versions_with(path, node).is_empty())
     }
 }
 

@@ -2,19 +2,19 @@
 //!
 //! **At an ignored path, nothing that this device wrote and no old version is sent**, even if the ledger recorded it before the
 //! rule. A file that came from another member is no secret, and this may be its last copy. The copy of an own save is sent only if
-//! it was published, and was in the folder while that was shared.
+//! it was published, was in the folder while that was shared, and has not been ignored since.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use p2p_sync_core::content::Manifest;
-use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Installed, Node};
 use p2p_sync_folder::file_set::{find_snapshot, list_snapshots};
 use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_folder::installer::SavedFiles as _;
 use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
 
@@ -100,11 +100,7 @@ impl ContentIndex for Served {
                 content: *content,
                 size,
             };
-            !is_private
-                && self.allows(path)
-                && self
-                    .store
-                    .read(|view| !view.versions_with(path, &node).is_empty())
+            !is_private && self.allows(path) && self.store.was_published(path, &node)
         };
         places.extend(
             versions

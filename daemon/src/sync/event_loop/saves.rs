@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{BatchNo, CommandId, CopyState, FileAt, Notification, Status, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
 use p2p_sync_proto::words::{counted, escape};
 
@@ -59,6 +61,16 @@ impl SaveChecks {
         }
     }
 
+    pub(crate) fn set_rules(&self, rules: &Rules) {
+        self.saves.note_ignored(&|path| rules.is_ignored(path, false));
+        self.flush();
+    }
+
+    fn flush(&self) {
+        let saves = Arc::clone(&self.saves);
+        tokio::task::spawn_blocking(move || saves.flush());
+    }
+
     pub(super) fn set_frozen(&self, is_frozen: bool) {
         self.saves.set_frozen(is_frozen);
     }
@@ -99,8 +111,7 @@ impl SaveChecks {
             .iter()
             .filter(|file| !report.lacking.contains_key(&file.path));
         self.saves.note_held(held.map(|file| file.content));
-        let saves = Arc::clone(&self.saves);
-        tokio::task::spawn_blocking(move || saves.flush());
+        self.flush();
         let lacking = report
             .lacking
             .into_iter()

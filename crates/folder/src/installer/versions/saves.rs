@@ -25,11 +25,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use p2p_sync_core::engine::{FoundBy, LocalChange, Observed};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
+use p2p_sync_core::tree::Node;
 use p2p_sync_platform::ext::FileExt;
 use p2p_sync_platform::fs::OFlags;
 
 use self::store::Store;
-use self::table::{Form, Save, Table};
+use self::table::{Form, Reach, Save, Table};
 use super::chunks::{CHUNKS, ChunkStore, PackedFile, Recipe};
 use super::inventory::if_present;
 use super::{KeptFile, lock, millis};
@@ -64,6 +65,8 @@ pub trait SavedFiles {
     fn content_at(&self, path: &RelPath) -> Option<ContentHash>;
     /// Returns whether any recorded file has this content.
     fn has_content(&self, content: &ContentHash) -> bool;
+    /// Returns whether a path has a version with this node.
+    fn was_published(&self, path: &RelPath, node: &Node) -> bool;
 }
 
 impl Saves {
@@ -181,14 +184,20 @@ impl Saves {
             mode: stat.mode,
             is_edit,
             is_held: false,
-            is_private: !self.is_shared(),
+            reach: match &known {
+                Some(known) if known.path == *path && known.reach != Reach::Ignored => known.reach,
+                _ if files.was_published(path, &after.entry.node) => Reach::Repeated,
+                _ if self.is_shared() => Reach::Shared,
+                _ => Reach::Private,
+            },
             gone_ms: None,
             form: Form::Due {
                 is_changing: is_edit || is_unfinished(path),
             },
         };
         if let Some(known) = known {
-            let is_settled = known.gone_ms.is_none() && known.form != Form::Outdated;
+            let is_settled =
+                known.gone_ms.is_none() && known.form != Form::Outdated && known.reach != Reach::Ignored;
             if is_settled && (!is_edit || known.path == *path) && self.is_in_place(&known) {
                 return None;
             }
@@ -224,7 +233,17 @@ impl Saves {
     pub fn note_held(&self, contents: impl Iterator<Item = ContentHash>) {
         let mut table = self.table();
         for content in contents {
-            table.update(&content, |save| (save.is_held, save.is_private) = (true, false));
+            table.update(&content, |save| {
+                (save.is_held, save.reach) = (true, Reach::Shared)
+            });
+        }
+    }
+
+    /// Keeps the saves at ignored paths from being copied or sent, without disk access.
+    pub fn note_ignored(&self, is_ignored: &dyn Fn(&RelPath) -> bool) {
+        let mut table = self.table();
+        for (content, _) in table.select(|_, save| is_ignored(&save.path)) {
+            table.update(&content, |save| save.reach = Reach::Ignored);
         }
     }
 
@@ -234,8 +253,7 @@ impl Saves {
         self.table().unkept()
     }
 
-    /// Returns the place of a content's copy. `filter` gets the save's path and size, and whether it was replaced before the
-    /// folder was shared.
+    /// Returns the place of a content's copy. `filter` gets the save's path and size, and whether members must not get it.
     pub fn place_of(
         &self,
         content: &ContentHash,
@@ -244,7 +262,7 @@ impl Saves {
         let save = self.table().get(content).cloned()?;
         let name = save.form.name(content)?;
         let exists = || self.dir().is_ok_and(|dir| dir.stat_at(name.as_bytes()).is_ok());
-        (filter(&save.path, save.size, save.is_private) && exists()).then(|| place(content))?
+        (filter(&save.path, save.size, save.reach != Reach::Shared) && exists()).then(|| place(content))?
     }
 
     /// Returns the copies of the saves that are no longer at their path.

@@ -126,12 +126,13 @@ const OF_DEVICE: [(&str, &str, &str); 14] = [
 ];
 
 /// What other programs call the settings whose keys start like this.
-const SYNONYMS: [(&str, &str); 8] = [
+const SYNONYMS: [(&str, &str); 9] = [
     ("limit.", "speed rate throttle slow fast wifi metered"),
     ("network.mdns", "discovery LAN wifi"),
     ("folder.mode", "one-way backup"),
     ("folder.scan_interval", "rescan watch poll"),
     ("folder.path", "move directory"),
+    ("versions.own_saves", "versioning history offline undo"),
     (
         "versions.",
         "versioning history retention trash can recycle bin backup",

@@ -1,8 +1,8 @@
 //! The saves in memory, and their records.
 //!
-//! A record is that of an index of old versions, and the last one of a content counts. Its name is the text
-//! `1 <flags>[ <gone>]`: the format's version; `e` for an edit, `h` if a member holds it or it was removed, `p` if it is private; and when the save
-//! was found to have left the folder, in milliseconds since 1970. The files in the directory show which saves have a copy.
+//! A record is that of an index of old versions, and the last one of a content counts. Its name is the text `1 <flags>[ <gone>]`,
+//! where 1 is the format's version, and `gone` is [`Save::gone_ms`]. The flags are, in this order: `e` for an edit, `h` if a member
+//! holds the save or it was removed, and `p`, `i` or `r` for its [`Reach`]. The files in the directory show which saves have a copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -56,6 +56,18 @@ pub(super) fn recipe_name(content: &ContentHash) -> String {
     format!("{}+", content.to_hex())
 }
 
+/// Whether members may fetch a copy. It becomes `Shared` when one of them holds the content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    Shared,
+    /// The save has not been in the folder since that was shared.
+    Private,
+    /// Its path has been ignored since, so the file may be withheld when the rule ends.
+    Ignored,
+    /// The ledger had this content at its path before, so the file may be withdrawn and withheld.
+    Repeated,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Save {
     pub(super) path: RelPath,
@@ -67,8 +79,7 @@ pub(super) struct Save {
     pub(super) is_edit: bool,
     /// Whether a member has confirmed that it has this content.
     pub(super) is_held: bool,
-    /// Whether it has not been in the folder since that was shared.
-    pub(super) is_private: bool,
+    pub(super) reach: Reach,
     /// When it was found to have left the folder; if its copy was removed after that, the time of the removal.
     pub(super) gone_ms: Option<u64>,
     pub(super) form: Form,
@@ -77,11 +88,20 @@ pub(super) struct Save {
 impl Save {
     /// Returns whether neither a copy nor a record is needed any more.
     pub(super) const fn is_obsolete(&self) -> bool {
-        self.is_held && (!self.is_edit || matches!(self.form, Form::Missing))
+        match (self.reach, self.form) {
+            (Reach::Ignored, form) if !form.is_stored() => true,
+            (_, form) => self.is_held && (!self.is_edit || matches!(form, Form::Missing)),
+        }
     }
 
     pub(super) fn to_record(&self, content: ContentHash) -> Record {
-        let flags = [(self.is_edit, "e"), (self.is_held, "h"), (self.is_private, "p")];
+        let flags = [
+            (self.is_edit, "e"),
+            (self.is_held, "h"),
+            (self.reach == Reach::Private, "p"),
+            (self.reach == Reach::Ignored, "i"),
+            (self.reach == Reach::Repeated, "r"),
+        ];
         let flags = flags
             .map(|(is_set, flag)| if is_set { flag } else { "" })
             .concat();
@@ -108,7 +128,12 @@ impl Save {
             mode: record.mode,
             is_edit: flags.contains('e'),
             is_held: flags.contains('h'),
-            is_private: flags.contains('p'),
+            reach: match flags.chars().last() {
+                Some('p') => Reach::Private,
+                Some('i') => Reach::Ignored,
+                Some('r') => Reach::Repeated,
+                _ => Reach::Shared,
+            },
             gone_ms: words.next().and_then(|ms| ms.parse().ok()),
             form: Form::Missing,
         };
@@ -130,7 +155,7 @@ impl Save {
             mode: stat.mode,
             is_edit: false,
             is_held: false,
-            is_private: true,
+            reach: Reach::Private,
             gone_ms: None,
             form,
         })
@@ -216,7 +241,7 @@ impl Table {
         self.bytes += save.form.disk();
         if save.form.is_stored() {
             self.order.insert((!save.is_held, save.saved_ms, content));
-        } else if save.form == Form::Missing && !save.is_held {
+        } else if save.form == Form::Missing && !save.is_obsolete() {
             self.unkept.insert((save.path.clone(), content));
         } else if save.form == Form::Outdated {
             self.outdated.insert((save.path.clone(), content));

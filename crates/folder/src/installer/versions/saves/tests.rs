@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::time::BootInstant;
-use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_core::tree::Entry;
 
 use super::*;
 use crate::free_space::Reserve;
@@ -27,6 +27,10 @@ impl SavedFiles for BTreeMap<RelPath, ContentHash> {
 
     fn has_content(&self, content: &ContentHash) -> bool {
         self.values().any(|it| it == content)
+    }
+
+    fn was_published(&self, _: &RelPath, _: &Node) -> bool {
+        false
     }
 }
 
@@ -263,6 +267,6 @@ fn records_name_their_version_and_flags() {
     let content = rig.save("plan", b"second");
     let mut save = rig.saves().table().get(&content).unwrap().clone();
     assert_eq!(save.to_record(content).name, b"1 ep");
-    (save.is_held, save.is_private, save.gone_ms) = (true, false, Some(17));
-    assert_eq!(save.to_record(content).name, b"1 eh 17");
+    (save.is_held, save.reach, save.gone_ms) = (true, Reach::Ignored, Some(17));
+    assert_eq!(save.to_record(content).name, b"1 ehi 17");
 }

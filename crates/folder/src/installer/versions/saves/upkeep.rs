@@ -9,7 +9,7 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::Saves;
-use super::table::{Form, Save};
+use super::table::{Form, Reach, Save};
 use crate::installer::versions::policy::DAY_MS;
 use crate::installer::versions::{Kept, Maintenance, Prune, Purged, millis};
 
@@ -37,7 +37,8 @@ impl Kept {
             .table()
             .select(|_, save| !matches!(save.form, Form::Due { .. }));
         for (content, save) in all.into_iter().take_while(|_| !stop()) {
-            let is_present = saves.is_in_place(&save) || is_in_folder(&content);
+            let is_present =
+                save.reach != Reach::Ignored && (saves.is_in_place(&save) || is_in_folder(&content));
             let gone_ms = (!is_present).then(|| save.gone_ms.unwrap_or(now_ms));
             if gone_ms != save.gone_ms {
                 saves.table().update(&content, |save| save.gone_ms = gone_ms);
@@ -68,10 +69,14 @@ impl Saves {
     pub fn share(&self) {
         let private = self
             .table()
-            .select(|_, save| save.is_private && save.gone_ms.is_none());
+            .select(|_, save| save.reach == Reach::Private && save.gone_ms.is_none());
         for (content, save) in private {
             if self.is_shared() && self.is_in_place(&save) {
-                self.table().update(&content, |save| save.is_private = false);
+                self.table().update(&content, |save| {
+                    if save.reach == Reach::Private {
+                        save.reach = Reach::Shared;
+                    }
+                });
             }
         }
         self.flush();
