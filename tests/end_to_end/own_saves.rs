@@ -299,3 +299,43 @@ fn a_withheld_file_is_not_served_from_a_copy_that_was_made_after_its_rule_ended(
     ensure!(!can_restore(&group[1], "diary", &diary)?);
     Ok(())
 }
+
+#[test]
+fn a_rule_covers_the_saves_under_a_former_name() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[1].stop()?;
+    let secret = save(&group[0], "notes", 1000, 1)?;
+    save(&group[0], "notes", 1000, 2)?;
+    fs::rename(group[0].path("notes"), group[0].path("notes.key"))?;
+    scanned(&group[0])?;
+    group[0].ctl_ok(["ignore", "add", "*.key"])?;
+    group[0].write("marker", "")?;
+    scanned(&group[0])?;
+    group[1].start()?;
+    group[1].connect(&group[0])?;
+    wait_until("the marker", PATIENCE, || {
+        Ok(group[1]
+            .path("marker")
+            .exists()
+            .then_some(())
+            .ok_or_else(String::new))
+    })?;
+    ensure!(!can_restore(&group[1], "notes", &secret)? && can_restore(&group[0], "notes", &secret)?);
+    Ok(())
+}
+
+#[test]
+fn a_duplicate_of_a_file_without_a_copy_is_a_save_and_a_rename_is_not() -> Result<()> {
+    let mut device = Device::new("lone")?;
+    device.write("original", "first scan")?;
+    device.write("other", "only renamed")?;
+    device.start()?;
+    scanned(&device)?;
+    fs::rename(device.path("other"), device.path("renamed"))?;
+    fs::copy(device.path("original"), device.path("duplicate"))?;
+    scanned(&device)?;
+    delete(&device, "original")?;
+    delete(&device, "duplicate")?;
+    ensure!(can_restore(&device, "duplicate", b"first scan")?);
+    wait_for_copies(&device, 1)
+}

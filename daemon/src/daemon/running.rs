@@ -96,7 +96,6 @@ impl Running {
             let _ = persisted_sender.send(result);
         })?);
         let saves = open_saves(device, &opened)?;
-        let save_checks = SaveChecks::new(saves.clone(), &engine.status());
         let kept = opened.installer.kept();
         writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
         let shared = |store: &Store| {
@@ -132,6 +131,7 @@ impl Running {
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
         let checksums = Checksums::default();
         let rules = Arc::new(options.ignore.read()?);
+        let save_checks = SaveChecks::new(saves.clone(), shared(&opened.store), &engine.status());
         save_checks.set_rules(&rules);
         let served_rules = watch::Sender::new(rules.clone());
         let served = Served {

@@ -13,6 +13,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use libp2p::Stream;
 use p2p_sync_core::content::Manifest;
+use p2p_sync_core::engine::lineage::former_versions;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
@@ -59,6 +60,15 @@ impl SharedStore {
             lender: Some(lender),
             ..self
         }
+    }
+
+    /// Returns the contents that a file had under its former names.
+    pub(crate) fn former_contents(&self, path: &RelPath) -> Vec<ContentHash> {
+        let versions = self
+            .read(|view| former_versions(view, path))
+            .into_values()
+            .flatten();
+        versions.filter_map(|version| version.node()?.content()).collect()
     }
 
     fn read<T>(&self, read: impl FnOnce(&StoreView) -> T) -> T {
@@ -166,9 +176,10 @@ impl SavedFiles for SharedStore {
         self.installed(path)?.entry.node.content()
     }
 
-    fn has_content(&self, content: &ContentHash) -> bool {
+    fn has_file(&self, content: &ContentHash, ino: u64) -> bool {
         use p2p_sync_core::engine::StateView as _;
-        self.read(|view| view.path_with_content(content).is_some())
+        let names = self.read(|view| view.paths_with_inode(ino));
+        names.iter().any(|name| self.content_at(name) == Some(*content))
     }
 
     fn was_published(&self, path: &RelPath, node: &Node) -> bool {

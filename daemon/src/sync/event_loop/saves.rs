@@ -15,6 +15,7 @@ use p2p_sync_folder::installer::Saves;
 use p2p_sync_proto::words::{counted, escape};
 
 use super::{EventLoop, LoopError};
+use crate::sync::adapters::SharedStore;
 use crate::sync::api::Warning;
 
 /// The number of paths in one check, which delays other inputs while it reads their rows.
@@ -25,6 +26,7 @@ const ASK_AGAIN: Duration = Duration::from_hours(1);
 #[derive(Debug)]
 pub(crate) struct SaveChecks {
     saves: Arc<Saves>,
+    store: Arc<SharedStore>,
     connected: BTreeSet<DeviceId>,
     listed_at: Instant,
     pending: BTreeSet<RelPath>,
@@ -36,9 +38,10 @@ pub(crate) struct SaveChecks {
 }
 
 impl SaveChecks {
-    pub(crate) fn new(saves: Arc<Saves>, status: &Status) -> Self {
+    pub(crate) fn new(saves: Arc<Saves>, store: Arc<SharedStore>, status: &Status) -> Self {
         let checks = Self {
             saves,
+            store,
             connected: BTreeSet::new(),
             listed_at: Instant::now(),
             pending: BTreeSet::new(),
@@ -61,14 +64,18 @@ impl SaveChecks {
         }
     }
 
+    /// Keeps the saves of ignored files from the members, including those under former names.
     pub(crate) fn set_rules(&self, rules: &Rules) {
-        self.saves.note_ignored(&|path| rules.is_ignored(path, false));
-        self.flush();
-    }
-
-    fn flush(&self) {
-        let saves = Arc::clone(&self.saves);
-        tokio::task::spawn_blocking(move || saves.flush());
+        let ignored = self.saves.note_ignored(&|_, path| rules.is_ignored(path, false));
+        let (saves, store) = (Arc::clone(&self.saves), Arc::clone(&self.store));
+        tokio::task::spawn_blocking(move || {
+            let former: BTreeSet<_> = ignored
+                .iter()
+                .flat_map(|path| store.former_contents(path))
+                .collect();
+            saves.note_ignored(&|content, _| former.contains(content));
+            saves.flush();
+        });
     }
 
     pub(super) fn set_frozen(&self, is_frozen: bool) {
@@ -111,7 +118,8 @@ impl SaveChecks {
             .iter()
             .filter(|file| !report.lacking.contains_key(&file.path));
         self.saves.note_held(held.map(|file| file.content));
-        self.flush();
+        let saves = Arc::clone(&self.saves);
+        tokio::task::spawn_blocking(move || saves.flush());
         let lacking = report
             .lacking
             .into_iter()

@@ -18,6 +18,7 @@ mod store;
 mod table;
 mod upkeep;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -63,8 +64,8 @@ pub struct Saves {
 pub trait SavedFiles {
     /// Returns the recorded content of a file.
     fn content_at(&self, path: &RelPath) -> Option<ContentHash>;
-    /// Returns whether any recorded file has this content.
-    fn has_content(&self, content: &ContentHash) -> bool;
+    /// Returns whether a file with this content and inode is recorded under any name.
+    fn has_file(&self, content: &ContentHash, ino: u64) -> bool;
     /// Returns whether a path has a version with this node.
     fn was_published(&self, path: &RelPath, node: &Node) -> bool;
 }
@@ -162,7 +163,8 @@ impl Saves {
         is_unfinished: &dyn Fn(&RelPath) -> bool,
     ) -> Option<ContentHash> {
         let (path, content) = (&change.path, after.entry.node.content()?);
-        let is_edit = files.content_at(path).is_some_and(|before| before != content);
+        let before = files.content_at(path);
+        let is_edit = before.is_some_and(|before| before != content);
         let known = self.table().get(&content).filter(|it| !it.is_obsolete()).cloned();
         let stat = after.fingerprint;
         // 0 stands for an unknown change time.
@@ -172,8 +174,8 @@ impl Saves {
             stat.ctime_ns
         };
         let is_old = change.found_by != FoundBy::Watcher && changed_ns <= self.since_ns;
-        // A moved or copied file needs no more protection than its original has.
-        if known.is_none() && !is_edit && (is_old || files.has_content(&content)) {
+        // A new name, date or mode is no save.
+        if known.is_none() && !is_edit && (is_old || before.is_some() || files.has_file(&content, stat.ino)) {
             return None;
         }
         let mut save = Save {
@@ -202,7 +204,7 @@ impl Saves {
                 return None;
             }
             save.is_edit |= known.is_edit;
-            if !is_edit {
+            if !is_edit && known.path != *path {
                 save.saved_ms = known.saved_ms;
             }
         }
@@ -239,12 +241,15 @@ impl Saves {
         }
     }
 
-    /// Keeps the saves at ignored paths from being copied or sent, without disk access.
-    pub fn note_ignored(&self, is_ignored: &dyn Fn(&RelPath) -> bool) {
+    /// Keeps ignored saves from being copied or sent, without disk access. Returns the paths of those that were not ignored before.
+    pub fn note_ignored(&self, is_ignored: &dyn Fn(&ContentHash, &RelPath) -> bool) -> BTreeSet<RelPath> {
         let mut table = self.table();
-        for (content, _) in table.select(|_, save| is_ignored(&save.path)) {
-            table.update(&content, |save| save.reach = Reach::Ignored);
+        let ignored =
+            table.select(|content, save| save.reach != Reach::Ignored && is_ignored(content, &save.path));
+        for (content, _) in &ignored {
+            table.update(content, |save| save.reach = Reach::Ignored);
         }
+        ignored.into_iter().map(|(_, save)| save.path).collect()
     }
 
     /// Returns the number of saves that have no copy and that no member is known to hold, and the path of one.

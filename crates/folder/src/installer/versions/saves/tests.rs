@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read as _;
 use std::path::Path;
@@ -25,8 +25,8 @@ impl SavedFiles for BTreeMap<RelPath, ContentHash> {
         self.get(path).copied()
     }
 
-    fn has_content(&self, content: &ContentHash) -> bool {
-        self.values().any(|it| it == content)
+    fn has_file(&self, _: &ContentHash, _: u64) -> bool {
+        false
     }
 
     fn was_published(&self, _: &RelPath, _: &Node) -> bool {
@@ -125,7 +125,10 @@ impl Rig {
     }
 
     fn maintain(&self, later: Duration) {
-        let (is_in_folder, now) = (|it: &_| self.files.has_content(it), SystemTime::now() + later);
+        let (is_in_folder, now) = (
+            |it: &_| self.files.values().any(|file| file == it),
+            SystemTime::now() + later,
+        );
         self.kept
             .maintain_saves(&Maintenance::default(), &is_in_folder, now, &|| false)
             .unwrap();
@@ -168,7 +171,7 @@ fn every_save_is_kept_held_or_reported_within_the_budget() {
                     unheld.insert(rig.save(name, &random(1000 + step as u64, 1 + u64::from(dice[2]) * 9000))),
                 ),
             }
-            unheld.retain(|it| Some(*it) != unkept || rig.files.has_content(it));
+            unheld.retain(|it| Some(*it) != unkept || rig.files.values().any(|file| file == it));
             let missing = unheld.iter().filter(|it| !rig.has(it)).count() as u64;
             assert_eq!(
                 rig.saves().unkept().map_or(0, |it| it.0),
