@@ -48,8 +48,8 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
 use p2p_sync_core::engine::{
-    BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Notification, Output, OwnLogNotes,
-    Reply, RestoreReport, ScanNo, StateView, SyncEngine,
+    BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Output, OwnLogNotes, Reply,
+    RestoreReport, ScanNo, StateView, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::lock::Resource;
@@ -78,7 +78,6 @@ use crate::sync::history::ContentRequests;
 use crate::sync::hooks::arrivals::Arrivals;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
-use crate::transfer::FetchEvent;
 use crate::watcher::Hint;
 
 /// Local changes that may wait in the engine before the scanner is held back.
@@ -583,23 +582,5 @@ impl EventLoop {
     /// Returns whether something that changed in the folder is still to be looked at.
     fn is_looking(&self) -> bool {
         (self.services.unseen)() > 0 || self.progress.is_looking() || self.echoes.is_any_waiting()
-    }
-
-    fn fetch(&mut self, event: FetchEvent) -> Result<(), LoopError> {
-        match event {
-            FetchEvent::Fetched(contents) => {
-                let contents = self.came(contents);
-                self.input(Input::Fetched(contents))
-            }
-            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
-            FetchEvent::Misbehaved { device, reason } => {
-                self.notify(Notification::PeerMisbehaved { device, reason });
-                Ok(())
-            }
-            FetchEvent::Stale(path) => {
-                self.to_scan(ScanCommand::Doubt(vec![path]));
-                Ok(())
-            }
-        }
     }
 }

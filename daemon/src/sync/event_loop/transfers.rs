@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{CommandId, FetchFailure, FetchJob, Input, Remaining, StateView as _};
+use p2p_sync_core::engine::{
+    CommandId, FetchFailure, FetchJob, Input, Notification, Remaining, StateView as _,
+};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{FetchState, LoopRequest, other_members};
+use crate::sync::tasks::scan::ScanCommand;
+use crate::transfer::FetchEvent;
 
 /// Who cancelled a fetch. The engine and the tasks of `history` share the fetcher, and neither may take the other's cancellation
 /// for a failure.
@@ -23,6 +27,24 @@ pub(super) enum Canceller {
 pub(super) type Cancelled = BTreeMap<ContentHash, Canceller>;
 
 impl EventLoop {
+    pub(super) fn fetch(&mut self, event: FetchEvent) -> Result<(), LoopError> {
+        match event {
+            FetchEvent::Fetched(contents) => {
+                let contents = self.came(contents);
+                self.input(Input::Fetched(contents))
+            }
+            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
+            FetchEvent::Misbehaved { device, reason } => {
+                self.notify(Notification::PeerMisbehaved { device, reason });
+                Ok(())
+            }
+            FetchEvent::Stale(path) => {
+                self.to_scan(ScanCommand::Doubt(vec![path]));
+                Ok(())
+            }
+        }
+    }
+
     pub(super) fn steer_transfers(&mut self) {
         self.services.provider.set_paused(self.engine.is_paused());
         let changes = self.engine.poll_fetch_changes();
