@@ -236,7 +236,7 @@ impl Saves {
         let mut table = self.table();
         for content in contents {
             table.update(&content, |save| {
-                (save.is_held, save.reach) = (true, Reach::Shared)
+                (save.is_held, save.reach) = (true, Reach::Shared);
             });
         }
     }
