@@ -148,7 +148,14 @@ impl History {
             None => self.put_files(bytes, plan.puts.clone()).await?,
         }
         for (job, outcome) in self.change(plan.removals.clone()).await? {
-            done(&job.path, outcome)?;
+            // Sync removes a copy by itself once the file with the same content is published.
+            let path = job.path.clone();
+            if self
+                .blocking(move |this| Ok(this.installer.is_taken(&path)))
+                .await?
+            {
+                done(&job.path, outcome)?;
+            }
         }
         let changed = plan.puts.iter().chain(&plan.removals);
         self.ask(Ask::Rescan(changed.map(|job| job.path.clone()).collect()))?;
