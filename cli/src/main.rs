@@ -14,6 +14,7 @@ mod folders;
 mod hints;
 mod joining;
 mod lan;
+mod last_copies;
 mod layout;
 mod on_demand;
 mod output;

@@ -10,6 +10,7 @@
 //! Errors become statuses in one place (`control/status.rs`).
 
 mod authority;
+mod availability;
 mod caller;
 mod choosing;
 mod conflicts;

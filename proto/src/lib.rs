@@ -6,6 +6,7 @@
 //! The messages are generated from `p2psync/`; domain types are converted to and from them by hand at the edge of the
 //! daemon.
 
+mod availability;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod conflict;
 mod erased;

@@ -58,6 +58,8 @@ mod tests {
         "Leave",
         "LeaveOut",
         "ListLan",
+        "ListLastCopies",
+        "LocateContents",
         "MergeConflict",
         "MoveFolder",
         "OpenPage",

@@ -4,6 +4,7 @@
 mod absence;
 mod accidents;
 mod all_folders;
+mod availability;
 mod changes;
 mod choosing;
 mod cloned;

@@ -40,6 +40,9 @@ Examples:
         after_help = "This device stays a member, and adding the folder again resumes syncing. To end
 the membership, first run `syncctl --folder NAME leave`.
 
+If only this device can restore some deleted files, they are listed first, and
+on a terminal you are asked to confirm.
+
 Files that you delete meanwhile are not deleted on other devices: `folder add`
 asks about them, and `join` downloads them again.
 
@@ -49,6 +52,9 @@ Example:
     Remove {
         /// Name of the folder
         name: String,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
     },
     /// Close a folder, so that its disk can be unmounted
     #[command(

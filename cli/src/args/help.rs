@@ -129,9 +129,8 @@ pub(super) const HISTORY: &str = "\
 ROLE is the author's role at the time; none means the version was unauthorized
 (see `syncctl quarantine`).
 
-STORED shows whether this device has the contents. Files that p2p-sync replaces
-or deletes are kept as old versions, and so are your own saves while there is
-space. Other devices may have the rest.
+STORED shows where the contents are: here, on other devices, or gone. It is
+unknown if a device that is offline may have them.
 
 Examples:
   syncctl history docs/plan.odt
@@ -259,7 +258,7 @@ Waits until another member has this device's changes, releases its locks, hands
 over its lock vote and records the departure. The only owner of a group must
 name the next one, unless there is just one other member. This device then
 forgets the group's history and starts a new group. All devices keep their
-files.
+files. Deleted files that only this device can restore are listed first.
 
 With --force the others still list this device as a member. Use it if they are
 gone for good, or on a cloned machine.

@@ -5,12 +5,13 @@ use serde::Serialize;
 
 use crate::args::FolderCommand;
 use crate::client::Folders;
+use crate::confirm::confirm;
 use crate::folders::{self, CHANGE_TIMEOUT};
 use crate::joining::join_at;
 use crate::output::{Stop, counted, escape, prose, shell, short};
 use crate::view::folder::{FolderJson, ListJson, mode_name, render};
 use crate::view::role;
-use crate::{CALL_TIMEOUT, Session, queries, roles};
+use crate::{CALL_TIMEOUT, Session, last_copies, queries, roles};
 
 pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand>) -> Result<(), Stop> {
     match command.unwrap_or(FolderCommand::List) {
@@ -32,11 +33,16 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
                 ),
             })
         }
-        FolderCommand::Remove { name } => {
+        FolderCommand::Remove { name, yes } => {
             let selected = session.global.folder.replace(name.clone());
             // A folder that has failed cannot list its locks, and must still be removable.
             let locks = queries::count_own_locks(session).await.unwrap_or_default();
+            let last_copies = last_copies::warn(session).await;
             session.global.folder = selected;
+            // Scripts have always removed folders without `--yes`.
+            if session.input.is_terminal && last_copies.is_some_and(|it| it.total > 0) {
+                confirm(session, yes, "Stop syncing this folder?")?;
+            }
             let folder = folders::remove(session, name).await?;
             let name = &folder.name;
             show(session, &folder, || {

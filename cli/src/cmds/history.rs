@@ -2,21 +2,33 @@
 
 use std::ffi::OsString;
 
+use p2p_sync_proto::v1::availability_service_client::AvailabilityServiceClient;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use crate::output::{JsonPath, Stop, escape, table};
-use crate::view::role;
-use crate::view::version::{VersionJson, author, size_or_kind, stored, time};
+use crate::view::version::{VersionJson, author, size_or_kind, time};
+use crate::view::{DeviceJson, role};
 use crate::{CALL_TIMEOUT, Client, Session, place};
+
+const UNKNOWN: &str = "unknown";
 
 #[derive(Debug, Serialize)]
 struct Json {
     schema: &'static str,
     #[serde(flatten)]
     path: JsonPath,
-    versions: Vec<VersionJson>,
+    versions: Vec<LocatedJson>,
     more: bool,
+    unanswered: Vec<DeviceJson>,
+}
+
+#[derive(Debug, Serialize)]
+struct LocatedJson {
+    #[serde(flatten)]
+    version: VersionJson,
+    location: Option<&'static str>,
+    held_by: Vec<DeviceJson>,
 }
 
 pub(crate) async fn run(
@@ -39,20 +51,62 @@ pub(crate) async fn run(
             reason::NO_SUCH_VERSION => failure.hint("check the path, or list recent changes: syncctl log"),
             _ => failure,
         })?;
+    let request = v1::LocateContentsRequest::of(&page.versions);
+    let call = async |channel| {
+        AvailabilityServiceClient::new(channel)
+            .locate_contents(request)
+            .await
+    };
+    // An older daemon cannot ask the members, and a caller who may only read is not allowed to.
+    let found = session.call_on(CALL_TIMEOUT, call).await.unwrap_or_default();
+    let versions = page.versions.iter().map(|version| {
+        let holders = found.of(&version.content).into_iter().flat_map(|it| &it.holders);
+        LocatedJson {
+            version: VersionJson::of(version),
+            location: location(version, &found),
+            held_by: holders
+                .filter_map(|it| it.device.clone())
+                .map(DeviceJson::from)
+                .collect(),
+        }
+    });
     let json = Json {
         schema: "p2psync.history/1",
         path: JsonPath::new(&path),
-        versions: page.versions.iter().map(VersionJson::of).collect(),
+        versions: versions.collect(),
         more: page.more,
+        unanswered: found.unanswered.iter().cloned().map(DeviceJson::from).collect(),
     };
-    session.out.answer(&json, || render(&page, skip))
+    session.out.answer(&json, || render(&page, &found, skip))
 }
 
-fn render(page: &v1::GetHistoryResponse, skip: u32) -> String {
+/// Returns `None` for a version that has no content.
+fn location(version: &v1::PathVersion, found: &v1::LocateContentsResponse) -> Option<&'static str> {
+    let availability = found.of(&version.content).map(v1::ContentLocation::availability);
+    Some(match (availability, version.at_hand()) {
+        (None, v1::AtHand::Unspecified) => return None,
+        (Some(v1::Availability::Here), _) | (None, v1::AtHand::Folder | v1::AtHand::Versions) => "here",
+        (Some(v1::Availability::Elsewhere), _) => "elsewhere",
+        (Some(v1::Availability::Gone), _) => "gone",
+        _ => UNKNOWN,
+    })
+}
+
+fn render(page: &v1::GetHistoryResponse, found: &v1::LocateContentsResponse, skip: u32) -> String {
     let heading = ["VERSION", "TIME", "AUTHOR", "ROLE", "SIZE", "STORED", ""];
     let mut rows = vec![heading.map(str::to_owned).to_vec()];
-    rows.extend(page.versions.iter().map(row));
+    rows.extend(page.versions.iter().map(|version| row(version, found)));
     let mut text = table(&rows);
+    if let Some(names) = found.unanswered_names()
+        && page
+            .versions
+            .iter()
+            .any(|it| location(it, found) == Some(UNKNOWN))
+    {
+        text.push_str(&format!(
+            "{names} may have the unknown versions; see: syncctl peers\n"
+        ));
+    }
     if page.more {
         let next = usize::try_from(skip)
             .unwrap_or(usize::MAX)
@@ -62,7 +116,7 @@ fn render(page: &v1::GetHistoryResponse, skip: u32) -> String {
     text
 }
 
-fn row(version: &v1::PathVersion) -> Vec<String> {
+fn row(version: &v1::PathVersion, found: &v1::LocateContentsResponse) -> Vec<String> {
     let dash = || "-".to_owned();
     vec![
         version.id.clone(),
@@ -73,7 +127,10 @@ fn row(version: &v1::PathVersion) -> Vec<String> {
             (Some(_), role) => role.unwrap_or("none").to_owned(),
         },
         size_or_kind(version),
-        stored(version).to_owned(),
+        match found.of(&version.content).filter(|it| !it.holders.is_empty()) {
+            Some(location) => format!("on {}", location.holder_names()),
+            None => location(version, found).unwrap_or("-").to_owned(),
+        },
         notes(version),
     ]
 }
@@ -140,11 +197,11 @@ mod tests {
             more: true,
         };
         assert_eq!(
-            render(&page, 3),
+            render(&page, &v1::LocateContentsResponse::default(), 3),
             "VERSION        TIME              AUTHOR         ROLE    SIZE     STORED\n\
-             3f2a0b0c-17-0  1970-01-01 00:00  lap\\x1b[0mtop  editor  2.0 KiB  yes     \
+             3f2a0b0c-17-0  1970-01-01 00:00  lap\\x1b[0mtop  editor  2.0 KiB  here    \
              current, moved from a\\x0ab\n\
-             3f2a0b0c-17-0  1970-01-01 00:00  lap\\x1b[0mtop  none    2.0 KiB  yes     \
+             3f2a0b0c-17-0  1970-01-01 00:00  lap\\x1b[0mtop  none    2.0 KiB  here    \
              unauthorized\n\
              For older versions, add --skip 5\n"
         );

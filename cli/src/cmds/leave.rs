@@ -7,6 +7,7 @@ use p2p_sync_proto::words::counted;
 use serde::Serialize;
 
 use crate::confirm::confirm;
+use crate::last_copies::{self, LastCopies};
 use crate::output::{Stop, escape, or_null, prose, short};
 use crate::{Client, Session, queries};
 
@@ -28,6 +29,7 @@ struct LeaveJson<'a> {
     partial_copy_on: &'a str,
     #[serde(serialize_with = "or_null")]
     unverified: &'a str,
+    last_copies: Option<LastCopies>,
 }
 
 pub(crate) async fn run(
@@ -51,6 +53,7 @@ pub(crate) async fn run(
     if let Some(withheld) = status.warnings.iter().find(|it| it.code == "FILES_WITHHELD") {
         session.warn(&prose(&withheld.message));
     }
+    let last_copies = last_copies::warn(session).await;
     let question = "Leave the group? This device will stop syncing and keep its files.";
     confirm(session, yes, question)?;
     if to.is_some() {
@@ -92,6 +95,7 @@ pub(crate) async fn run(
         released_locks: left.released_locks,
         partial_copy_on: &left.partial_copy_on,
         unverified: &left.unverified,
+        last_copies,
     };
     session.out.answer(&json, || render(&left))
 }

@@ -194,7 +194,7 @@ fn not_all(last: &v1::RestoreResponse, problems: &[v1::RestoreProblem]) -> Failu
     }
     let failure = Failure::new(Exit::No, "NOT_ALL_RESTORED", text);
     if missing > 0 {
-        failure.hint("connect a device that has the files, then retry; see: syncctl peers")
+        failure.hint("see where each version is stored: syncctl history PATH")
     } else {
         failure.hint("restore to another location: syncctl restore PATH -o FILE")
     }
@@ -205,7 +205,9 @@ fn advise(failure: Failure, path: &str) -> Failure {
         reason::ROLE_TOO_LOW => failure.hint(format!(
             "restore to another location: syncctl restore {path} -o FILE"
         )),
-        reason::NO_SUCH_VERSION => failure.hint(format!("list versions: syncctl history {path}")),
+        reason::NO_SUCH_VERSION | reason::BYTES_NOT_AT_HAND => {
+            failure.hint(format!("list versions: syncctl history {path}"))
+        }
         _ => failure,
     }
 }

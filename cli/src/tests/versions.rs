@@ -9,7 +9,7 @@ async fn a_restore_that_misses_something_names_it_and_fails() {
     assert_eq!(exit, Exit::No);
     assert!(out.contains("Restored 1,200 paths; 3 unchanged"), "{out}");
     assert!(
-        err.contains("docs/b: nobody has it") && err.contains("hint: connect"),
+        err.contains("docs/b: nobody has it") && err.contains("hint: see where"),
         "{err}"
     );
     let (exit, out, _) = run("restore --before 2h docs/ --json").await;

@@ -8,6 +8,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::availability_service_server::AvailabilityService;
 use p2p_sync_proto::v1::choose_service_server::ChooseService;
 use p2p_sync_proto::v1::conflict_service_server::ConflictService;
 use p2p_sync_proto::v1::control_service_server::ControlService;
@@ -69,6 +70,7 @@ pub trait FolderApi:
     + TransferService
     + VersionService
     + OwnSaveService
+    + AvailabilityService
     + Files
     + Queries
     + RuleFiles

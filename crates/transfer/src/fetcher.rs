@@ -40,7 +40,8 @@ use tokio::time::Instant;
 use self::conn::CloseReason;
 use self::job::{Job, Phase};
 use self::lane::Lane;
-use self::probe::{Contents, Probe};
+pub use self::probe::Holdings;
+use self::probe::{Contents, Goal, Probe};
 use self::schedule::Peer;
 use self::store::{Ask, Outcome};
 use super::disk::{DiskError, Folder};
@@ -128,9 +129,27 @@ impl FetchHandle {
         self.send(Command::Probe(Probe {
             contents,
             members,
-            reply,
+            goal: Goal::Missing(reply),
         }));
         missing
+    }
+
+    /// Returns which of the contents each of these members confirms within `limit`.
+    #[doc(hidden)] // Internal.
+    pub fn find_holders(
+        &self,
+        contents: Contents,
+        members: Vec<DeviceId>,
+        limit: Duration,
+    ) -> oneshot::Receiver<std::collections::BTreeMap<DeviceId, Holdings>> {
+        let (reply, holdings) = oneshot::channel();
+        let goal = Goal::Holdings(limit, reply);
+        self.send(Command::Probe(Probe {
+            contents,
+            members,
+            goal,
+        }));
+        holdings
     }
 
     /// Records that the last connection to a device is gone: it is no source any more until named again.

@@ -49,6 +49,8 @@ use p2p_sync_core::tree::Installed;
 use p2p_sync_platform::ext::FileExt;
 
 #[doc(hidden)] // Internal.
+pub use fetcher::Holdings;
+#[doc(hidden)] // Internal.
 pub use fetcher::reader::{ChunkId, ChunkReader};
 pub use fetcher::{FetchEvent, FetchHandle, FetchTiming, Fetcher};
 pub use provider::{Provider, ServeError};

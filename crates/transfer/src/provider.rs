@@ -26,7 +26,9 @@ use self::answer::{Answerer, Source};
 use super::compression::{ACCEPT, Budget, CONTENT_OFFER, Encoded, Encoder};
 use super::disk::Folder;
 use super::pool::{Buffer, BufferPool};
-use super::wire::{Answer, HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, Request, Want, WireError, delta};
+use super::wire::{
+    Answer, HEADER_LEN, HELLO, PREAMBLE, QUERY, REQUEST_LEN, Request, Want, WireError, delta, query_accepted,
+};
 use super::{ContentIndex, OpenFolderError, TransferStats};
 
 /// Buffers of 1 MiB for all streams together: the memory that serving may take. A stream uses up to four.
@@ -209,6 +211,11 @@ impl Provider {
                 encoder = Some(Encoder::default());
                 // If the sending stage has ended, it reports why.
                 let _ = filled.send(Outgoing::control(ACCEPT)).await;
+            }
+            Some(QUERY) => {
+                answerer.is_query = true;
+                let accepted = query_accepted(self.source.paused.load(Ordering::Relaxed));
+                let _ = filled.send(Outgoing::control(accepted)).await;
             }
             request => queue.extend(request),
         }

@@ -20,6 +20,9 @@
 //! the requester beforehand and anything else is refused before a byte of payload is read or stored.
 //!
 //! Answers may be [compressed](super::compression).
+//!
+//! A stream whose first request is [`QUERY`] only asks what the provider has. It answers `"q" | 1 | paused u8 | 0 | 0`, and then Zero
+//! in place of Data, also while it is paused. An older provider answers NotFound, and serves the stream as usual.
 
 pub(super) mod delta;
 
@@ -40,6 +43,18 @@ pub(super) const MAX_PAYLOAD: usize = CHUNK_SIZE as usize;
 pub(super) const PAGE_CHUNKS: u64 = CHUNK_SIZE / 32;
 /// Chunks a content may have: 16 TiB, the largest file of ext4. Its manifest takes 512 MiB of memory.
 pub(super) const MAX_CHUNKS: u64 = 1 << 24;
+
+/// The first request of a query stream. It names a content that cannot exist.
+pub(super) const QUERY: Request = Request {
+    content: ContentHash::new(*b"p2p-sync asks what you have, v1."),
+    size: 1,
+    want: Want::Whole,
+};
+
+/// Returns the answer that accepts [`QUERY`].
+pub(super) const fn query_accepted(is_paused: bool) -> [u8; HEADER_LEN] {
+    [b'q', 1, is_paused as u8, 0, 0]
+}
 
 /// Why bytes are not a frame of this format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

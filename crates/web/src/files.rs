@@ -9,6 +9,7 @@ mod deleted;
 mod directory;
 mod lineage;
 mod listing;
+mod location;
 mod menu;
 mod natural;
 mod restore;

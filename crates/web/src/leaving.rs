@@ -2,13 +2,16 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{device_text, escape, role, short};
+use p2p_sync_proto::words::{device_text, escape, number, role, short};
 use tonic::{Request, Status};
 
 use super::admin::SETTINGS;
-use super::query::Query;
+use super::query::{Query, link};
 use super::sessions::Visitor;
 use super::{Site, members, ui};
+
+/// Last copies that are named.
+const NAMED: usize = 10;
 
 pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let status = site.rpcs.last_status();
@@ -16,6 +19,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
     others.retain(|member| !member.this_device && member.role() != v1::Role::Unspecified);
     let is_only_owner =
         status.role() == v1::Role::Owner && others.iter().all(|it| it.role() != v1::Role::Owner);
+    let last_copies = last_copies(site, visitor).await;
     let fields = html! {
         p { "The other members keep syncing this folder. Your other folders are not affected." }
         ul.effects {
@@ -27,6 +31,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
                     a href=(visitor.at("/recovery")) { "Back it up" } " first."
                 }
             }
+            (last_copies)
             li { "It needs a new invite to come back." }
         }
         @if is_only_owner && !others.is_empty() {
@@ -49,6 +54,30 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         None,
         &visitor.form("/leave-group", &fields),
     ))
+}
+
+/// Returns a list item about the deleted files that only this device can restore, if there are any.
+pub(super) async fn last_copies(site: &Site, visitor: &Visitor) -> Markup {
+    let found = site
+        .rpcs
+        .list_last_copies(Request::new(v1::ListLastCopiesRequest {}))
+        .await;
+    let found = found.map(tonic::Response::into_inner).unwrap_or_default();
+    let more = found.total.saturating_sub(NAMED as u64);
+    html! {
+        @if found.total > 0 {
+            li {
+                strong { (found.summary()) ". " } "To keep them for the other devices, "
+                a href=(visitor.at("/deleted")) { "restore them" } " first."
+                ul {
+                    @for file in found.files.iter().take(NAMED) {
+                        li { a href=(link(&visitor.at("/file"), "path", &file.path)) { (escape(&file.path)) } }
+                    }
+                    @if more > 0 { li { "and " (number(more)) " more" } }
+                }
+            }
+        }
+    }
 }
 
 pub(super) async fn leave(site: &Site, form: &Query) -> Result<String, Status> {

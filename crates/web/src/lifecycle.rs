@@ -13,7 +13,7 @@ use super::folders::{Folders, List};
 use super::frame::Reply;
 use super::query::{Query, encoded};
 use super::sessions::Visitor;
-use super::{adding, bundle, invites, missing, new_device, ui};
+use super::{adding, bundle, invites, leaving, missing, new_device, ui};
 
 pub(super) const SHARE: &str = "/share";
 /// Part of the failure of a folder that awaits the end of a restore.
@@ -98,7 +98,7 @@ impl Subject<'_> {
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
             REFILL => ("Download", SETTINGS, self.refill_fields()),
-            REMOVE => ("Remove", SETTINGS, self.removal_fields()),
+            REMOVE => ("Remove", SETTINGS, self.removal_fields().await),
             _ => return None,
         };
         let title = format!("{verb} {}", self.list.label(self.folder));
@@ -272,8 +272,12 @@ impl Subject<'_> {
         })
     }
 
-    fn removal_fields(&self) -> Markup {
+    async fn removal_fields(&self) -> Markup {
         let (is_shared, has_failed) = (self.is_shared(), self.failure().is_some());
+        let last_copies = match self.folders.site(&self.folder.name).filter(|_| !has_failed) {
+            Some(site) => leaving::last_copies(&site, self.visitor).await,
+            None => html! {},
+        };
         html! {
             ul.effects {
                 li { "This device stops syncing " strong { (escape(&self.folder.path)) } "." }
@@ -286,6 +290,7 @@ impl Subject<'_> {
                         @else { "; to end that, " a href=(self.visitor.at("/leave-group")) { "leave the folder" } " first." }
                     }
                 }
+                (last_copies)
                 li { "Its open offers are withdrawn." }
                 @if has_failed && is_shared {
                     li { "You need not remove a deleted folder to get it back: " a href=(self.visitor.at(REFILL)) { "download it again" } ". Adding the same path later also offers that." }

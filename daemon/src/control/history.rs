@@ -24,7 +24,7 @@ use crate::sync::api::{ControlError, StatusSnapshot};
 const DEFAULT_LIMIT: usize = 100;
 /// Versions in one answer; at 4 KiB of link or path each they stay within twice tonic's limit of 4 MiB, and links of
 /// that length do not exist in numbers.
-const MAX_LIMIT: usize = 1_000;
+pub(super) const MAX_LIMIT: usize = 1_000;
 /// Parts of an answer that wait for the caller.
 pub(super) const STREAM_QUEUE: usize = 4;
 

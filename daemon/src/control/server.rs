@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures::{FutureExt as _, StreamExt as _};
 use p2p_sync_daemon_web::{Pages, Site};
 use p2p_sync_proto::conflict::MAX_CONTENT;
+use p2p_sync_proto::v1::availability_service_server::AvailabilityServiceServer;
 use p2p_sync_proto::v1::choose_service_server::ChooseServiceServer;
 use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
 use p2p_sync_proto::v1::control_service_server::ControlServiceServer;
@@ -207,6 +208,7 @@ impl ControlService {
             stopping,
         };
         let routes = Routes::new(ControlServiceServer::new(rpcs.clone()))
+            .add_service(AvailabilityServiceServer::new(rpcs.clone()))
             .add_service(ChooseServiceServer::new(rpcs.clone()))
             .add_service(ConflictServiceServer::new(rpcs.clone()).max_decoding_message_size(MAX_SETTLING))
             .add_service(DoctorServiceServer::new(rpcs.clone()))

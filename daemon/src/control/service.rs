@@ -3,13 +3,16 @@
 use std::pin::Pin;
 use std::time::{Duration, SystemTime};
 
+use futures::{FutureExt as _, TryStreamExt as _};
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_proto::v1::control_service_server::ControlService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, oneshot, watch as latest};
 use tokio_stream::Stream;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::availability::read_failure;
 use super::permission::Requirement;
 use super::status::{from_error, invalid};
 use super::{convert, history, naming, pairing, ticket_addresses, watch};
@@ -307,11 +310,13 @@ impl ControlService for Rpcs {
             None => history::pick(None, None)?,
         };
         let (parts, inbox) = mpsc::channel(history::STREAM_QUEUE);
+        let (rpcs, wanted) = (self.clone(), (path.clone(), pick.clone()));
         self.hand_over(ControlCommand::ReadVersion { path, pick, parts })
             .await?;
         let names = self.backend.status.borrow().clone();
-        let stream = history::stream(inbox, move |part| history::part(part, &names));
-        Ok(Response::new(stream))
+        let parts = ReceiverStream::new(inbox).map_ok(move |part| history::part(part, &names));
+        let parts = parts.or_else(move |error| read_failure(rpcs.clone(), wanted.clone(), error).map(Err));
+        Ok(Response::new(Box::pin(parts)))
     }
 
     async fn restore(

@@ -12,6 +12,7 @@
 //! A crash interrupts a restore between two files. Restored files stay, and the files they replaced are kept.
 
 pub(crate) mod ancestors;
+mod availability;
 mod browsing;
 pub(crate) mod choice;
 mod conflicts;
@@ -34,19 +35,20 @@ mod unmerge;
 mod uploads;
 mod withdrawal;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
-use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, Response, Vouch};
+use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, PeerStatus, Response, Vouch};
 use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_folder::ignore_rules::{GroupVersions, Rules};
+use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -56,8 +58,9 @@ pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
 pub(crate) use self::sizes::installed_size;
 use crate::store::{StoreView, StoreWriter};
-use crate::sync::api::history::{HistoryPage, PathVersion, Pick, VersionPart};
+use crate::sync::api::history::{AtHand, Content, HistoryPage, PathVersion, Pick, VersionPart};
 use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, WhyAnswer};
+use crate::transfer::Holdings;
 
 /// Versions that are read at once; more wait.
 const MAX_READING: usize = 4;
@@ -77,6 +80,12 @@ pub(crate) enum Ask {
     },
     /// Hold it no longer.
     Release(ContentHash),
+    /// Ask the members which of these contents they have. The reply has all other members, and their answers within `limit`.
+    Survey {
+        contents: BTreeSet<Content>,
+        limit: Duration,
+        reply: oneshot::Sender<(Vec<PeerStatus>, oneshot::Receiver<BTreeMap<DeviceId, Holdings>>)>,
+    },
     /// Take a step of a merge.
     Merge(Box<MergeAsk>),
     /// Pass on a request about purges.
@@ -195,7 +204,15 @@ impl History {
     ) -> Result<HistoryPage, ControlError> {
         let mut page = self
             .blocking(move |this| {
-                this.read(|view| lookup::page(view, &this.old_versions, &path, skip, limit))
+                let mut page =
+                    this.read(|view| lookup::page(view, &this.old_versions, &path, skip, limit))?;
+                for version in page.versions.iter_mut().filter(|it| it.at_hand == AtHand::No) {
+                    let content = version.entry.as_ref().and_then(|entry| entry.node.content());
+                    if content.is_some_and(|content| this.cached(&content).is_some()) {
+                        version.at_hand = AtHand::Versions;
+                    }
+                }
+                Ok(page)
             })
             .await?;
         self.add_roles(page.versions.iter_mut()).await?;
@@ -306,8 +323,7 @@ impl History {
     /// Has a content brought to the temporary directory.
     async fn get(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<PinnedContent, ControlError> {
         self.blocking(move |this| {
-            let group_rules = || GroupVersions::of(this.installer.folder()).get(&content);
-            if let Some(text) = this.ancestors.read(&content).or_else(group_rules) {
+            if let Some(text) = this.cached(&content) {
                 // If the disk is full, other devices are asked, which fails for the same reason.
                 let _ = this.installer.provide(&text);
             }

@@ -1,20 +1,23 @@
-//! Finds out whether contents could be fetched, without storing anything.
+//! Finds out which members have contents, without storing anything.
 //!
-//! The protocol has no request for that, so members are asked for the last chunk of each content.
+//! Members are asked for the last chunk of each content. On a [query stream](crate::wire) they only verify it; an older release
+//! sends it.
 
-use std::collections::BTreeSet;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::future::join_all;
 use futures::{AsyncReadExt, AsyncWriteExt};
 use p2p_sync_core::content::chunk_count;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::{Shared, conn};
+use super::Shared;
+use super::conn::{self, CloseReason};
 use crate::BoxStream;
-use crate::wire::{Answer, HEADER_LEN, Request, Want};
+use crate::wire::{Answer, HEADER_LEN, QUERY, Request, Want, query_accepted};
 
 /// The number of requests that are sent at once; fewer than a provider queues.
 const WINDOW: usize = 256;
@@ -24,32 +27,71 @@ const PIECE: usize = 16 << 10;
 /// Contents with their sizes.
 pub(crate) type Contents = BTreeSet<(ContentHash, u64)>;
 
-/// A search for the contents that neither this device nor any of some members has.
+/// A member's answer about contents. Internal.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct Holdings {
+    /// The contents that it has.
+    pub contents: Contents,
+    /// Whether it lacks all others. An older release cannot confirm that, because it denies every content while it is paused.
+    pub is_complete: bool,
+    /// Whether it is paused, and so sends none of them.
+    pub is_paused: bool,
+}
+
+/// A question to members about contents.
 #[derive(Debug)]
 pub(super) struct Probe {
     pub(super) contents: Contents,
     pub(super) members: Vec<DeviceId>,
-    pub(super) reply: oneshot::Sender<Contents>,
+    pub(super) goal: Goal,
+}
+
+#[derive(Debug)]
+pub(super) enum Goal {
+    /// The contents that cannot be fetched now.
+    Missing(oneshot::Sender<Contents>),
+    /// What each member confirms within a time limit.
+    Holdings(Duration, oneshot::Sender<BTreeMap<DeviceId, Holdings>>),
 }
 
 impl Probe {
     pub(super) async fn run(self, shared: Arc<Shared>) {
-        let (mut contents, local) = (self.contents, Arc::clone(&shared));
-        let search = tokio::task::spawn_blocking(move || {
-            contents.retain(|(content, size)| !is_here(&local, content, *size));
-            contents
-        });
-        let Ok(mut missing) = search.await else { return };
-        for device in self.members {
-            if !missing.is_empty()
-                && let Ok(Ok(stream)) = timeout(shared.timing.hello, conn::open(&shared, device)).await
-                && let Err(error) = ask(stream, &mut missing, &shared).await
-            {
-                tracing::debug!(%device, %error, "Cannot ask a member for its contents");
+        match self.goal {
+            Goal::Missing(reply) => {
+                if let Some(missing) = missing(self.contents, self.members, shared).await {
+                    let _ = reply.send(missing);
+                }
+            }
+            Goal::Holdings(limit, mut reply) => {
+                let members = self.members.into_iter();
+                let mut all: BTreeMap<_, _> = members.map(|device| (device, Holdings::default())).collect();
+                let questions = all
+                    .iter_mut()
+                    .map(|(device, holdings)| ask(&shared, *device, &self.contents, holdings));
+                tokio::select! {
+                    () = reply.closed() => return,
+                    _ = timeout(limit, join_all(questions)) => {}
+                }
+                let _ = reply.send(all);
             }
         }
-        let _ = self.reply.send(missing);
     }
+}
+
+async fn missing(mut contents: Contents, members: Vec<DeviceId>, shared: Arc<Shared>) -> Option<Contents> {
+    let local = Arc::clone(&shared);
+    let search = tokio::task::spawn_blocking(move || {
+        contents.retain(|(content, size)| !is_here(&local, content, *size));
+        contents
+    });
+    let mut missing = search.await.ok()?;
+    for device in members {
+        let mut holdings = Holdings::default();
+        ask(&shared, device, &missing, &mut holdings).await;
+        missing.retain(|content| holdings.is_paused || !holdings.contents.contains(content));
+    }
+    Some(missing)
 }
 
 fn is_here(shared: &Shared, content: &ContentHash, size: u64) -> bool {
@@ -62,31 +104,67 @@ fn is_here(shared: &Shared, content: &ContentHash, size: u64) -> bool {
     }) || !shared.index.kept(content).is_empty()
 }
 
-/// Removes the contents that a member has from `missing`.
-async fn ask(mut stream: BoxStream, missing: &mut Contents, shared: &Shared) -> io::Result<()> {
-    let requests: Vec<Request> = missing.iter().copied().map(last_chunk).collect();
-    let (mut buffer, stall) = (vec![0; PIECE], shared.timing.stall);
+/// Adds a member's answers to `holdings` as they arrive, so that a failure or cancellation keeps the earlier ones.
+async fn ask(shared: &Shared, device: DeviceId, contents: &Contents, holdings: &mut Holdings) {
+    if contents.is_empty() {
+        holdings.is_complete = true;
+        return;
+    }
+    let exchange = async {
+        let opened = timeout(shared.timing.hello, conn::open(shared, device)).await;
+        let stream = opened.map_err(|_| CloseReason::Stalled)??;
+        query(stream, contents, holdings, shared.timing.stall).await
+    };
+    if let Err(error) = exchange.await {
+        tracing::debug!(%device, %error, "Cannot ask a member for its contents");
+    }
+}
+
+async fn query(
+    mut stream: BoxStream,
+    contents: &Contents,
+    holdings: &mut Holdings,
+    stall: Duration,
+) -> Result<(), CloseReason> {
+    let (mut buffer, mut header) = (vec![0; PIECE], [0; HEADER_LEN]);
+    send(&mut stream, &[QUERY], stall).await?;
+    in_time(stall, stream.read_exact(&mut header)).await?;
+    holdings.is_paused = header == query_accepted(true);
+    let is_query = holdings.is_paused || header == query_accepted(false);
+    // A provider ends the stream at a size that no content can have.
+    let requests = contents.iter().copied().map(last_chunk);
+    let requests: Vec<_> = requests
+        .filter(|it| Request::decode(&it.encode()).is_ok())
+        .collect();
     for window in requests.chunks(WINDOW) {
-        let bytes: Vec<u8> = window.iter().flat_map(Request::encode).collect();
-        timeout(stall, stream.write_all(&bytes)).await??;
-        timeout(stall, stream.flush()).await??;
+        send(&mut stream, window, stall).await?;
         for request in window {
-            let mut header = [0; HEADER_LEN];
-            timeout(stall, stream.read_exact(&mut header)).await??;
-            let mut left = match request.read_header(&header).map_err(io::Error::other)? {
+            in_time(stall, stream.read_exact(&mut header)).await?;
+            let mut left = match request.read_header(&header)? {
                 Answer::NotFound => continue,
                 Answer::Zero => 0,
                 Answer::Data | Answer::Page => request.payload_len(),
             };
             while left > 0 {
                 let len = left.min(PIECE);
-                timeout(stall, stream.read_exact(&mut buffer[..len])).await??;
+                in_time(stall, stream.read_exact(&mut buffer[..len])).await?;
                 left -= len;
             }
-            missing.remove(&(request.content, request.size));
+            holdings.contents.insert((request.content, request.size));
         }
     }
+    holdings.is_complete = is_query;
     Ok(())
+}
+
+async fn send(stream: &mut BoxStream, requests: &[Request], stall: Duration) -> Result<(), CloseReason> {
+    let bytes: Vec<u8> = requests.iter().flat_map(Request::encode).collect();
+    in_time(stall, stream.write_all(&bytes)).await?;
+    in_time(stall, stream.flush()).await
+}
+
+async fn in_time(stall: Duration, io: impl Future<Output = std::io::Result<()>>) -> Result<(), CloseReason> {
+    Ok(timeout(stall, io).await.map_err(|_| CloseReason::Stalled)??)
 }
 
 fn last_chunk((content, size): (ContentHash, u64)) -> Request {
@@ -95,4 +173,67 @@ fn last_chunk((content, size): (ContentHash, u64)) -> Request {
         chunks => Want::Chunk(chunks - 1),
     };
     Request { content, size, want }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use p2p_sync_core::content::CHUNK_SIZE;
+    use tokio_util::compat::TokioAsyncReadCompatExt as _;
+
+    use super::*;
+    use crate::tests::{Known, manifest_of};
+    use crate::wire::{HELLO, PREAMBLE};
+    use crate::{Provider, TransferStats};
+
+    const STALL: Duration = Duration::from_secs(60);
+
+    #[tokio::test]
+    async fn a_query_transfers_no_bytes_and_does_not_count_a_partial_download() {
+        let dir = tempfile::tempdir().unwrap();
+        let bytes = [1, 2].map(|byte| vec![byte; 2 << 20]);
+        let [whole, partial] = bytes.each_ref().map(|bytes| manifest_of(bytes));
+        let [held, lacked] = [&whole, &partial].map(|it| (it.content(), it.size()));
+        fs::create_dir_all(dir.path().join(".p2p-sync/tmp")).unwrap();
+        fs::write(dir.path().join("file"), &bytes[0]).unwrap();
+        let part = format!(".p2p-sync/tmp/{}.part", lacked.0.to_hex());
+        fs::write(dir.path().join(part), &bytes[1]).unwrap();
+        let (index, stats) = (
+            Known::new("file", whole, Some(partial)),
+            Arc::<TransferStats>::default(),
+        );
+        let provider =
+            Provider::new(dir.path(), Arc::new(index), Arc::new(drop), Arc::clone(&stats)).unwrap();
+        provider.set_paused(true);
+
+        let (ours, theirs) = tokio::io::duplex(1 << 16);
+        tokio::spawn(async move { provider.serve(DeviceId::new([1; 32]), theirs.compat()).await });
+        let (mut stream, mut hello) = (ours.compat(), [0]);
+        stream.write_all(&PREAMBLE).await.unwrap();
+        stream.read_exact(&mut hello).await.unwrap();
+        assert_eq!(hello, [HELLO]);
+        let (contents, mut holdings) = ([held, lacked, (held.0, u64::MAX)].into(), Holdings::default());
+        query(Box::new(stream), &contents, &mut holdings, STALL)
+            .await
+            .unwrap();
+        assert_eq!(holdings.contents, [held].into());
+        assert!(holdings.is_complete && holdings.is_paused);
+        assert!(stats.bytes_out() < CHUNK_SIZE / 1000);
+    }
+
+    #[tokio::test]
+    async fn an_older_release_confirms_contents_but_rules_none_out() {
+        let (ours, theirs) = tokio::io::duplex(1 << 16);
+        let [held, lacked] = [1, 2].map(|byte| (ContentHash::new([byte; 32]), 3));
+        let not_found = Answer::NotFound.header(0);
+        let answers = [&not_found[..], &Answer::Data.header(3), b"abc", &not_found].concat();
+        let (mut theirs, mut holdings) = (theirs.compat(), Holdings::default());
+        theirs.write_all(&answers).await.unwrap();
+        let contents = [held, lacked].into();
+        query(Box::new(ours.compat()), &contents, &mut holdings, STALL)
+            .await
+            .unwrap();
+        assert_eq!((holdings.contents, holdings.is_complete), ([held].into(), false));
+    }
 }

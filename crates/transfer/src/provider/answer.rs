@@ -169,6 +169,8 @@ pub(super) struct Answerer {
     places: Places,
     /// The source's generation before `open` and `places` were looked up.
     generation: u64,
+    /// Whether the requester only asks what is here.
+    pub(super) is_query: bool,
 }
 
 struct OpenFile {
@@ -188,6 +190,7 @@ impl Answerer {
             checksums,
             open: Vec::new(),
             places: Places::default(),
+            is_query: false,
         }
     }
 
@@ -205,13 +208,17 @@ impl Answerer {
         had: impl Fn(&Request),
     ) {
         self.look_up(queue, buffer.room());
+        // A query sends no payloads. They still count, so that its first answers do not wait for all reads.
+        let mut unsent = 0;
         while let Some(request) = queue.front().copied() {
-            if buffer.room() < HEADER_LEN + request.payload_len() {
+            if buffer.room() < unsent + HEADER_LEN + request.payload_len() {
                 break;
             }
             queue.pop_front();
-            let answer = self.answer(&request, &mut buffer.spare()[HEADER_LEN..]);
-            if !matches!(answer, Answer::NotFound) {
+            let mut answer = self.answer(&request, &mut buffer.spare()[HEADER_LEN..]);
+            if self.is_query && answer == Answer::Data {
+                (answer, unsent) = (Answer::Zero, unsent + request.payload_len());
+            } else if !self.is_query && answer != Answer::NotFound {
                 had(&request);
             }
             let (count, payload) = match answer {
@@ -240,7 +247,7 @@ impl Answerer {
 
     /// Puts the payload of the answer to the start of `payload`.
     fn answer(&mut self, request: &Request, payload: &mut [u8]) -> Answer {
-        if self.source.paused.load(Ordering::Relaxed) {
+        if self.source.paused.load(Ordering::Relaxed) && !self.is_query {
             return Answer::NotFound;
         }
         let generation = self.source.generation.load(Ordering::Acquire);
@@ -320,7 +327,8 @@ impl Answerer {
         }
         let files = self.places.take(&*self.source.index, &request.content);
         for place in self.source.candidates(&request.content, files) {
-            if lacking.as_ref().is_some_and(|open| open.place == place) {
+            let is_partial = self.is_query && place == ContentLocation::Temp(TempKind::Part);
+            if is_partial || lacking.as_ref().is_some_and(|open| open.place == place) {
                 continue;
             }
             let Some(file) = self.source.open(&place, &request.content, request.size) else {

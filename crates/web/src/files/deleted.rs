@@ -4,8 +4,10 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use p2p_sync_core::tree::Node;
 use p2p_sync_daemon_api::files::{Deleted, NameFilter};
+use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape, size};
 
+use super::location::Locations;
 use super::{PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs, thumbnails};
 use crate::guard::Refusal;
 use crate::query::{Query, link};
@@ -23,6 +25,11 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         .rpcs
         .list_deleted(dir.clone(), NameFilter::new(&words), skip, PAGE + 1)
         .await?;
+    let contents = found
+        .iter()
+        .filter_map(|deleted| content(&deleted.entry.node))
+        .collect();
+    let locations = Locations::find(site, v1::LocateContentsRequest { contents }).await;
     let dir = bytes(dir.as_ref());
     let here = link(&link(&visitor.at("/deleted"), "path", dir), "q", words.as_bytes());
     Ok(html! {
@@ -42,8 +49,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             @if found.is_empty() {
                 (ui::empty("trash", "No deleted files found", "Files that any device deletes from this directory appear here."))
             } @else {
-                ul.rows { @for deleted in found.iter().take(PAGE) { (row(site, visitor, dir, deleted)) } }
-                (pager(&here, skip, found.len() > PAGE, "Newest first. Restoring needs a device that still stores the file."))
+                ul.rows { @for deleted in found.iter().take(PAGE) { (row(site, visitor, dir, deleted, &locations)) } }
+                (pager(&here, skip, found.len() > PAGE, "Newest first."))
             }
         }
     })
@@ -58,7 +65,16 @@ fn last_burst(found: &[Deleted]) -> Option<Timestamp> {
     Timestamp::from_millisecond(first.began_ms.try_into().ok()?).ok()
 }
 
-fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup {
+fn content(node: &Node) -> Option<v1::ContentRef> {
+    Some(v1::ContentRef {
+        hash: node.content()?.as_bytes().to_vec(),
+        size: node.size(),
+    })
+}
+
+fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted, locations: &Locations) -> Markup {
+    let hash = content(&deleted.entry.node).unwrap_or_default().hash;
+    let is_gone = locations.is_gone(&hash);
     let (path, node) = (deleted.path.as_bytes(), &deleted.entry.node);
     let name = escape(path) + if node.is_dir() { "/" } else { "" };
     let by = site.rpcs.author(deleted.by);
@@ -80,6 +96,7 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup 
             "Deleted by " (by.as_ref().map(device_text).unwrap_or_default()) ", "
             span.nowrap { (time::shown(moment(deleted.time_ms).as_second())) }
         }
+        (locations.sentence(&hash))
     };
     let restore = link(
         &link("/restore", "path", path),
@@ -91,14 +108,15 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted) -> Markup 
         @if may_write(site) {
             @if node.is_dir() {
                 a.button.quiet href=(before("/restore")) aria-label=(label) { (icon("restore")) "Restore\u{2026}" }
-            } @else {
+            } @else if !is_gone {
                 (visitor.form(&link(&restore, "deleted", dir), &html! {
                     button.quiet aria-label=(label) { (icon("restore")) "Restore" }
                 }))
             }
         }
     };
-    let has_thumbnail = matches!(node, Node::File { size, .. } if thumbnails::is_offered(path, *size));
+    let has_thumbnail =
+        !is_gone && matches!(node, Node::File { size, .. } if thumbnails::is_offered(path, *size));
     let url = link(&visitor.at("/thumbnail"), "path", path);
     let url = has_thumbnail.then(|| link(&url, "version", deleted.version.as_bytes()));
     ui::row(

@@ -103,9 +103,6 @@ pub(super) fn explanation(history: &v1::GetHistoryResponse, index: usize, mark: 
             "Its author ignored the file, and withdrew the later changes."
         }
         Mark::Withdrawn(Withdrawn::Undelivered) => "No other device had it.",
-        Mark::Withdrawn(Withdrawn::ByUser) if version.at_hand() == v1::AtHand::No => {
-            "Not stored on this device. Only a device that received it before can send it."
-        }
         Mark::SharedAgain => "Shared after its author stopped ignoring the file.",
         _ => return restored_from(history, index),
     };

@@ -12,6 +12,7 @@ use tonic::{Code, Request, Status};
 
 use super::content::Content;
 use super::lineage::{self, Mark, number};
+use super::location::Locations;
 use super::{may_write, state, steps, symbols, thumbnails};
 use crate::frame::QUESTIONS;
 use crate::guard::Refusal;
@@ -81,6 +82,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     // Only texts and images have a preview, and only they can be compared.
     let comparable = current.as_ref().filter(|_| shown.is_ok());
     let marks = lineage::marks(site, &found).await;
+    let shown_versions = &found.versions[..marks.len()];
+    let locations = Locations::find(site, v1::LocateContentsRequest::of(shown_versions)).await;
     let here = link(&visitor.at("/file"), "path", bytes);
     Ok(html! {
         (locks.download(visitor, query))
@@ -122,7 +125,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     @else { p.hint { "Restoring a version syncs it to all devices. The current file is kept as an old version." } }
                     ul.rows {
                         @for (index, mark) in marks.into_iter().enumerate() {
-                            (row(visitor, bytes, &found, (index, mark), comparable, may_write(site), is_ignored))
+                            (row(visitor, bytes, (&found, &locations), (index, mark), comparable, may_write(site), is_ignored))
                         }
                     }
                     @if found.more || found.versions.len() > VERSIONS as usize {
@@ -181,7 +184,7 @@ async fn preview(path: &RelPath, content: Content, thumbnail: &str) -> Result<Ma
 fn row(
     visitor: &Visitor,
     path: &[u8],
-    history: &v1::GetHistoryResponse,
+    (history, locations): (&v1::GetHistoryResponse, &Locations),
     (index, mark): (usize, Mark),
     current: Option<&v1::PathVersion>,
     may_write: bool,
@@ -208,6 +211,7 @@ fn row(
         (Some(author), None) => format!("by {}", device_text(author)),
     };
     let is_elsewhere = version.at_hand() == v1::AtHand::No;
+    let is_lost = is_elsewhere && matches!(mark, Mark::Withdrawn(Withdrawn::Undelivered | Withdrawn::Lost));
     let badge = match version {
         _ if mark == Mark::Withdrawn(Withdrawn::Lost) => Some((Mood::Look, "Lost")),
         _ if matches!(mark, Mark::Withdrawn(_)) => Some((Mood::Idle, "Withdrawn")),
@@ -227,10 +231,10 @@ fn row(
         }
         p { (what) ", " (who) }
         @if let Some(text) = lineage::explanation(history, index, mark) { p { (text) } }
-        @if is_elsewhere && !matches!(mark, Mark::Withdrawn(_)) { p { "Not stored on this device; other devices may have it." } }
+        @if !is_lost { (locations.sentence(&version.content)) }
         @if let Some(merge) = &version.merge { p { (ui::message(&merge.summary())) } }
     };
-    if is_elsewhere && matches!(mark, Mark::Withdrawn(Withdrawn::Undelivered | Withdrawn::Lost)) {
+    if is_lost || locations.is_gone(&version.content) {
         return ui::row(&ui::tile(Mood::Idle, symbol), &content, &html! {});
     }
     let at = |to: &str| link(&link(to, "path", path), "version", version.id.as_bytes());

@@ -1,6 +1,6 @@
 //! Requests of the file browser: listings from the ledger, reading versions, and uploads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(crate) use p2p_sync_daemon_api::files::{
 use p2p_sync_folder::ignore_rules::Rules;
 use tokio::sync::oneshot;
 
-use super::history::Pick;
+use super::history::{Content, LastCopies, Locations, Pick};
 use super::{ControlError, ReplyTo};
 use crate::sync::health::Report;
 
@@ -61,6 +61,11 @@ pub(crate) enum FilesCommand {
     IgnoredButRecorded(ReplyTo<(Vec<RelPath>, u64)>),
     /// Look up the SMB user who saved each version.
     SavedBy(Vec<Option<Dot>>, ReplyTo<Vec<Option<String>>>),
+    /// Find the devices that store these contents.
+    Locate(BTreeSet<Content>, ReplyTo<Locations>),
+    /// Explain why a version could not be fetched.
+    ExplainMissing(RelPath, Pick, ReplyTo<String>),
+    LastCopies(ReplyTo<LastCopies>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),
     /// Open a version, or else the current one; one that is larger than so many bytes is described but not retrieved.
     Open(RelPath, Option<Pick>, u64, ReplyTo<OpenVersion>),

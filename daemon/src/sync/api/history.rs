@@ -1,9 +1,10 @@
 //! Requests and responses about versions, conflicts and the quarantine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::ids::{Dot, EventId, ShortId};
+use p2p_sync_core::engine::PeerStatus;
+use p2p_sync_core::ids::{ContentHash, Dot, EventId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
 pub use p2p_sync_daemon_api::Pick;
@@ -66,6 +67,41 @@ pub enum AtHand {
     Versions,
     /// Nowhere here.
     No,
+}
+
+/// A content and its size.
+pub(crate) type Content = (ContentHash, u64);
+
+/// Where a content is stored.
+#[derive(Debug)]
+pub(crate) enum Location {
+    Here,
+    /// On these members; `true` marks a paused one.
+    Elsewhere(Vec<(PeerStatus, bool)>),
+    Gone,
+    Unknown,
+}
+
+#[derive(Debug)]
+pub(crate) struct Locations {
+    pub(crate) contents: BTreeMap<Content, Location>,
+    /// The members that may have more than they confirmed.
+    pub(crate) unanswered: Vec<PeerStatus>,
+}
+
+/// The newest version of a deleted file that this device stores.
+#[derive(Debug)]
+pub(crate) struct LastCopy {
+    pub(crate) path: RelPath,
+    pub(crate) version: String,
+    pub(crate) size: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct LastCopies {
+    /// The latest deletions first.
+    pub(crate) files: Vec<LastCopy>,
+    pub(crate) unanswered: Vec<PeerStatus>,
 }
 
 /// A part of a version that is read.

@@ -6,7 +6,7 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand};
+use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand, other_members};
 use crate::sync::history::Ask;
 use crate::sync::tasks::install::DiskCommand;
 
@@ -16,6 +16,19 @@ impl EventLoop {
             Ask::Get { content, size, reply } => {
                 self.wanted.add(content, reply);
                 self.fetch_for_task(content, size);
+            }
+            Ask::Survey {
+                contents,
+                limit,
+                reply,
+            } => {
+                let members: Vec<_> = other_members(&self.engine.status()).cloned().collect();
+                let connected = members.iter().filter(|it| it.connected).map(|it| it.device);
+                let answers = self
+                    .services
+                    .fetcher
+                    .find_holders(contents, connected.collect(), limit);
+                let _ = reply.send((members, answers));
             }
             Ask::Purge(command) => return self.purge_command(command),
             Ask::Purged(job, outcome) => {

@@ -81,6 +81,11 @@ impl History {
                         move |view: &StoreView| deleted(view, dir.as_ref(), &filter, skip, limit, &history);
                     answer(reply, this.query(list)).await;
                 }
+                FilesCommand::Locate(contents, reply) => answer(reply, this.locate(contents)).await,
+                FilesCommand::ExplainMissing(path, pick, reply) => {
+                    answer(reply, this.explain_pick(path, pick)).await
+                }
+                FilesCommand::LastCopies(reply) => answer(reply, this.last_copies()).await,
                 FilesCommand::PreviewRestore(path, time, reply) => {
                     answer(reply, this.preview_restore(path, time)).await;
                 }
@@ -206,7 +211,7 @@ fn below<'a, T>(
     near.filter(move |(other, _)| other.is_below(dir))
 }
 
-fn deleted(
+pub(super) fn deleted(
     view: &StoreView,
     dir: Option<&RelPath>,
     filter: &NameFilter,

@@ -50,6 +50,16 @@ pub(super) fn page(
     Ok(HistoryPage { versions, more })
 }
 
+/// Returns all versions of a path, newest first, without `moved` and `at_hand`.
+pub(super) fn all(
+    view: &StoreView,
+    old_versions: &Kept,
+    path: &RelPath,
+) -> Result<Vec<PathVersion>, ControlError> {
+    let rows = all_rows(view, old_versions, path)?;
+    Ok(rows.into_iter().map(|row| row.version).collect())
+}
+
 /// Returns the version that is meant; it is no deletion.
 pub(super) fn pick(
     view: &StoreView,

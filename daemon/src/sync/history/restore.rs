@@ -33,6 +33,8 @@ const BATCH_LOOKED_AT: u64 = 10_000;
 /// The pause before a file in use is tried again: the scanner or a transfer may have opened a database for a moment.
 const IN_USE_PAUSE: Duration = Duration::from_millis(600);
 
+/// Failures for which another version is looked up; `syncctl` shows as many.
+const MAX_EXPLAINED: u64 = 20;
 /// Paths that a preview names.
 const MAX_EXAMPLES: usize = 50;
 
@@ -306,9 +308,15 @@ impl History {
         for job in lost {
             let error = job.entry.node.content().and_then(|content| missing.get(&content));
             let not_at_hand = matches!(error, Some(ControlError::NotAtHand));
-            let why = error
+            let mut why = error
                 .map(|error| p2p_sync_folder::error_chain(error))
                 .unwrap_or_default();
+            if not_at_hand && total.failed < MAX_EXPLAINED {
+                why = self
+                    .explain_missing(job.path.clone(), &job.entry)
+                    .await
+                    .unwrap_or(why);
+            }
             fail(total, job.path, not_at_hand, why);
         }
         Ok(held)
