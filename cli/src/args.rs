@@ -14,6 +14,7 @@ mod on_demand;
 mod peers;
 mod policy;
 mod quarantine;
+mod rewind;
 mod samba;
 mod scrub;
 mod value;
@@ -45,6 +46,7 @@ pub(crate) use self::on_demand::CatArgs;
 pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
 pub(crate) use self::quarantine::QuarantineCommand;
+pub(crate) use self::rewind::{CommonArgs, RewindArgs, UndoArgs};
 pub(crate) use self::samba::SambaCommand;
 pub(crate) use self::scrub::ScrubArgs;
 use self::value::{duration, past};
@@ -286,6 +288,12 @@ Examples:
     /// Show who changed what, and when
     #[command(after_help = LOG_HELP)]
     Log(LogArgs),
+    /// Take back the latest changes, or a burst from the log
+    #[command(after_help = rewind::UNDO_HELP)]
+    Undo(UndoArgs),
+    /// Return a file or directory to its state at a time
+    #[command(after_help = rewind::REWIND_HELP)]
+    Rewind(RewindArgs),
     /// Restore an old version of a file or directory
     #[command(after_help = help::RESTORE)]
     Restore {

@@ -3,7 +3,6 @@
 pub(crate) mod approve;
 pub(crate) mod cat;
 pub(crate) mod choose;
-pub(crate) mod confirm_deletes;
 pub(crate) mod conflict;
 pub(crate) mod device;
 pub(crate) mod doctor;
@@ -31,6 +30,7 @@ pub(crate) mod quarantine;
 pub(crate) mod recovery;
 pub(crate) mod rescan;
 pub(crate) mod restore;
+pub(crate) mod rewind;
 pub(crate) mod samba;
 pub(crate) mod scrub;
 pub(crate) mod status;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::availability_service_client::AvailabilityServiceClient as Client;
 use serde::Serialize;
+use tonic::Code;
 
 use crate::Session;
 use crate::output::{JsonPath, escape, number, prose, size};
@@ -35,7 +36,18 @@ pub(crate) async fn warn(session: &mut Session<'_>) -> Option<LastCopies> {
             .list_last_copies(v1::ListLastCopiesRequest {})
             .await
     };
-    let found = session.call_on(TIMEOUT, call).await.ok()?;
+    let found = match session.call_on(TIMEOUT, call).await {
+        Ok(found) => found,
+        Err(failure) => {
+            if failure
+                .grpc
+                .is_some_and(|code| !matches!(code, Code::Unimplemented | Code::NotFound))
+            {
+                session.warn("cannot check whether only this device can restore some deleted files");
+            }
+            return None;
+        }
+    };
     if found.total > 0 {
         session.warn(&render(&found));
     }
@@ -58,6 +70,6 @@ fn render(found: &v1::ListLastCopiesResponse) -> String {
     if let more @ 1.. = found.total.saturating_sub(NAMED as u64) {
         let _ = writeln!(text, "  and {} more", number(more));
     }
-    text + "To keep one for the other devices, first run: syncctl restore PATH\n\
-            To get it on this device afterwards: p2p_sync_daemon versions FOLDER PATH --extract DIR"
+    text + "To keep one for the group, restore it first with a role that may write: syncctl restore PATH\n\
+            To get it on this device afterwards: p2p_sync_daemon versions FOLDER_PATH PATH --extract DIR"
 }

@@ -11,6 +11,7 @@ mod cmds;
 mod confirm;
 mod exit;
 mod folders;
+mod guard;
 mod hints;
 mod joining;
 mod lan;
@@ -404,6 +405,8 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             let wanted = cmds::restore::VersionChoice { version, before };
             cmds::restore::run(session, path, wanted, output).await
         }
+        Some(Command::Undo(args)) => cmds::rewind::undo(session, args).await,
+        Some(Command::Rewind(args)) => cmds::rewind::rewind(session, args).await,
         Some(Command::Mount { directory }) => cmds::mount::run(session, &directory).await,
         Some(Command::Cat(args)) => cmds::cat::run(session, args).await,
         Some(Command::Conflict { command }) => cmds::conflict::run(session, command).await,
@@ -460,9 +463,9 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             restore: true,
             dry_run,
             only,
-        }) => cmds::confirm_deletes::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
+        }) => guard::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
         Some(Command::ConfirmDeletes { device, restore, .. }) => {
-            cmds::confirm_deletes::run(session, device.unwrap_or_default(), restore).await
+            guard::run(session, device.unwrap_or_default(), restore).await
         }
         Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,

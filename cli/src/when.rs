@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use jiff::Timestamp;
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 
 /// Returns a time like `2026-11-22 17:00`.
@@ -26,9 +26,30 @@ pub(crate) fn localize(message: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Reads a time as [`local`] writes it, perhaps without the time of day, or as RFC 3339 does.
+/// Returns a time to the second, with its zone.
+pub(crate) fn exact(time: prost_types::Timestamp) -> String {
+    let at = Timestamp::from_second(time.seconds).unwrap_or_default();
+    at.to_zoned_datetime(zone())
+        .strftime("%Y-%m-%d %H:%M:%S %Z")
+        .to_string()
+}
+
+/// Reads a time as [`local`] writes it, perhaps without the time of day, or as RFC 3339 does. The date may be `today` or
+/// `yesterday`, and is today's if it is missing.
 pub(crate) fn read(text: &str) -> Option<SystemTime> {
-    meant(text, zone())
+    let today = Timestamp::now().to_zoned_datetime(zone()).date();
+    meant(text, zone()).or_else(|| meant(&with_date(text, today)?, zone()))
+}
+
+fn with_date(text: &str, today: Date) -> Option<String> {
+    let text = text.trim().to_ascii_lowercase();
+    let (date, clock) = match text.split_once(' ').unwrap_or((&text, "0:00")) {
+        ("today", clock) => (today, clock),
+        ("yesterday", clock) => (today.yesterday().ok()?, clock),
+        _ => (today, &*text),
+    };
+    let (hours, rest) = clock.trim().split_once(':')?;
+    Some(format!("{date} {hours:0>2}:{rest}"))
 }
 
 /// The tests run anywhere.
@@ -66,6 +87,16 @@ mod tests {
             localize("2026-11-22T17:00:00Z is locked since 2026-11-22T17:00:00Z: até"),
             "2026-11-22T17:00:00Z is locked since 2026-11-22 17:00: até"
         );
+    }
+
+    #[test]
+    fn a_time_of_day_gets_its_date() {
+        let read = |text| with_date(text, jiff::civil::date(2026, 3, 1));
+        assert_eq!(read("14:30").unwrap(), "2026-03-01 14:30");
+        assert_eq!(read("Yesterday 7:05:09").unwrap(), "2026-02-28 07:05:09");
+        assert_eq!(read("yesterday").unwrap(), "2026-02-28 00:00");
+        assert_eq!([read("yesterday 17"), read("tomorrow")], [None, None]);
+        assert_eq!([super::read("25:00"), super::read("someday 17:00")], [None, None]);
     }
 
     #[test]

@@ -37,6 +37,7 @@ mod progress;
 mod quarantine;
 mod recovery;
 mod request;
+mod rewind;
 mod samba;
 mod scrub;
 mod server;

@@ -7,6 +7,8 @@
 //! daemon.
 
 mod availability;
+#[doc(hidden)] // Internal.
+pub mod bursts;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod conflict;
 mod erased;
@@ -20,6 +22,7 @@ mod merge;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod method;
 pub mod reason;
+mod rewind;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod socket_path;
 #[cfg_attr(not(internal_docs), doc(hidden))]

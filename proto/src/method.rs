@@ -87,6 +87,7 @@ mod tests {
         "Resume",
         "ReviewPurges",
         "RevokeInvite",
+        "Rewind",
         "Scrub",
         "SetDevicePause",
         "SetLimits",

@@ -244,11 +244,14 @@ pub fn typed_device(name: &str, id: &str) -> String {
     if is_word { name } else { id }.to_owned()
 }
 
+/// In the ID of an undo: the changes that await confirmation.
+pub const HELD: &str = "held";
+
 /// Returns the command that undoes a device's held changes, or one of its listed ones.
 #[must_use]
 pub fn undo_command(device: &str, listed: Option<u64>) -> String {
-    let change = listed.map(|id| format!("@{id}")).unwrap_or_default();
-    format!("syncctl confirm-deletes {device}{change} --restore")
+    let change = listed.map_or_else(|| HELD.to_owned(), |id| id.to_string());
+    format!("syncctl undo {device}@{change}")
 }
 
 /// Returns the remaining files and bytes.

@@ -154,6 +154,20 @@ fn a_text_that_only_the_merge_cache_has_is_here() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_file_that_was_overwritten_while_paused_is_not_here() -> Result<()> {
+    let group = Group::of(2)?;
+    save(&[&group[0], &group[1]], "doc", 1000, 1)?;
+    group[1].ctl_ok(["pause"])?;
+    group[1].write("doc", "overwritten")?;
+    let synced = versions(&group[1], "doc")?.pop().context("A version")?;
+    ensure!(
+        synced["location"] == "elsewhere" && synced["at_hand"] == "no",
+        "{synced}"
+    );
+    Ok(())
+}
+
 /// Returns a group whose second device alone has the deleted `only-here`. All have the deleted `everywhere`.
 fn last_copy() -> Result<Group> {
     let mut group = Group::of(2)?;

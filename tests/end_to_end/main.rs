@@ -60,6 +60,7 @@ mod released;
 mod removing;
 mod restart;
 mod restored;
+mod rewinding;
 mod roles;
 mod scheduling;
 mod scrubbing;

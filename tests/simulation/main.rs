@@ -43,6 +43,7 @@ mod recovering;
 mod recovering_key;
 mod removing;
 mod restored;
+mod rewinding;
 mod scaling;
 mod schedules;
 mod scheduling;

@@ -11,6 +11,7 @@ mod one_shot;
 mod p2p_sync;
 mod picture;
 mod report;
+mod rewind;
 mod shaping;
 mod slow_link;
 mod ssh;
@@ -116,6 +117,8 @@ pub enum Work {
     Folders,
     /// The web UI in a directory of 50 000 files
     Web,
+    /// The preview of a rewind of 100 files among 100 000
+    Rewind,
     /// The traffic of one edit in a group, and of the idle group
     Group,
     /// The traffic and wake-ups of an idle pair, and of a device alone
@@ -200,6 +203,7 @@ pub fn run(options: &Options) -> Result<Report> {
                 }
                 Work::Folders => folders::rows(&binaries, &below).context("Many folders")?,
                 Work::Web => web::rows(&binaries, &below).context("The web UI")?,
+                Work::Rewind => rewind::rows(&binaries, &below).context("A rewind")?,
                 Work::Mount => on_demand::rows(&binaries, &below, scale.large_bytes).context("A mount")?,
                 _ => in_turns(*work, scale, options, &binaries, &below)?,
             });

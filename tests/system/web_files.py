@@ -196,6 +196,34 @@ class FileActions:
         expect(len(short.splitlines()) < 20, True, f"a short log: {short}")
         expect(all(f"delete scans/{number}.txt" in full for number in range(SCANS)), True, "every change with --all")
 
+    def rewind_and_undo(self) -> None:
+        web, cleo = self.web, self.cleo
+        self.publish({"thesis/draft.txt": "good"})
+        time.sleep(1.1)
+        then = time.strftime("%Y-%m-%dT%H:%M:%S")
+        self.publish({"thesis/draft.txt": "bad", "thesis/junk.txt": "junk"})
+        web.open(f"{cleo.url}/files?path=thesis")
+        web.toggle("More")
+        web.click("Rewind…")
+        web.script("document.querySelector('#at').value = arguments[0]", then)
+        web.click("Preview")
+        web.see("1 to revert, 1 to delete", "thesis/junk.txt")
+        web.audit("rewind")
+        cleo.has("thesis/draft.txt", "bad")
+        web.click("Rewind")
+        web.see("1 reverted, 1 deleted")
+        cleo.has("thesis/draft.txt", "good")
+        web.open(f"{cleo.url}/log")
+        web.click("Undo")
+        web.see("1 to restore, 1 to revert")
+        web.click("Undo")
+        cleo.has("thesis/junk.txt", "junk")
+        # The second row is the rewind.
+        web.open(web.script("return [...document.querySelectorAll('.log a')].filter((it) => it.text === 'Rewind to here')[1].href"))
+        web.click("Rewind")
+        cleo.has("thesis/draft.txt", "good")
+        expect(cleo.count("thesis"), 1, "files after the rewind")
+
     def upload_and_unlock(self) -> None:
         web, cleo = self.web, self.cleo
         web.open(f"{cleo.url}/locks")
@@ -294,6 +322,7 @@ class FileActions:
             self.view_photos,
             self.read_bursts,
             self.select,
+            self.rewind_and_undo,
             self.upload_and_unlock,
             self.lock_and_download,
             self.reach_the_peer,

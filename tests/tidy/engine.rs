@@ -27,7 +27,7 @@ const MODULES: [&[&str]; 11] = [
     &["context"],
     &["replica"],
     &["lineage"],
-    &["merging", "purging", "scrub"],
+    &["merging", "purging", "rewind", "scrub"],
     &["global"],
     &["folder"],
     &["peers"],

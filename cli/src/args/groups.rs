@@ -16,7 +16,7 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     (
         "Review and undo changes",
-        "log history restore versions purge conflict confirm-deletes override quarantine",
+        "log history undo rewind restore versions purge conflict confirm-deletes override quarantine",
     ),
     (
         "Control syncing",

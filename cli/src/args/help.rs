@@ -142,9 +142,9 @@ Restores the previous version by default. The restore syncs like any edit, and
 the replaced file is kept as an old version, so you can undo it. Missing
 contents are downloaded from connected devices.
 
---before restores everything under PATH to its state at TIME; files created
-later are kept. TIME is a local time ('2026-11-22 17:00') or an age (90m, 2h,
-3d).
+--before brings back the files that PATH had at TIME, and deletes or moves
+nothing. TIME is a local time ('2026-11-22 17:00') or an age (90m, 2h, 3d). For
+the exact state, with a preview, use `syncctl rewind`.
 
 Examples:
   syncctl restore docs/plan.odt
@@ -227,7 +227,7 @@ and stay blocked, and the exit code is 1. With --only, the files outside DIR
 still await your answer.
 
 Mass changes that were not blocked are listed in syncctl status for a week.
-To undo one, give DEVICE@NUMBER and --restore, as shown there.
+To undo one, give its DEVICE@NUMBER and --restore, or use `syncctl undo`.
 
 Examples:
   syncctl confirm-deletes --restore          # get the files back

@@ -42,11 +42,11 @@ Examples:
         after_help = "Removed devices stop syncing but keep their local files. A person's name
 selects all of their devices; write person:NAME if a device has the same name.
 
-To also revert a device's earlier changes, pass --cut the first sequence number
-to revert: the middle number of a version ID in `syncctl history`. If two
-machines shared one key (DEVICE_FORKED), numbers can be ambiguous; pass
---cut-event an event ID from `syncctl log --all` to revert only that machine's
-changes. Members that the device removed after the cut stay removed.
+To also revert a device's earlier changes, pass --cut-event the first EVENT to
+revert, from `syncctl log --all`. If two machines shared one key
+(DEVICE_FORKED), that reverts only one machine's changes. --cut takes the middle
+number of a version ID in `syncctl history` instead. Members that the device
+removed after the cut stay removed.
 
 Examples:
   syncctl member remove laptop

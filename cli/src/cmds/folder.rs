@@ -37,7 +37,9 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
             let selected = session.global.folder.replace(name.clone());
             // A folder that has failed cannot list its locks, and must still be removable.
             let locks = queries::count_own_locks(session).await.unwrap_or_default();
+            let hinted = session.out.folder.replace(name.clone());
             let last_copies = last_copies::warn(session).await;
+            session.out.folder = hinted;
             session.global.folder = selected;
             // Scripts have always removed folders without `--yes`.
             if session.input.is_terminal && last_copies.is_some_and(|it| it.total > 0) {

@@ -303,7 +303,7 @@ impl<'p> Target<'p> {
             v1::VersionKind::Unspecified | v1::VersionKind::Directory | v1::VersionKind::Deleted => {
                 let text = "Cannot use --output: this version is a directory or a deletion";
                 return Err(Failure::new(Exit::No, "NOT_A_FILE", text)
-                    .hint("to restore a directory: syncctl restore --before TIME PATH"));
+                    .hint("to restore a directory: syncctl rewind PATH --to TIME"));
             }
         };
         match made {

@@ -95,6 +95,12 @@ pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(),
     let answer = session.call(CALL_TIMEOUT, call).await?;
     let mut text = render(&answer, &again);
     if !session.out.json
+        && answer.cause() == v1::PathCause::Deleted
+        && let Some(to) = moved_to(session, answer.path.clone()).await
+    {
+        text = format!("{}: moved to {}", escape(&answer.path), escape(&to));
+    }
+    if !session.out.json
         && crate::queries::overview(session, None)
             .await
             .is_ok_and(|it| it.reverted_edits.contains(&answer.path))
@@ -105,6 +111,23 @@ pub(crate) async fn run(session: &mut Session<'_>, path: OsString) -> Result<(),
         );
     }
     session.out.answer(&Json::from(answer), || text)
+}
+
+async fn moved_to(session: &Session<'_>, path: Vec<u8>) -> Option<Vec<u8>> {
+    let request = v1::GetHistoryRequest {
+        path,
+        ..Default::default()
+    };
+    let history = session.call(CALL_TIMEOUT, async |mut client: Client| {
+        client.get_history(request).await
+    });
+    let current = history
+        .await
+        .ok()?
+        .versions
+        .into_iter()
+        .find(|version| version.current)?;
+    Some(current.moved).filter(|to| !to.is_empty())
 }
 
 impl From<v1::WhyResponse> for Json {
@@ -239,7 +262,7 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
         v1::PathCause::Parked => (reason, "fix the cause; the daemon retries automatically"),
         v1::PathCause::DeletionHeld => (
             "part of a mass deletion that is paused until you confirm it".to_owned(),
-            "to undo: syncctl confirm-deletes --restore; to apply: syncctl confirm-deletes",
+            "to undo: syncctl undo held; to apply: syncctl confirm-deletes",
         ),
         v1::PathCause::JoinHeld => (
             "not synced: differed from the group's version when this device joined".to_owned(),

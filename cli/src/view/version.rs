@@ -64,6 +64,7 @@ impl VersionJson {
 pub(crate) fn size_or_kind(version: &v1::PathVersion) -> String {
     match version.kind() {
         v1::VersionKind::File => size(version.size),
+        v1::VersionKind::Deleted if !version.moved.is_empty() => "moved".to_owned(),
         other => kind(other).to_owned(),
     }
 }

@@ -110,7 +110,9 @@ pub struct Deleted {
     /// The last version before the deletion, and its id.
     pub entry: Entry,
     pub version: String,
+    /// The log and number of the event that deleted it.
     pub by: ShortId,
+    pub seq: u64,
     pub time_ms: u64,
     /// When the deletion of a directory's contents began.
     pub began_ms: u64,

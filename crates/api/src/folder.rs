@@ -27,6 +27,7 @@ use p2p_sync_proto::v1::progress_service_server::ProgressService;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
 use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalService;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryService;
+use p2p_sync_proto::v1::rewind_service_server::RewindService;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
 use p2p_sync_proto::v1::version_service_server::VersionService;
 use tokio::runtime::Handle;
@@ -70,6 +71,7 @@ pub trait FolderApi:
     + TransferService
     + VersionService
     + OwnSaveService
+    + RewindService<RewindStream = Responses<v1::RewindResponse>>
     + AvailabilityService
     + Files
     + Queries

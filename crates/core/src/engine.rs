@@ -35,12 +35,16 @@ pub mod merging;
 mod peers;
 pub mod purging;
 mod replica;
+#[doc(hidden)] // Internal.
+pub mod rewind;
 pub mod scrub;
 mod timers;
 
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
+#[doc(hidden)] // Internal.
+pub use api::rewinding::Unsettled;
 #[doc(hidden)] // Internal.
 pub use folder::follow::hidden::HiddenEdit;
 pub use folder::join_progress::removed::RemovedCopies;

@@ -60,6 +60,8 @@ pub use self::restore::{RestoreJob, RestoreOutcome};
 pub use self::served::FileServer;
 use self::session::Session;
 use self::slots::OwnDirs;
+#[doc(hidden)] // Internal.
+pub use self::untracked::untracked_move;
 use self::versions::Keep;
 pub use self::versions::{
     Kept, KeptFile, Maintained, Maintenance, PathHistory, Prune, Purged, Retention, SizeLimit, Usage,

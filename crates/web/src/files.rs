@@ -13,6 +13,7 @@ mod location;
 mod menu;
 mod natural;
 mod restore;
+pub(super) mod rewind;
 mod selection;
 mod state;
 pub(super) mod suggestions;
@@ -43,12 +44,13 @@ use super::ui::icon;
 use super::{Site, differences, parts, ui};
 
 /// The paths that [`look`] serves.
-pub(super) const VIEWS: [&str; 15] = [
+pub(super) const VIEWS: [&str; 16] = [
     "/files",
     "/file",
     "/deleted",
     "/directories",
     "/restore",
+    rewind::PATH,
     "/compare",
     "/download",
     "/thumbnail",
@@ -91,6 +93,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         "/deleted" => ("Deleted files", deleted::view(site, visitor, query).await?),
         "/directories" => ("Selective sync", directories(site, visitor, query).await?),
         "/restore" => ("Restore", restore::preview(site, visitor, query).await?),
+        rewind::PATH => ("Rewind", rewind::preview(site, visitor, query).await?),
         "/compare" => ("Differences", differences::view(site, visitor, query).await?),
         "/photo" => ("Photo", viewer::view(site, visitor, query).await?),
         "/files/rename" => ("Rename", actions::rename_form(site, visitor, query).await?),

@@ -30,6 +30,7 @@ const PAGES: &[(&str, &str)] = pages![
     "disks.md",
     "files-on-demand.md",
     "folders.md",
+    "getting-files-back.md",
     "getting-started.md",
     "glossary.md",
     "ignoring.md",

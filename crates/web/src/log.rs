@@ -10,6 +10,7 @@ mod withdrawn;
 use std::time::Duration;
 
 use maud::{Markup, html};
+use p2p_sync_proto::bursts::is_continuation;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::words::{counted, device_text, escape, role, size};
@@ -142,9 +143,9 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         [&burst[burst.len() - 1].0, event].map(|it| it.time.map(time::local).unwrap_or_default());
     let all = burst.iter().flat_map(|(_, changes)| {
         let is_repeated = |it| is_replaced_grant(it, changes) || is_old_end(it, changes);
-        changes
-            .iter()
-            .filter(move |it| !is_repeated(it) && Withdrawn::of_item(&it.item).is_none())
+        changes.iter().filter(move |it| {
+            !is_repeated(it) && !is_continuation(&it.item) && Withdrawn::of_item(&it.item).is_none()
+        })
     });
     let (routine, notable): (Vec<_>, Vec<_>) = all.partition(|change| bursts::is_routine(change));
     let (mood, symbol) = match changes
@@ -172,7 +173,25 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         @else { details { summary { (bursts::summary(&routine)) } (list(visitor, &routine, may_write)) } }
         @if changes.is_empty() { p { "confirmed that it received earlier changes" } }
     };
-    ui::row(&ui::tile(mood, symbol), &content, &html! {})
+    let changes_files = !routine.is_empty()
+        || notable
+            .iter()
+            .any(|it| !it.item.void && kind(&it.item).0 == "move");
+    let actions = html! { @if may_write { (ways_back(visitor, event, changes_files)) } };
+    ui::row(&ui::tile(mood, symbol), &content, &actions)
+}
+
+/// `last` is the newest event of a row. A rewind keeps it.
+fn ways_back(visitor: &Visitor, last: &v1::Event, changes_files: bool) -> Markup {
+    let url = |name, value: &str| link(&visitor.at(files::rewind::PATH), name, value.as_bytes());
+    let time = last
+        .time
+        .and_then(|time| jiff::Timestamp::new(time.seconds, time.nanos).ok());
+    let after = time.and_then(|time| time.checked_add(Duration::from_millis(1)).ok());
+    html! {
+        @if changes_files { a href=(url("event", &last.id)) { "Undo" } }
+        @if let Some(after) = after { a href=(url("at", &after.to_string())) { "Rewind to here" } }
+    }
 }
 
 /// A change of role is recorded as a revocation and a grant in one event.

@@ -106,6 +106,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
             files::actions::delete(site, query, form).await,
         ),
         "/restore" => files::restore(site, query).await,
+        files::rewind::PATH => files::rewind::apply(site, query).await,
         files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
         "/mkdir" => files::upload::make_directory(site, query, form).await,
         "/unmerge" => merges::undo(site, query).await,

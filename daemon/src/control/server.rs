@@ -36,6 +36,7 @@ use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileServiceServer;
 use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalServiceServer;
 use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
+use p2p_sync_proto::v1::rewind_service_server::RewindServiceServer;
 use p2p_sync_proto::v1::samba_service_server::SambaServiceServer;
 use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
 use p2p_sync_proto::v1::selection_service_server::SelectionServiceServer;
@@ -223,6 +224,7 @@ impl ControlService {
             .add_service(InviteServiceServer::new(rpcs.clone()))
             .add_service(ProgressServiceServer::new(rpcs.clone()))
             .add_service(QuarantineServiceServer::new(rpcs.clone()))
+            .add_service(RewindServiceServer::new(rpcs.clone()))
             .add_service(SambaServiceServer::new(rpcs.clone()))
             .add_service(ScrubServiceServer::new(rpcs.clone()))
             .add_service(SelectionServiceServer::new(rpcs.clone()))

@@ -191,6 +191,10 @@ fn to_proto((path, outcome): (RelPath, RestoreOutcome)) -> v1::RestoredFile {
     let outcome = match outcome {
         RestoreOutcome::Undeleted => UndoOutcome::Undeleted,
         RestoreOutcome::Reverted => UndoOutcome::Reverted,
+        RestoreOutcome::Earlier => {
+            "its last version is gone, so it gets the nearest earlier one".clone_into(&mut reason);
+            UndoOutcome::Reverted
+        }
         RestoreOutcome::KeptBoth => UndoOutcome::KeptBoth,
         RestoreOutcome::Superseded => UndoOutcome::Superseded,
         RestoreOutcome::Moved(to) => {

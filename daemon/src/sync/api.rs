@@ -9,6 +9,7 @@ pub(crate) mod files;
 pub mod history;
 pub mod ledger;
 mod request;
+pub(crate) mod rewind;
 pub mod selection;
 mod status;
 pub(crate) mod waiting;

@@ -27,6 +27,7 @@ mod pairing;
 mod purging;
 mod refreshing;
 mod repositories;
+mod rewinding;
 mod rules;
 mod saves;
 mod scrubbing;

@@ -16,6 +16,7 @@ mod availability;
 mod browsing;
 pub(crate) mod choice;
 mod conflicts;
+mod dates;
 mod events;
 mod file_actions;
 pub(crate) mod git;
@@ -28,6 +29,7 @@ mod parts;
 mod quarantine;
 mod renames;
 mod restore;
+mod rewind;
 mod settling;
 mod sizes;
 pub(crate) mod tree;
@@ -59,6 +61,7 @@ pub(crate) use self::merging::MergeAsk;
 pub(crate) use self::sizes::installed_size;
 use crate::store::{StoreView, StoreWriter};
 use crate::sync::api::history::{AtHand, Content, HistoryPage, PathVersion, Pick, VersionPart};
+use crate::sync::api::rewind::RewindAsk;
 use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, WhyAnswer};
 use crate::transfer::Holdings;
 
@@ -68,6 +71,8 @@ const MAX_READING: usize = 4;
 const PART: usize = 256 << 10;
 /// The number of attempts to get a content that was taken from the temporary directory before it was used.
 const TRIES: u32 = 3;
+
+type Answers = oneshot::Receiver<BTreeMap<DeviceId, Holdings>>;
 
 /// A task's request to the event loop.
 #[derive(Debug)]
@@ -84,8 +89,9 @@ pub(crate) enum Ask {
     Survey {
         contents: BTreeSet<Content>,
         limit: Duration,
-        reply: oneshot::Sender<(Vec<PeerStatus>, oneshot::Receiver<BTreeMap<DeviceId, Holdings>>)>,
+        reply: oneshot::Sender<(Vec<PeerStatus>, Answers)>,
     },
+    Rewind(RewindAsk),
     /// Take a step of a merge.
     Merge(Box<MergeAsk>),
     /// Pass on a request about purges.
@@ -143,6 +149,8 @@ pub(crate) enum Ask {
 #[derive(Debug)]
 pub(crate) struct History {
     view: Mutex<StoreView>,
+    /// Locked after `view`.
+    dates: Mutex<dates::Dates>,
     installer: Arc<Installer>,
     old_versions: Arc<Kept>,
     ancestors: AncestorCache,
@@ -167,6 +175,7 @@ impl History {
     ) -> Self {
         Self {
             view: Mutex::new(view),
+            dates: Mutex::default(),
             writer,
             old_versions: installer.kept(),
             installer,
@@ -204,15 +213,25 @@ impl History {
     ) -> Result<HistoryPage, ControlError> {
         let mut page = self
             .blocking(move |this| {
-                let mut page =
-                    this.read(|view| lookup::page(view, &this.old_versions, &path, skip, limit))?;
-                for version in page.versions.iter_mut().filter(|it| it.at_hand == AtHand::No) {
-                    let content = version.entry.as_ref().and_then(|entry| entry.node.content());
-                    if content.is_some_and(|content| this.cached(&content).is_some()) {
-                        version.at_hand = AtHand::Versions;
+                this.read(|view| {
+                    let mut page = lookup::page(
+                        view,
+                        &this.dates(view).timeline,
+                        &this.old_versions,
+                        &path,
+                        skip,
+                        limit,
+                    )?;
+                    for version in page
+                        .versions
+                        .iter_mut()
+                        .filter(|it| it.at_hand != AtHand::NotNeeded)
+                    {
+                        let content = version.entry.as_ref().and_then(|entry| entry.node.content());
+                        version.at_hand = content.map_or(version.at_hand, |it| this.stored(view, &it));
                     }
-                }
-                Ok(page)
+                    Ok(page)
+                })
             })
             .await?;
         self.add_roles(page.versions.iter_mut()).await?;
@@ -314,7 +333,11 @@ impl History {
 
     async fn picked(self: &Arc<Self>, path: RelPath, pick: Pick) -> Result<PathVersion, ControlError> {
         let mut version = self
-            .blocking(move |this| this.read(|view| lookup::pick(view, &this.old_versions, &path, &pick)))
+            .blocking(move |this| {
+                this.read(|view| {
+                    lookup::pick(view, &this.dates(view).timeline, &this.old_versions, &path, &pick)
+                })
+            })
             .await?;
         self.add_roles(std::iter::once(&mut version)).await?;
         Ok(version)

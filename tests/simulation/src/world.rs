@@ -13,6 +13,7 @@ pub(super) mod merging;
 mod modes;
 mod moves;
 mod pairing;
+mod rewinding;
 mod roles;
 mod scrubbing;
 mod selection;

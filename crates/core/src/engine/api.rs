@@ -9,6 +9,7 @@ mod merges;
 mod purges;
 pub(super) mod recovery;
 mod repositories;
+pub(super) mod rewinding;
 mod scrub;
 mod selection;
 mod summaries;

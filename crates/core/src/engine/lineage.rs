@@ -20,7 +20,7 @@ const MAX_RENAMES: usize = 1_024;
 /// found under its path in the new directory.
 #[must_use]
 pub fn former_versions(view: &dyn StateView, path: &RelPath) -> BTreeMap<RelPath, Vec<Version>> {
-    let renames = DirMoves::stored(view);
+    let renames = DirMoves::stored(view, |_| true);
     let mut found: BTreeMap<RelPath, BTreeMap<Dot, Version>> = BTreeMap::new();
     let mut visited = BTreeSet::new();
     let mut open = vec![(path.clone(), view.versions_of(path), Hlc::from_bits(u64::MAX))];
@@ -132,9 +132,16 @@ impl DirRenames {
     /// Reads the renames at or after a time, in milliseconds since 1970.
     #[must_use]
     pub fn since(view: &dyn StateView, time_ms: u64) -> Self {
-        let mut renames = DirMoves::stored(view);
+        let mut renames = DirMoves::stored(view, |_| true);
         renames.retain(|(.., at)| at.wall_ms() >= time_ms);
         Self(renames)
+    }
+
+    /// Reads the renames of the events that `is_later` selects by their first item.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn of(view: &dyn StateView, is_later: impl Fn(Dot) -> bool) -> Self {
+        Self(DirMoves::stored(view, is_later))
     }
 
     /// Returns the path that an entry had at that time, as far as directory renames changed it.

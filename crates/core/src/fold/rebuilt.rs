@@ -70,3 +70,19 @@ impl Rebuilt {
         }
     }
 }
+
+impl PathState {
+    /// Folds some versions of a path, whose relation to locks is already known.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn of(mut versions: Vec<Version>) -> Self {
+        versions.sort_by_key(|version| (version.order(), version.dot));
+        let mut rebuilt = Rebuilt::default();
+        for version in versions {
+            let (order, dot) = (version.order(), version.dot);
+            let (version, needs_lock) = (Box::new(version), false);
+            rebuilt.take(order, dot, Operation::Write { version, needs_lock });
+        }
+        rebuilt.state
+    }
+}

@@ -10,6 +10,7 @@ mod dir_move;
 pub(crate) mod merge_note;
 pub(crate) mod purge;
 mod restore;
+mod rewind;
 mod saved_by;
 pub(crate) mod withdrawal;
 
@@ -17,6 +18,7 @@ pub(crate) use self::capabilities::Capabilities;
 pub(crate) use self::circumstances::Circumstances;
 pub use self::dir_move::DirMove;
 pub use self::restore::Restore;
+pub(crate) use self::rewind::Rewind;
 pub(crate) use self::saved_by::SavedBy;
 use super::{Item, VerifiedEvent};
 use crate::encoding::{self, Decoder, Encoder, ShapeError, array_of, infallible};

@@ -2,8 +2,9 @@
 
 use std::io;
 
-use p2p_sync_core::engine::{InstallJob, InstallOutcome, InstallResult};
+use p2p_sync_core::engine::{InstallAction, InstallJob, InstallOutcome, InstallResult};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::{Entry, Fingerprint, Node};
 
 use super::session::{Missing, Session, movable, writable};
 use super::{InstallBatch, Installer, slots};
@@ -32,6 +33,25 @@ impl Installer {
         }
         // If this fails, a power cut leaves each entry at one of its two paths.
         session.make_durable();
+    }
+}
+
+/// Returns the job for one atomic rename that replaces nothing: the form of [`InstallJob::untracked_source`].
+#[must_use]
+pub fn untracked_move(from: RelPath, to: RelPath) -> InstallJob {
+    let entry = Entry {
+        node: Node::Dir,
+        mode: 0,
+        mtime_ns: 0,
+    };
+    InstallJob {
+        path: to,
+        expect: None,
+        action: InstallAction::Move {
+            from,
+            from_expect: Fingerprint::default(),
+            entry,
+        },
     }
 }
 

@@ -1,11 +1,39 @@
-//! Reads the newest event of each log.
+//! Reads the headers of events, without their bodies.
 
-use p2p_sync_core::ids::ShortId;
+use p2p_sync_core::ids::{EventId, ShortId};
 use p2p_sync_core::ledger::Header;
 
 use super::StoreView;
 
 impl StoreView {
+    /// Returns a page of the events that arrived after one, each with its arrival number, id and log.
+    #[doc(hidden)] // Internal.
+    pub fn headers_after(&self, arrival: u64) -> Vec<(u64, EventId, ShortId, Header)> {
+        self.read("the headers of events", |c| {
+            let sql = "SELECT arrival, id, short, header FROM events WHERE arrival > ?1 ORDER BY arrival LIMIT 4096";
+            let mut statement = c.prepare_cached(sql)?;
+            let mut rows = statement.query([arrival.cast_signed()])?;
+            let mut page = Vec::new();
+            while let Some(row) = rows.next()? {
+                let (arrival, id, log) = (row.get::<_, i64>(0)?, EventId::new(row.get(1)?), ShortId::new(row.get(2)?));
+                let header = Header::from_bytes(row.get_ref(3)?.as_blob()?).ok();
+                page.extend(header.map(|header| (arrival.cast_unsigned(), id, log, header)));
+            }
+            Ok(page)
+        })
+    }
+
+    /// Returns the id of the event with an arrival number.
+    #[doc(hidden)] // Internal.
+    pub fn id_at(&self, arrival: u64) -> Option<EventId> {
+        self.read("an event's id", |c| {
+            let sql = "SELECT id FROM events WHERE arrival = ?1";
+            super::optional(c, sql, [arrival.cast_signed()], |row| {
+                Ok(EventId::new(row.get(0)?))
+            })
+        })
+    }
+
     /// Returns each log with the header of its newest event. It costs two index look-ups for each log.
     #[doc(hidden)] // Internal.
     pub fn log_ends(&self) -> Vec<(ShortId, Header)> {

@@ -8,15 +8,14 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape, size};
 
 use super::location::Locations;
-use super::{PAGE, bytes, dir_of, may_write, pager, path_field, search_field, steps_to, tabs, thumbnails};
+use super::{
+    PAGE, bytes, dir_of, may_write, pager, path_field, rewind, search_field, steps_to, tabs, thumbnails,
+};
 use crate::guard::Refusal;
 use crate::query::{Query, link};
 use crate::sessions::Visitor;
 use crate::ui::{self, icon};
 use crate::{Site, time};
-
-/// The longest pause between deletions that are undone together.
-const BURST_GAP_MS: u64 = 2_000;
 
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
     let (dir, words) = (dir_of(query)?, query.text("q"));
@@ -40,8 +39,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 form.acts.grow role="search" method="get" action=(visitor.at("/deleted")) {
                     (path_field(dir)) (search_field(query, "Search deleted files"))
                 }
-                @if let Some(at) = last_burst(&found).filter(|_| words.is_empty() && skip == 0 && may_write(site)) {
-                    a.button.quiet href=(link(&link(&visitor.at("/restore"), "path", dir), "at", at.to_string().as_bytes())) {
+                @if let Some(last) = found.first().filter(|_| found.len() > 1 && words.is_empty() && skip == 0 && may_write(site)) {
+                    a.button.quiet href=(link(&link(&visitor.at(rewind::PATH), "path", dir), "event", format!("{}:{}", last.by.to_hex(), last.seq).as_bytes())) {
                         (icon("restore")) "Undo the last deletions\u{2026}"
                     }
                 }
@@ -54,15 +53,6 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             }
         }
     })
-}
-
-/// Returns when the newest run of several deletions began. `found` is sorted newest first.
-fn last_burst(found: &[Deleted]) -> Option<Timestamp> {
-    let pairs = found.iter().zip(found.iter().skip(1));
-    let close =
-        pairs.take_while(|(later, earlier)| later.began_ms.saturating_sub(earlier.time_ms) <= BURST_GAP_MS);
-    let (_, first) = close.last()?;
-    Timestamp::from_millisecond(first.began_ms.try_into().ok()?).ok()
 }
 
 fn content(node: &Node) -> Option<v1::ContentRef> {

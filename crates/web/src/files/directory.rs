@@ -12,8 +12,8 @@ use p2p_sync_proto::words::{counted, escape, number, size};
 use super::listing::{self, Column, Details, Kind, Listing, ListingQuery};
 use super::state::{self, State};
 use super::{
-    PAGE, bytes, dir_of, from_listing, may_write, menu, pager, path_field, search_field, selection, steps_to,
-    tabs, thumbnails, upload,
+    PAGE, bytes, dir_of, from_listing, may_write, menu, pager, path_field, rewind, search_field, selection,
+    steps_to, tabs, thumbnails, upload,
 };
 use crate::guard::Refusal;
 use crate::locks::Locks;
@@ -99,7 +99,9 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             (steps_to(&place.with(&["at", "view", "sort"]), dir))
             div.acts {
                 @if may_add { (upload::button(visitor, dir)) }
-                (menu::popup("More", &html! { @if may_add { (upload::options(visitor, dir)) } (place.date_form()) }))
+                (menu::popup("More", &html! { @if may_add { (upload::options(visitor, dir)) } (place.date_form())
+                    @if place.may_change { a.button.quiet href=(place.of(rewind::PATH, dir)) { (icon("restore")) "Rewind\u{2026}" } }
+                }))
             }
         }
         (tabs(visitor, dir, "/files"))

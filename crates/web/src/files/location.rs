@@ -30,7 +30,7 @@ impl Locations {
                 v1::Availability::Unspecified => None,
                 v1::Availability::Here => Some("Stored here.".to_owned()),
                 v1::Availability::Elsewhere => Some(format!("Stored on {}.", location.holder_names())),
-                v1::Availability::Gone => Some("Gone: no device has it any more.".to_owned()),
+                v1::Availability::Gone => Some("Gone: no device offers it any more.".to_owned()),
                 v1::Availability::Unknown => Some(format!(
                     "Location unknown: {} may have it.",
                     self.0.unanswered_names()?

@@ -1,14 +1,12 @@
-//! Groups the file changes that a device made in quick succession. `syncctl log` applies the same rules.
+//! Groups the file changes of each burst.
 
 use std::collections::BTreeSet;
 
+use p2p_sync_proto::bursts::{Splitter, is_mark};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::counted;
 
 use super::filter::{Change, Found, kind};
-
-/// The longest pause within a burst.
-const MAX_GAP_SECONDS: u64 = 60;
 
 /// Returns the verb under which a summary counts a change; `None` if the change must stay visible.
 fn verb(change: &Change) -> Option<&'static str> {
@@ -32,13 +30,13 @@ pub(super) fn is_routine(change: &Change) -> bool {
 }
 
 pub(super) fn split(found: &Found) -> impl Iterator<Item = &[(v1::Event, Vec<Change>)]> {
-    let seconds = |event: &v1::Event| event.time.unwrap_or_default().seconds;
-    let can_join = |changes: &[Change]| !changes.is_empty() && changes.iter().all(is_routine);
+    let can_join = |changes: &[Change]| {
+        !changes.is_empty() && changes.iter().all(|it| is_routine(it) || is_mark(&it.item))
+    };
+    let mut splitter = Splitter::default();
     found.chunk_by(move |a, b| {
-        a.0.author == b.0.author
-            && seconds(&a.0).abs_diff(seconds(&b.0)) <= MAX_GAP_SECONDS
-            && can_join(&a.1)
-            && can_join(&b.1)
+        let pair = [a, b].map(|(event, changes)| (event, changes.iter().map(|it| &it.item)));
+        splitter.continues(pair) && can_join(&a.1) && can_join(&b.1)
     })
 }
 

@@ -1,11 +1,12 @@
 //! Selects and converts the items of an event that are shown.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::{DirMove, Item, VerifiedEvent};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::bursts::{TAG_REWIND, TAG_REWIND_CONTINUED};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::words::device_text;
@@ -95,6 +96,20 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         items.sort_by_key(|(_, item)| !matches!(item, Item::Unknown { .. }));
         total = items.len();
     }
+    // A directory's deletion does not name its new path.
+    let new_dirs = read.body.items.iter().filter_map(|item| match item {
+        Item::Put(put) if put.entry.node.is_dir() => Some(&put.path),
+        _ => None,
+    });
+    let old_end = |path: &RelPath| {
+        moves
+            .iter()
+            .find_map(|moved| path.rebased(&moved.to, &moved.from))
+    };
+    let mut moved_dirs: BTreeMap<_, _> = new_dirs
+        .filter_map(|to| Some((old_end(to)?, to.clone())))
+        .collect();
+    moved_dirs.extend(moves.iter().map(|moved| (moved.from.clone(), moved.to.clone())));
     let mut moves = moves.into_iter();
     let message = |(index, item): (u32, &Item)| {
         let mut what = match item {
@@ -110,6 +125,16 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         if let Some(What::Put(put)) = what.as_mut().filter(|_| !void) {
             let record = merged.iter().find(|record| record.dot.item == index);
             put.merge = record.and_then(|record| merges::message(record, names));
+        }
+        if let (
+            Some(What::Del(del)),
+            Item::Del {
+                path, moved_to: None, ..
+            },
+        ) = (&mut what, item)
+            && let Some(to) = moved_dirs.get(path)
+        {
+            del.moved_to = to.as_bytes().to_vec();
         }
         if let Some(What::Reviewed(reviewed)) = &mut what {
             // A restore is encoded as a confirmation, so that older releases do not restore a second time.
@@ -137,6 +162,8 @@ fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
         TAG_WITHDRAWAL => Some("withdrew ignored files".to_owned()),
         TAG_CANCELLATION => Some("withdrew ignored changes before they reached another device".to_owned()),
         TAG_LOSS => Some("cancelled changes that it lost and that no device has".to_owned()),
+        TAG_REWIND => Some("began a rewind or undo".to_owned()),
+        TAG_REWIND_CONTINUED => Some("continued a rewind or undo".to_owned()),
         TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
         TAG_RESTORE => event.restore().map(|restore| {
             let device = history::author(restore.device.short(), names)

@@ -19,6 +19,7 @@ use p2p_sync_folder::ignore_rules::Rules;
 use tokio::sync::oneshot;
 
 use super::history::{Content, LastCopies, Locations, Pick};
+use super::rewind::{RewindCommand, Rewound};
 use super::{ControlError, ReplyTo};
 use crate::sync::health::Report;
 
@@ -66,6 +67,7 @@ pub(crate) enum FilesCommand {
     /// Explain why a version could not be fetched.
     ExplainMissing(RelPath, Pick, ReplyTo<String>),
     LastCopies(ReplyTo<LastCopies>),
+    Rewind(RewindCommand, ReplyTo<Rewound>),
     PreviewRestore(Option<RelPath>, SystemTime, ReplyTo<RestorePreview>),
     /// Open a version, or else the current one; one that is larger than so many bytes is described but not retrieved.
     Open(RelPath, Option<Pick>, u64, ReplyTo<OpenVersion>),

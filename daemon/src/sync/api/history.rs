@@ -82,6 +82,16 @@ pub(crate) enum Location {
     Unknown,
 }
 
+impl Location {
+    pub(crate) fn can_be_fetched(&self) -> bool {
+        match self {
+            Self::Here => true,
+            Self::Elsewhere(holders) => holders.iter().any(|(_, is_paused)| !is_paused),
+            Self::Gone | Self::Unknown => false,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Locations {
     pub(crate) contents: BTreeMap<Content, Location>,

@@ -119,7 +119,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
             "DELETIONS_HELD",
             format!(
                 "Deletions are paused: {held} unexpectedly missing. To restore the files: syncctl \
-                 confirm-deletes --restore. To delete them on all devices: syncctl confirm-deletes"
+                 undo held. To delete them on all devices: syncctl confirm-deletes"
             ),
         );
     }

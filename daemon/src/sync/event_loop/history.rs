@@ -30,6 +30,7 @@ impl EventLoop {
                     .find_holders(contents, connected.collect(), limit);
                 let _ = reply.send((members, answers));
             }
+            Ask::Rewind(ask) => return super::rewinding::answer(self, ask),
             Ask::Purge(command) => return self.purge_command(command),
             Ask::Purged(job, outcome) => {
                 return self.with_engine(|engine, now, view| engine.finish_purge(&job, outcome, now, view));

@@ -1,11 +1,12 @@
 //! Passes restores of mass changes to the engine, and their reports back; also what only the daemon knows about a change.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use p2p_sync_core::engine::{CommandError, CommandId, Reply, RestoreFailure, RestoreOutcome, RestoreReport};
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, ReplyTo, UndoCommand, UndoTarget};
+use crate::sync::api::{ControlError, ReplyTo, UndoCommand, UndoTarget, other_members};
 
 impl EventLoop {
     pub(super) fn undo(&mut self, command: UndoCommand) -> Result<(), LoopError> {
@@ -63,23 +64,31 @@ impl EventLoop {
             report.retain(|(path, _)| *path == dir || path.is_below(&dir));
             contents.retain(|path, _| *path == dir || path.is_below(&dir));
         }
-        let peers = self.engine.status().peers.into_iter();
-        let members =
-            peers.filter(|peer| peer.connected && peer.role.is_some() && peer.device != self.engine.device());
+        let status = self.engine.status();
+        let members = other_members(&status).filter(|peer| peer.connected);
         let missing = self.services.fetcher.find_missing(
             contents.values().copied().collect(),
             members.map(|peer| peer.device).collect(),
         );
+        let may_use_earlier = device.is_some() && other_members(&status).all(|peer| peer.connected);
+        let history = Arc::clone(&self.services.history);
         tokio::spawn(async move {
             let Ok(missing) = missing.await else { return };
-            for (path, outcome) in report.iter_mut().flatten() {
-                if contents
-                    .get(&*path)
-                    .is_some_and(|content| missing.contains(content))
-                    && !matches!(outcome, RestoreOutcome::Failed(_))
-                {
-                    *outcome = RestoreOutcome::Failed(RestoreFailure::NoSource);
-                }
+            contents.retain(|_, content| missing.contains(content));
+            let gone = contents.clone().into_iter().filter(|_| may_use_earlier);
+            let earlier = history.with_earlier(gone.collect()).await.unwrap_or_default();
+            for (path, outcome) in report
+                .iter_mut()
+                .flatten()
+                .filter(|(path, _)| contents.contains_key(path))
+            {
+                *outcome = match outcome {
+                    RestoreOutcome::Failed(_) => continue,
+                    RestoreOutcome::Undeleted | RestoreOutcome::Reverted if earlier.contains(path) => {
+                        RestoreOutcome::Earlier
+                    }
+                    _ => RestoreOutcome::Failed(RestoreFailure::NoSource),
+                };
             }
             let _ = reply.send(report.map_err(ControlError::from));
         });

@@ -124,7 +124,7 @@ impl EventLoop {
         }
     }
 
-    fn has_unscanned_changes(&self) -> bool {
+    pub(super) fn has_unscanned_changes(&self) -> bool {
         self.has_unsent_database()
             || self.services.watcher.is_hurrying()
             || self.echoes.is_any_waiting()

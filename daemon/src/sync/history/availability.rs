@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::{PeerStatus, StateView as _};
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_core::tree::{Entry, Installed, Node};
+use p2p_sync_folder::file_set::find_snapshot;
 use p2p_sync_folder::ignore_rules::GroupVersions;
 use p2p_sync_proto::words::{escape, listed};
 use tokio::sync::oneshot;
@@ -28,6 +30,9 @@ use crate::transfer::Holdings;
 const LISTING_PATIENCE: Duration = Duration::from_secs(3);
 /// The same for the last copies, for which a member may read thousands of files. The web UI waits 30 seconds.
 const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
+
+/// The files with one content that are examined.
+const MAX_COPIES: usize = 16;
 
 /// The answers of all other members, including the offline ones.
 struct Survey(Vec<(PeerStatus, Holdings)>);
@@ -60,6 +65,28 @@ impl History {
         self.ancestors.read(content).or_else(group_rules)
     }
 
+    /// Returns where this device has a content. A file of the folder may have been changed or deleted since its scan.
+    pub(super) fn stored(&self, view: &StoreView, content: &ContentHash) -> AtHand {
+        let is_unchanged = |(path, row): &(RelPath, Installed)| {
+            let found = self.installer.examine(path).ok().flatten();
+            found.is_some_and(|it| (it.size, it.mtime_ns) == (row.fingerprint.size, row.fingerprint.mtime_ns))
+        };
+        if view
+            .paths_with_content(content, MAX_COPIES)
+            .iter()
+            .any(is_unchanged)
+        {
+            AtHand::Folder
+        } else if !self.old_versions.with_content(content, 1).is_empty()
+            || find_snapshot(self.old_versions.path(), content).is_some()
+            || self.cached(content).is_some()
+        {
+            AtHand::Versions
+        } else {
+            AtHand::No
+        }
+    }
+
     async fn ask_members(
         &self,
         contents: BTreeSet<Content>,
@@ -87,13 +114,9 @@ impl History {
         let mut lacking = contents.clone();
         let lacking = self.blocking(move |this| {
             this.read(|view| {
-                lacking.retain(|(hash, size)| {
-                    *size > 0 && lookup::at_hand(view, &this.old_versions, hash) == AtHand::No
-                });
-                Ok(())
-            })?;
-            lacking.retain(|(hash, _)| this.cached(hash).is_none());
-            Ok(lacking)
+                lacking.retain(|(hash, size)| *size > 0 && this.stored(view, hash) == AtHand::No);
+                Ok(lacking)
+            })
         });
         let lacking = lacking.await?;
         let survey = self.ask_members(lacking.clone(), LISTING_PATIENCE).await?;
@@ -129,7 +152,9 @@ impl History {
         entry: &Entry,
     ) -> Result<String, ControlError> {
         let wanted = content(entry).ok_or(ControlError::NotAtHand)?;
-        let list = move |this: &Self| this.read(|view| lookup::all(view, &this.old_versions, &path));
+        let list = move |this: &Self| {
+            this.read(|view| lookup::all(view, &this.dates(view).timeline, &this.old_versions, &path))
+        };
         let versions = self.blocking(list).await?;
         let file = |version: &PathVersion| content(version.entry.as_ref()?);
         let current = versions.iter().find(|it| it.current).and_then(file);
@@ -149,17 +174,15 @@ impl History {
                 let holders = names(holders.iter().map(|(member, is_paused)| (member, *is_paused)));
                 format!("Cannot download this version from {holders}")
             }
-            Location::Gone => "This version is gone: no device has it any more".to_owned(),
+            Location::Gone => "This version is gone: no device offers it any more".to_owned(),
             Location::Unknown => {
                 let unanswered = names(found.unanswered.iter().map(|member| (member, false)));
                 format!("{}; {unanswered} may have it", ControlError::NotAtHand)
             }
         };
-        let newest = others.iter().find(|(_, content)| match &found.contents[content] {
-            Location::Here => true,
-            Location::Elsewhere(holders) => holders.iter().any(|(_, is_paused)| !is_paused),
-            Location::Gone | Location::Unknown => false,
-        });
+        let newest = others
+            .iter()
+            .find(|(_, content)| found.contents[content].can_be_fetched());
         Ok(match newest {
             Some((version, _)) => {
                 format!(
@@ -172,10 +195,42 @@ impl History {
         })
     }
 
+    /// Returns those of the paths for which an earlier version than their missing content can be fetched.
+    pub(crate) async fn with_earlier(
+        self: &Arc<Self>,
+        missing: Vec<(RelPath, Content)>,
+    ) -> Result<BTreeSet<RelPath>, ControlError> {
+        let earlier = self.query(move |view| {
+            let earlier = |(path, missing): (RelPath, Content)| {
+                let mut versions = view.versions_of(&path);
+                versions.sort_by_key(|version| Reverse(version.order()));
+                let contents = versions.iter().filter_map(|it| content(it.entry.as_ref()?));
+                let contents: Vec<_> = contents.skip_while(|it| *it != missing).collect();
+                (path, contents)
+            };
+            missing.into_iter().map(earlier).collect::<Vec<_>>()
+        });
+        let earlier = earlier.await?;
+        let found = self
+            .locate(earlier.iter().flat_map(|(_, it)| it).copied().collect())
+            .await?;
+        let has_one = |(_, contents): &(RelPath, Vec<Content>)| {
+            contents.iter().any(|it| found.contents[it].can_be_fetched())
+        };
+        Ok(earlier
+            .into_iter()
+            .filter(has_one)
+            .map(|(path, _)| path)
+            .collect())
+    }
+
     /// Lists the deleted files of which no member confirms a version that is as new as the newest one stored here.
     pub(super) async fn last_copies(self: &Arc<Self>) -> Result<LastCopies, ControlError> {
         let this = Arc::clone(self);
-        let stored = self.query(move |view| this.stored_deletions(view)).await?;
+        let mut stored = self.query(move |view| this.stored_deletions(view)).await?;
+        // No member could get these from this device anyway.
+        let rules = self.ignore_rules().await?;
+        stored.retain(|file| !rules.is_ignored(&file.copy.path, false));
         let contents = stored.iter().flat_map(|file| file.contents.iter().copied());
         let survey = self.ask_members(contents.collect(), LEAVING_PATIENCE).await?;
         let is_last = |file: &StoredDeletion| {

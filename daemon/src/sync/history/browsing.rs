@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
@@ -51,7 +52,14 @@ impl History {
                     answer(reply, this.query(move |view| search(view, dir.as_ref(), &filter))).await;
                 }
                 FilesCommand::Before(dir, time, reply) => {
-                    let list = move |view: &StoreView| before(view, dir.as_ref(), lookup::millis(time));
+                    let history = Arc::clone(&this);
+                    let list = move |view: &StoreView| {
+                        before(
+                            view,
+                            dir.as_ref(),
+                            &history.dates(view).timeline.before(lookup::millis(time)),
+                        )
+                    };
                     answer(reply, this.query(list)).await;
                 }
                 FilesCommand::Entry {
@@ -60,14 +68,10 @@ impl History {
                     follows_renames,
                     reply,
                 } => {
-                    answer(
-                        reply,
-                        this.entry(path, before.map(lookup::millis), follows_renames),
-                    )
-                    .await;
+                    answer(reply, this.entry(path, before, follows_renames)).await;
                 }
                 FilesCommand::Children(dir, before, reply) => {
-                    answer(reply, this.children(dir, before.map(lookup::millis))).await;
+                    answer(reply, this.children(dir, before)).await;
                 }
                 FilesCommand::Deleted {
                     dir,
@@ -83,9 +87,10 @@ impl History {
                 }
                 FilesCommand::Locate(contents, reply) => answer(reply, this.locate(contents)).await,
                 FilesCommand::ExplainMissing(path, pick, reply) => {
-                    answer(reply, this.explain_pick(path, pick)).await
+                    answer(reply, this.explain_pick(path, pick)).await;
                 }
                 FilesCommand::LastCopies(reply) => answer(reply, this.last_copies()).await,
+                FilesCommand::Rewind(command, reply) => super::rewind::run(this, command, reply).await,
                 FilesCommand::PreviewRestore(path, time, reply) => {
                     answer(reply, this.preview_restore(path, time)).await;
                 }
@@ -172,14 +177,14 @@ fn search(view: &StoreView, dir: Option<&RelPath>, filter: &NameFilter) -> Vec<L
 }
 
 /// Like a restore by time, this follows a rename of the directory. The children are returned below its present name.
-pub(super) fn before(view: &StoreView, dir: Option<&RelPath>, before_ms: u64) -> Vec<Listed> {
-    let source = dir.map(|dir| path_then(view, dir, before_ms));
+pub(super) fn before(view: &StoreView, dir: Option<&RelPath>, moment: &Moment) -> Vec<Listed> {
+    let source = dir.map(|dir| path_then(view, dir, moment));
     let depth = source.as_ref().map_or(0, |source| source.components().count());
     let mut children = BTreeMap::new();
     let mut after = None;
     while let Some(path) = view.next_with_history(source.as_ref(), after.as_ref()) {
         after = Some(path.clone());
-        let Some(entry) = lookup::then(view, &path, before_ms).and_then(|version| version.entry) else {
+        let Some(entry) = moment.version_at(view, &path).and_then(|version| version.entry) else {
             continue;
         };
         let mut names = path.components().skip(depth);
@@ -226,8 +231,15 @@ pub(super) fn deleted(
     let mut matching: Vec<_> = all.iter().filter(|(path, _)| filter.matches(path)).collect();
     // The sort is stable, so the paths of one event stay in order.
     matching.sort_by_key(|(_, (hlc, _))| Reverse(*hlc));
+    let dates = history.dates(view);
+    let date = |(hlc, dot): &(Hlc, Dot)| {
+        dates
+            .timeline
+            .date(dot.device, dot.seq)
+            .unwrap_or_else(|| hlc.wall_ms())
+    };
     let began = |path: &RelPath, time_ms: u64| {
-        let times = below(&all, path).map(|(_, (hlc, _))| hlc.wall_ms());
+        let times = below(&all, path).map(|(_, deletion)| date(deletion));
         times
             .filter(|time| time.saturating_add(SAME_DELETION_MS) >= time_ms)
             .fold(time_ms, u64::min)
@@ -245,7 +257,7 @@ pub(super) fn deleted(
             && (has_old_version(path) || below(&all, path).any(|(it, _)| has_old_version(it)))
     };
     let (mut events, mut renamed) = (Events::default(), None);
-    let rows = matching.into_iter().filter_map(|(path, (hlc, dot))| {
+    let rows = matching.into_iter().filter_map(|(path, deletion @ (hlc, dot))| {
         let is_kept = events.is_withdrawal(view, *dot) && !was_removed_here(path);
         if is_kept || events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
             return None;
@@ -265,8 +277,9 @@ pub(super) fn deleted(
             version: lookup::id_of(last.dot),
             entry: last.entry?,
             by: dot.device,
-            time_ms: hlc.wall_ms(),
-            began_ms: began(path, hlc.wall_ms()),
+            seq: dot.seq,
+            time_ms: date(deletion),
+            began_ms: began(path, date(deletion)),
         })
     });
     rows.skip(skip).take(limit).collect()

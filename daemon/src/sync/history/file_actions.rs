@@ -11,9 +11,9 @@ use p2p_sync_core::engine::{Cause, InstallAction, InstallJob, StateView as _};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Entry, Fingerprint, Node};
+use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_folder::installer::RestoreOutcome;
+use p2p_sync_folder::installer::{RestoreOutcome, untracked_move};
 use p2p_sync_folder::vfs::{Root, is_dir_fingerprint};
 use tokio::sync::oneshot;
 
@@ -110,21 +110,7 @@ impl History {
                 return Err(UploadError::NeedsLock(path));
             }
         }
-        // This is the form of `InstallJob::untracked_source`: one atomic rename that replaces nothing.
-        let action = InstallAction::Move {
-            from,
-            from_expect: Fingerprint::default(),
-            entry: Entry {
-                node: Node::Dir,
-                mode: 0,
-                mtime_ns: 0,
-            },
-        };
-        Ok(InstallJob {
-            path: to,
-            expect: None,
-            action,
-        })
+        Ok(untracked_move(from, to))
     }
 
     pub(super) async fn preview_delete(

@@ -1,15 +1,14 @@
 //! Looks up a path's versions: those in the ledger, also under former names, and unpublished ones that were replaced locally.
 //!
-//! A path's state at an earlier time is the fold of the versions written before then, ignoring Discards,
-//! which only remove conflict copies. Unauthorized versions are listed, but are selected only when named
-//! explicitly.
+//! Unauthorized versions are listed, but are selected only when named explicitly.
 
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::lineage::{DirRenames, former_versions};
+use p2p_sync_core::engine::rewind::{Moment, Timeline};
 use p2p_sync_core::fold::names::{self, Words};
-use p2p_sync_core::fold::{Operation, PathState, Rebuilt, Version};
+use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::rel_path::RelPath;
@@ -30,12 +29,13 @@ struct Row {
 /// Returns versions of a path, newest first.
 pub(super) fn page(
     view: &StoreView,
+    timeline: &Timeline,
     old_versions: &Kept,
     path: &RelPath,
     skip: usize,
     limit: usize,
 ) -> Result<HistoryPage, ControlError> {
-    let rows = all_rows(view, old_versions, path)?;
+    let rows = all_rows(view, timeline, old_versions, path)?;
     if rows.is_empty() {
         return Err(ControlError::NoVersion(match view.copy_origin(path) {
             Some(origin) => {
@@ -53,30 +53,33 @@ pub(super) fn page(
 /// Returns all versions of a path, newest first, without `moved` and `at_hand`.
 pub(super) fn all(
     view: &StoreView,
+    timeline: &Timeline,
     old_versions: &Kept,
     path: &RelPath,
 ) -> Result<Vec<PathVersion>, ControlError> {
-    let rows = all_rows(view, old_versions, path)?;
+    let rows = all_rows(view, timeline, old_versions, path)?;
     Ok(rows.into_iter().map(|row| row.version).collect())
 }
 
 /// Returns the version that is meant; it is no deletion.
 pub(super) fn pick(
     view: &StoreView,
+    timeline: &Timeline,
     old_versions: &Kept,
     path: &RelPath,
     pick: &Pick,
 ) -> Result<PathVersion, ControlError> {
     let found = match pick {
         // A file that was moved over another restores that one first.
-        Pick::Newest => match newest(rows(view, old_versions, path)?) {
-            None => newest(all_rows(view, old_versions, path)?),
+        Pick::Newest => match newest(rows(view, timeline, old_versions, path)?) {
+            None => newest(all_rows(view, timeline, old_versions, path)?),
             found => found,
         },
-        Pick::Id(id) => by_id(all_rows(view, old_versions, path)?, id),
+        Pick::Id(id) => by_id(all_rows(view, timeline, old_versions, path)?, id),
         Pick::Before(time) => {
-            let path = path_then(view, path, millis(*time));
-            then(view, &path, millis(*time)).map(|version| row(&version, &PathState::default()))
+            let moment = timeline.before(millis(*time));
+            let version = moment.version_at(view, &path_then(view, path, &moment));
+            version.map(|version| dated(row(&version, &PathState::default()), timeline))
         }
     };
     let missing = || {
@@ -146,8 +149,13 @@ pub(super) fn standing_row(
 }
 
 /// Returns all versions of a file under its present and former names, newest first.
-fn all_rows(view: &StoreView, old_versions: &Kept, path: &RelPath) -> Result<Vec<Row>, ControlError> {
-    let mut rows = rows(view, old_versions, path)?;
+fn all_rows(
+    view: &StoreView,
+    timeline: &Timeline,
+    old_versions: &Kept,
+    path: &RelPath,
+) -> Result<Vec<Row>, ControlError> {
+    let mut rows = rows(view, timeline, old_versions, path)?;
     let mut former: Vec<Version> = former_versions(view, path).into_values().flatten().collect();
     former.sort_by_key(|version| std::cmp::Reverse((version.order(), version.dot)));
     // The deletion of a former name, such as an editor's temporary file, would read as a deletion of this file.
@@ -159,13 +167,22 @@ fn all_rows(view: &StoreView, old_versions: &Kept, path: &RelPath) -> Result<Vec
         let node = row.version.entry.as_ref().map(|entry| &entry.node);
         row.dot.is_some() || former.iter().all(|version| version.node() != node)
     });
-    rows.extend(former.iter().map(|version| row(version, &PathState::default())));
+    rows.extend(
+        former
+            .iter()
+            .map(|version| dated(row(version, &PathState::default()), timeline)),
+    );
     rows.sort_by_key(|row| std::cmp::Reverse(row.version.time_ms));
     Ok(rows)
 }
 
 /// Returns all versions of a path, newest first.
-fn rows(view: &StoreView, old_versions: &Kept, path: &RelPath) -> Result<Vec<Row>, ControlError> {
+fn rows(
+    view: &StoreView,
+    timeline: &Timeline,
+    old_versions: &Kept,
+    path: &RelPath,
+) -> Result<Vec<Row>, ControlError> {
     let state = view.path_state(path).unwrap_or_default();
     let mut versions = view.versions_of(path);
     versions.sort_by_key(|version| std::cmp::Reverse((version.order(), version.dot)));
@@ -177,6 +194,7 @@ fn rows(view: &StoreView, old_versions: &Kept, path: &RelPath) -> Result<Vec<Row
         row.version.void = true;
         rows.push(row);
     }
+    let mut rows: Vec<Row> = rows.into_iter().map(|row| dated(row, timeline)).collect();
     let entries = rows.iter().filter_map(|row| row.version.entry.as_ref());
     let mut known: Vec<Node> = entries.map(|entry| entry.node.clone()).collect();
     let files = old_versions.of_path(path).map_err(|source| ControlError::Io {
@@ -215,6 +233,12 @@ fn row(version: &Version, state: &PathState) -> Row {
         },
         dot: Some(version.dot),
     }
+}
+
+fn dated(mut row: Row, timeline: &Timeline) -> Row {
+    let date = row.dot.and_then(|dot| timeline.date(dot.device, dot.seq));
+    row.version.time_ms = date.unwrap_or(row.version.time_ms);
+    row
 }
 
 fn old_version_row(file: &KeptFile, entry: Entry) -> Row {
@@ -278,10 +302,25 @@ pub(super) fn at_hand(view: &StoreView, old_versions: &Kept, content: &ContentHa
 
 fn moved(view: &StoreView, dot: Dot) -> Option<RelPath> {
     let event = view.event(dot.device, dot.seq)?.event.read_stored().ok()?;
-    let mut items = event.body.items.into_iter();
-    match items.nth(usize::try_from(dot.item).ok()?)? {
+    let mut dirs = event.dir_moves().into_iter();
+    match event
+        .body
+        .items
+        .into_iter()
+        .nth(usize::try_from(dot.item).ok()?)?
+    {
+        Item::Put(Put { path, entry, .. }) if entry.node.is_dir() => {
+            dirs.find_map(|it| path.rebased(&it.to, &it.from))
+        }
         Item::Put(Put { moved_from, .. }) => moved_from,
-        Item::Del { moved_to, .. } => moved_to,
+        Item::Del { path, moved_to, .. } => moved_to.or_else(|| {
+            let is_dir = |to: &RelPath| {
+                view.versions_of(to)
+                    .iter()
+                    .any(|it| it.node().is_some_and(Node::is_dir))
+            };
+            dirs.find_map(|it| path.rebased(&it.from, &it.to).filter(is_dir))
+        }),
         _ => None,
     }
 }
@@ -298,57 +337,35 @@ pub(super) fn id_of(dot: Dot) -> String {
     format!("{}-{}-{}", dot.device.label(), dot.seq, dot.item)
 }
 
-/// Returns what stood at a path before a time, milliseconds since 1970; it may be a deletion.
-pub(super) fn then(view: &StoreView, path: &RelPath, before_ms: u64) -> Option<Version> {
-    let mut versions = view.versions_of(path);
-    versions.retain(|version| version.hlc.wall_ms() < before_ms);
-    fold(versions).winner().cloned()
-}
-
 /// Returns the name that a file or directory had at a time. Whatever had the given name at that time takes precedence.
-pub(super) fn path_then(view: &StoreView, path: &RelPath, before_ms: u64) -> RelPath {
-    if existed(view, path, before_ms) {
+pub(super) fn path_then(view: &StoreView, path: &RelPath, moment: &Moment) -> RelPath {
+    if existed(view, path, moment) {
         return path.clone();
     }
-    let with_dir = DirRenames::since(view, before_ms).path_then(path);
-    if with_dir != *path && existed(view, &with_dir, before_ms) {
+    let with_dir = DirRenames::of(view, |dot| !moment.includes(dot)).path_then(path);
+    if with_dir != *path && existed(view, &with_dir, moment) {
         return with_dir;
     }
     let former = former_versions(view, path).into_iter().find(|(name, versions)| {
-        then(view, name, before_ms)
+        moment
+            .version_at(view, name)
             .is_some_and(|then| then.entry.is_some() && versions.iter().any(|own| own.dot == then.dot))
     });
     former.map_or_else(|| path.clone(), |(name, _)| name)
 }
 
 /// A directory can exist without a version of its own.
-pub(super) fn existed(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
-    was_there(view, path, before_ms) || had_children(view, path, before_ms)
+pub(super) fn existed(view: &StoreView, path: &RelPath, moment: &Moment) -> bool {
+    was_there(view, path, moment) || had_children(view, path, moment)
 }
 
-pub(super) fn had_children(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
+pub(super) fn had_children(view: &StoreView, path: &RelPath, moment: &Moment) -> bool {
     let next = |after: Option<&RelPath>| view.next_with_history(Some(path), after);
-    std::iter::successors(next(None), |after| next(Some(after))).any(|it| was_there(view, &it, before_ms))
+    std::iter::successors(next(None), |after| next(Some(after))).any(|it| was_there(view, &it, moment))
 }
 
-fn was_there(view: &StoreView, path: &RelPath, before_ms: u64) -> bool {
-    then(view, path, before_ms).is_some_and(|it| it.entry.is_some())
-}
-
-/// Folds versions; their order respects what each had seen.
-fn fold(mut versions: Vec<Version>) -> PathState {
-    versions.sort_by_key(|version| (version.order(), version.dot));
-    let mut rebuilt = Rebuilt::default();
-    for version in versions {
-        let (order, dot) = (version.order(), version.dot);
-        // It is known already how it stands to locks.
-        let said = Operation::Write {
-            version: Box::new(version),
-            needs_lock: false,
-        };
-        rebuilt.take(order, dot, said);
-    }
-    rebuilt.state
+fn was_there(view: &StoreView, path: &RelPath, moment: &Moment) -> bool {
+    moment.version_at(view, path).is_some_and(|it| it.entry.is_some())
 }
 
 pub(super) fn millis(time: SystemTime) -> u64 {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::lineage::DirRenames;
+use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::lookup::{existed, path_then};
@@ -44,16 +45,16 @@ pub(super) struct Scope {
 
 impl Scope {
     /// A rename inside `path` is followed only if it is unambiguous: the old name is unused now, and the new one was unused then.
-    pub(super) fn of(view: &StoreView, path: Option<&RelPath>, before_ms: u64) -> Self {
-        let source = path.map(|path| path_then(view, path, before_ms));
+    pub(super) fn of(view: &StoreView, path: Option<&RelPath>, moment: &Moment) -> Self {
+        let source = path.map(|path| path_then(view, path, moment));
         let is_inside = |entry: &RelPath, dir: Option<&RelPath>| dir.is_none_or(|dir| entry.is_below(dir));
-        let mut renamed = DirRenames::since(view, before_ms).directories();
+        let mut renamed = DirRenames::of(view, |dot| !moment.includes(dot)).directories();
         renamed.retain(|then, now| {
             is_inside(then, source.as_ref())
                 && is_inside(now, path)
                 && !is_live(view, then)
                 && is_live(view, now)
-                && !existed(view, now, before_ms)
+                && !existed(view, now, moment)
         });
         renamed.extend(source.clone().zip(path.cloned()));
         Self { source, renamed }

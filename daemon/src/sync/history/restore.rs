@@ -6,7 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::file_set::IN_USE;
+use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::{GROUP_FILE, IgnoreRules as _};
@@ -18,20 +20,20 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::locked::WITHHELD;
 use super::renames::Scope;
-use super::{Ask, History, PinnedContent, TRIES, lookup};
+use super::{Ask, History, PinnedContent, TRIES};
 use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::RestorePreview;
 use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
 
 /// Paths restored at once.
-const BATCH_PATHS: usize = 256;
+pub(super) const BATCH_PATHS: usize = 256;
 /// Bytes of content held in the temporary directory at once; one larger file is held alone.
-const BATCH_BYTES: u64 = 256 << 20;
+pub(super) const BATCH_BYTES: u64 = 256 << 20;
 /// Paths processed between two reports of progress.
 const BATCH_LOOKED_AT: u64 = 10_000;
 /// The pause before a file in use is tried again: the scanner or a transfer may have opened a database for a moment.
-const IN_USE_PAUSE: Duration = Duration::from_millis(600);
+pub(super) const IN_USE_PAUSE: Duration = Duration::from_millis(600);
 
 /// Failures for which another version is looked up; `syncctl` shows as many.
 const MAX_EXPLAINED: u64 = 20;
@@ -46,7 +48,9 @@ type Steps = mpsc::Sender<Result<RestoreStep, ControlError>>;
 #[derive(Debug)]
 struct Target {
     scope: Scope,
-    before_ms: u64,
+    moment: Moment,
+    /// The existing git directories below the requested path. Older refs would drop their later commits.
+    repositories: BTreeSet<GitDir>,
     /// The rules whose files stay as they are; `None` if the requested directory is itself ignored.
     rules: Option<Arc<Rules>>,
 }
@@ -119,16 +123,27 @@ impl History {
         path: Option<RelPath>,
         time: SystemTime,
     ) -> Result<Arc<Target>, ControlError> {
-        let (rules, before_ms) = (self.ignore_rules().await?, lookup::millis(time));
+        let (rules, moment) = (self.ignore_rules().await?, self.moment(time).await?);
         let rules = Some(rules).filter(|rules| path.iter().all(|dir| !rules.is_ignored(dir, true)));
-        let scope = self
-            .query(move |view| Scope::of(view, path.as_ref(), before_ms))
-            .await?;
-        Ok(Arc::new(Target {
-            scope,
-            before_ms,
-            rules,
-        }))
+        let this = Arc::clone(self);
+        let target = self.query(move |view| {
+            let heads = view
+                .live_ending_in(b"HEAD")
+                .into_iter()
+                .filter(|head| this.installer.is_taken(head));
+            let dirs = heads.filter_map(|head| Some(GitDir::member(&head, |it| view.has_history(it))?.0));
+            let is_below = |dir: &GitDir| {
+                path.as_ref()
+                    .is_none_or(|top| dir.path().is_some_and(|dir| dir.is_below(top)))
+            };
+            Target {
+                scope: Scope::of(view, path.as_ref(), &moment),
+                repositories: dirs.filter(is_below).collect(),
+                moment,
+                rules,
+            }
+        });
+        target.await.map(Arc::new)
     }
 
     async fn next_batch(
@@ -396,7 +411,7 @@ fn stands(view: &StoreView, installer: &Installer, path: &RelPath, entry: &Entry
 
 /// Looks at the paths behind `after`, the directory itself first.
 fn next_batch(view: &StoreView, installer: &Installer, target: &Target, after: Option<RelPath>) -> Batch {
-    let (scope, before_ms) = (&target.scope, target.before_ms);
+    let scope = &target.scope;
     let dir = scope.source.as_ref();
     let mut batch = Batch {
         at: after,
@@ -414,11 +429,21 @@ fn next_batch(view: &StoreView, installer: &Installer, target: &Target, after: O
             break;
         };
         batch.at = Some(path.clone());
-        let Some(mut entry) = lookup::then(view, &path, before_ms).and_then(|version| version.entry) else {
+        let Some(mut entry) = target
+            .moment
+            .version_at(view, &path)
+            .and_then(|version| version.entry)
+        else {
             continue;
         };
         let path = scope.target(&path);
         if stands(view, installer, &path, &entry) {
+            batch.unchanged += 1;
+            continue;
+        }
+        if GitDir::member(&path, |it| view.has_history(it))
+            .is_some_and(|(dir, _)| target.repositories.contains(&dir))
+        {
             batch.unchanged += 1;
             continue;
         }

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::SystemTime;
 
+use futures::future::OptionFuture;
 use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::fold::names::{self, Here};
 use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::ids::DeviceId;
@@ -21,16 +24,19 @@ impl History {
     pub(super) async fn entry(
         self: &Arc<Self>,
         path: RelPath,
-        before_ms: Option<u64>,
+        time: Option<SystemTime>,
         follows_renames: bool,
     ) -> Result<Listed, ControlError> {
-        let missing = ControlError::NoVersion(match before_ms {
+        let moment = OptionFuture::from(time.map(|time| self.moment(time)))
+            .await
+            .transpose()?;
+        let missing = ControlError::NoVersion(match time {
             None => format!("No such file in the synced folder: {path}"),
             Some(_) => format!("{path} did not exist at that time"),
         });
-        let find = move |view: &StoreView| match before_ms.filter(|_| follows_renames) {
-            Some(time) => entry(view, &lookup::path_then(view, &path, time), before_ms),
-            None => entry(view, &path, before_ms),
+        let find = move |view: &StoreView| match moment.as_ref().filter(|_| follows_renames) {
+            Some(then) => entry(view, &lookup::path_then(view, &path, then), Some(then)),
+            None => entry(view, &path, moment.as_ref()),
         };
         self.query(find).await?.ok_or(missing)
     }
@@ -38,10 +44,13 @@ impl History {
     pub(super) async fn children(
         self: &Arc<Self>,
         dir: Option<RelPath>,
-        before_ms: Option<u64>,
+        time: Option<SystemTime>,
     ) -> Result<Vec<Listed>, ControlError> {
+        let moment = OptionFuture::from(time.map(|time| self.moment(time)))
+            .await
+            .transpose()?;
         let missing = ControlError::NoDirectory { path: dir.clone() };
-        let list = move |view: &StoreView| children(view, dir.as_ref(), before_ms);
+        let list = move |view: &StoreView| children(view, dir.as_ref(), moment.as_ref());
         self.query(list).await?.ok_or(missing)
     }
 
@@ -69,16 +78,16 @@ impl History {
     }
 }
 
-/// Returns what is at a path now, or was there before a time in milliseconds since 1970.
-fn entry(view: &StoreView, path: &RelPath, before_ms: Option<u64>) -> Option<Listed> {
-    let entry = match before_ms {
+/// Returns what is at a path now, or was there at a moment.
+fn entry(view: &StoreView, path: &RelPath, moment: Option<&Moment>) -> Option<Listed> {
+    let entry = match moment {
         None => own_entry(view, path, &view.path_state(path).unwrap_or_default())
             .or_else(|| copy_entry(view, path).map(Some))?,
-        Some(before_ms) => {
-            let own = lookup::then(view, path, before_ms).and_then(|version| version.entry);
+        Some(moment) => {
+            let own = moment.version_at(view, path).and_then(|version| version.entry);
             match own {
                 Some(entry) if entry.node.is_dir() => Some(entry),
-                _ if lookup::had_children(view, path, before_ms) => None,
+                _ if lookup::had_children(view, path, moment) => None,
                 _ => Some(own?),
             }
         }
@@ -90,16 +99,16 @@ fn entry(view: &StoreView, path: &RelPath, before_ms: Option<u64>) -> Option<Lis
 }
 
 /// Returns the children of a directory, sorted; `None` if it is not a directory.
-fn children(view: &StoreView, dir: Option<&RelPath>, before_ms: Option<u64>) -> Option<Vec<Listed>> {
+fn children(view: &StoreView, dir: Option<&RelPath>, moment: Option<&Moment>) -> Option<Vec<Listed>> {
     if let Some(dir) = dir
-        && entry(view, dir, before_ms)?
+        && entry(view, dir, moment)?
             .entry
             .is_some_and(|entry| !entry.node.is_dir())
     {
         return None;
     }
-    if let Some(before_ms) = before_ms {
-        return Some(before(view, dir, before_ms));
+    if let Some(moment) = moment {
+        return Some(before(view, dir, moment));
     }
     let mut children = BTreeMap::new();
     for path in live_children(view, dir).collect::<BTreeSet<_>>() {

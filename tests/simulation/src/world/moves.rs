@@ -13,7 +13,8 @@ use crate::disk::Kind;
 impl World {
     /// Plays steps that are separated by `;`. A step is `rest`, `wait MS`, or a device's number and one of: `write PATH
     /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
-    /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `lock PATH`, `unlock PATH`, `open PATH`,
+    /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `ln PATH TARGET`,
+    /// `chmod PATH MODE`, `lock PATH`, `unlock PATH`, `open PATH`,
     /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
     /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `rebind` and `moved` (while
     /// stopped). The group gets a few seconds after each step, unless `&` joins the next one to it.
@@ -131,6 +132,12 @@ impl World {
                     disk.create(&path, Kind::File((*text).into()), 0o644, hand.now_ns);
                 }
                 (["mkdir", _], None) => disk.create(&path, Kind::Dir, 0o755, 0),
+                (["ln", _, target], None) => {
+                    disk.create(&path, Kind::Link((*target).into()), 0o777, hand.now_ns);
+                }
+                (["chmod", _, mode], Some(inode)) => {
+                    disk.set_meta(&path, u32::from_str_radix(mode, 8).ok()?, inode.mtime_ns);
+                }
                 (["rm", _], Some(_)) => disk.remove_all(&path),
                 ([verb @ ("mv" | "cp"), _, to], Some(inode)) => {
                     let to = RelPath::parse(*to).ok()?;

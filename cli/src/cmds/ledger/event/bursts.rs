@@ -1,29 +1,33 @@
-//! Summarizes the file changes that a device made in quick succession. The web UI's log applies the same rules.
+//! Summarizes each burst of file changes in one row, whose event is an ID for `syncctl undo`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use p2p_sync_proto::bursts::{Splitter, is_continuation, is_mark};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 
 use super::text::{change, lines, row};
 use crate::output::{counted, escape};
 
-/// The longest pause within a burst.
-const MAX_GAP_SECONDS: u64 = 60;
 /// More file changes than this become one row.
 const FEW: usize = 3;
 
 /// Returns the rows of the events, and whether any is a summary.
 pub(in crate::cmds::ledger) fn summarized(events: &[v1::Event]) -> (Vec<Vec<String>>, bool) {
     let (mut rows, mut has_summary) = (Vec::new(), false);
-    for burst in events.chunk_by(continues) {
+    let mut splitter = Splitter::default();
+    for burst in events
+        .chunk_by(|a, b| splitter.continues([(a, &a.items), (b, &b.items)]) && can_join(a) && can_join(b))
+    {
         let items = || burst.iter().flat_map(|event| &event.items);
         let changes: Vec<_> = items().filter_map(routine).collect();
         if changes.len() <= FEW || !burst.iter().all(is_complete) {
             rows.extend(burst.iter().flat_map(|event| lines(event, false)));
             continue;
         }
-        let notable = items().filter(|item| routine(item).is_none()).map(change);
+        let notable = items()
+            .filter(|item| routine(item).is_none() && !is_continuation(item))
+            .map(change);
         rows.extend(
             notable
                 .chain([summary(&changes)])
@@ -38,11 +42,12 @@ const fn is_complete(event: &v1::Event) -> bool {
     !event.void && event.items.len() == event.items_total as usize
 }
 
-fn continues(a: &v1::Event, b: &v1::Event) -> bool {
-    let seconds = |event: &v1::Event| event.time.unwrap_or_default().seconds;
-    let can_join =
-        |event: &v1::Event| is_complete(event) && event.items.iter().all(|item| routine(item).is_some());
-    a.author == b.author && seconds(a).abs_diff(seconds(b)) <= MAX_GAP_SECONDS && can_join(a) && can_join(b)
+fn can_join(event: &v1::Event) -> bool {
+    is_complete(event)
+        && event
+            .items
+            .iter()
+            .all(|item| routine(item).is_some() || is_mark(item))
 }
 
 /// Returns the verb and path of a file change; `None` if the item must stay visible. Both items of a move give the same answer.

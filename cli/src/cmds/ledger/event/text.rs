@@ -45,10 +45,11 @@ pub(in crate::cmds::ledger) fn render(item: &v1::EventItem) -> [String; 3] {
             ("invite", role + &reach, format!("{uses}, {until}"))
         }
         Some(What::Put(item)) => put_text(item),
-        Some(What::Del(item)) if !item.moved_to.is_empty() => {
-            let to = format!("moved to {}", escape(&item.moved_to));
-            ("delete", escape(&item.path), to)
-        }
+        Some(What::Del(item)) if !item.moved_to.is_empty() => (
+            "move",
+            format!("{} to {}", escape(&item.path), escape(&item.moved_to)),
+            String::new(),
+        ),
         Some(What::Del(item)) => ("delete", escape(&item.path), String::new()),
         Some(What::Discard(item)) => {
             let copies = counted(item.dropped.len() as u64, "version", "versions");

@@ -71,7 +71,14 @@ impl SyncEngine {
     ) {
         self.with(now, view, |parts, cx| {
             let (mass, deps) = parts.folder.split_mass();
-            if let Err(error) = mass.begin_undo(id, change, within, &deps, &parts.global, cx) {
+            if let Err(error) = mass.begin_undo(
+                id,
+                change,
+                within.map(|dir| [dir].into()),
+                &deps,
+                &parts.global,
+                cx,
+            ) {
                 cx.reply(id, Err(error));
             }
         });

@@ -163,7 +163,7 @@ impl Unpublished {
     }
 
     /// Returns all unpublished reports.
-    pub(super) fn reports(&self) -> impl Iterator<Item = (&RelPath, &Change)> {
+    pub(in crate::engine) fn reports(&self) -> impl Iterator<Item = (&RelPath, &Change)> {
         WaitsFor::REPORTS.iter().flat_map(|reason| &self.changes[*reason])
     }
 

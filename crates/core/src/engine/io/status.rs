@@ -234,6 +234,8 @@ pub enum RestoreOutcome {
     Unrelated,
     /// The file cannot come back.
     Failed(RestoreFailure),
+    /// No member has the previous content, so the file gets the newest earlier one.
+    Earlier,
 }
 
 /// The reason why a file cannot be restored.

@@ -193,7 +193,7 @@ fn departure(view: &dyn StateView, path: &RelPath, side: Vec<Version>) -> Option
 /// Returns the old path and version of a file that was edited before the rename of its directory was published. Without the
 /// rename, that version would be the base of `edit`.
 fn edited_while_moved(view: &dyn StateView, path: &RelPath, edit: &Version) -> Option<(RelPath, Dot)> {
-    let mut renames = DirMoves::stored(view).into_iter();
+    let mut renames = DirMoves::stored(view, |_| true).into_iter();
     let (from, to, at) = renames.find(|(_, to, at)| *at >= edit.hlc && path.is_below(to))?;
     let from = path.rebased(&to, &from)?;
     let mut versions = view.versions_of(&from).into_iter();

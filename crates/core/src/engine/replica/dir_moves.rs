@@ -64,14 +64,15 @@ impl DirMoves {
     }
 
     /// Returns the durable moves, oldest first. A move that fills several events is listed once.
-    pub(in crate::engine) fn stored(view: &dyn StateView) -> Vec<DatedMove> {
+    pub(in crate::engine) fn stored(view: &dyn StateView, filter: impl Fn(Dot) -> bool) -> Vec<DatedMove> {
         let stored = view.setting(DIR_MOVES);
         let moves = stored.and_then(|bytes| Self::from_bytes(&bytes).ok());
         let mut renames = Vec::new();
         for moves in moves.unwrap_or_default().0.values() {
             let firsts = moves
                 .chunk_by(|last, next| next.continues(last))
-                .flat_map(<[_]>::first);
+                .flat_map(<[_]>::first)
+                .filter(|moved| filter(moved.at.0));
             renames.extend(firsts.map(|moved| (moved.from.clone(), moved.to.clone(), moved.at.1)));
         }
         renames.sort_by_key(|(.., at)| *at);

@@ -25,8 +25,8 @@ fn reverted(snapshot: &StatusSnapshot, report: &MassReport) -> Option<Warning> {
     Some(Warning {
         code: "FILES_REVERTED",
         message: format!(
-            "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo} \
-             (preview with --dry-run). To accept it: syncctl confirm-deletes {typed}"
+            "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo}. \
+             To accept it: syncctl confirm-deletes {typed}"
         ),
     })
 }
@@ -66,7 +66,7 @@ fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), list
     };
     let undo = undo_command(&typed, listed);
     let message = format!(
-        "{changes} from {named} {state}. To restore the files: {undo} (preview with --dry-run). To {accept}: \
+        "{changes} from {named} {state}. To restore the files: {undo}. To {accept}: \
          syncctl confirm-deletes {typed}"
     );
     Warning { code, message }

@@ -47,7 +47,7 @@ fn versions() -> Vec<Version> {
 fn stood(before_ms: u64) -> Option<Version> {
     let mut versions = versions();
     versions.retain(|version| version.hlc.wall_ms() < before_ms);
-    fold(versions).winner().cloned()
+    PathState::of(versions).winner().cloned()
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn what_stood_there_is_the_fold_of_what_was_written_before() {
 }
 
 fn listed() -> Vec<Row> {
-    let state = fold(versions());
+    let state = PathState::of(versions());
     let mut versions = versions();
     versions.sort_by_key(|version| std::cmp::Reverse(version.order()));
     versions.iter().map(|version| row(version, &state)).collect()

@@ -489,8 +489,25 @@ async fn a_history_names_what_counts_nowhere_and_means_it_only_by_its_id() {
         .filter(|version| content(version) == Some(void));
     assert_eq!(rows.count(), 1, "its kept file is no version beside it");
     let (view, kept) = (rig.store.view().unwrap(), rig.installer.kept());
-    let newest = lookup::pick(&view, &kept, &rel("a"), &Pick::Newest).unwrap();
+    let newest = lookup::pick(
+        &view,
+        &p2p_sync_core::engine::rewind::Timeline::default(),
+        &kept,
+        &rel("a"),
+        &Pick::Newest,
+    )
+    .unwrap();
     assert!(!newest.void);
     let by_id = Pick::Id(id(&rig, 2, 0));
-    assert!(lookup::pick(&view, &kept, &rel("a"), &by_id).unwrap().void);
+    assert!(
+        lookup::pick(
+            &view,
+            &p2p_sync_core::engine::rewind::Timeline::default(),
+            &kept,
+            &rel("a"),
+            &by_id
+        )
+        .unwrap()
+        .void
+    );
 }

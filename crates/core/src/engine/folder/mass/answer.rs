@@ -1,5 +1,7 @@
 //! Answers to the guard: those of this device's user, and those that arrive as events.
 
+use std::collections::BTreeSet;
+
 use super::losses::Losses;
 use super::restore::{Restoring, confirmation};
 use super::tracker::Tracker;
@@ -87,13 +89,13 @@ impl MassChanges {
         Ok(Some(confirmation(device, global.replica.log_size(device))))
     }
 
-    /// Begins to undo a device's held changes, or the listed change that contains one of its events, in the whole folder or in
-    /// one directory. It replies when it has finished.
+    /// Begins to undo a device's held changes, or the listed change that contains one of its events, in the whole folder or at
+    /// some paths. It replies when it has finished.
     pub(in crate::engine) fn begin_undo(
         &mut self,
         id: CommandId,
         (device, listed): (DeviceId, Option<u64>),
-        within: Option<RelPath>,
+        within: Option<BTreeSet<RelPath>>,
         deps: &MassDeps<'_>,
         global: &GlobalState,
         cx: &mut Context<'_>,

@@ -1,6 +1,6 @@
 //! One deletion or rewrite, and its inverse.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::excuse::Excuse;
 use super::window::elapsed_ms;
@@ -289,6 +289,37 @@ impl Replacement {
             },
             moved_from: None,
         }
+    }
+
+    /// Like [`Self::inverse`], but with the newest earlier version if the replaced content is gone; `None` if all are.
+    pub(super) fn available_inverse(
+        &self,
+        path: &RelPath,
+        gone: &BTreeSet<ContentHash>,
+        store: Store<'_>,
+    ) -> Option<Put> {
+        let is_gone = |entry: &Entry| content_of(entry).is_some_and(|content| gone.contains(&content));
+        let mut put = self.inverse(path, store);
+        if is_gone(&self.before) {
+            let is_file = |entry: &Entry| entry.node.content().is_some() && !is_gone(entry);
+            let versions = store.versions_of(&self.before_path).into_values();
+            let earlier = versions
+                .filter(|it| it.hlc < self.before_hlc && !it.standing.fenced && it.entry.iter().any(is_file));
+            // Newer work stays the file, and so needs no substitute.
+            put.entry = earlier
+                .max_by_key(Version::order)
+                .filter(|_| !self.keep_both)?
+                .entry?;
+            // It must replace the change: any content but the replaced one would leave that pending.
+            let heads = &store.path_state(path).unwrap_or_default().heads;
+            put.base = heads
+                .iter()
+                .filter(|head| self.led_to(head))
+                .map(|head| head.dot)
+                .collect();
+            put.flags.import = false;
+        }
+        Some(put)
     }
 }
 

@@ -11,6 +11,7 @@ use crate::engine::global::draft::Draft;
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
 use crate::ledger::annotation::Circumstances;
+use crate::ledger::annotation::Rewind;
 use crate::ledger::{DirMove, Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
@@ -186,6 +187,22 @@ impl MassChanges {
         if facts != Circumstances::default() {
             draft.annotate(&facts);
         }
+        let is_change = |item: &Item| matches!(item, Item::Put(_) | Item::Del { .. });
+        if let Some(is_first) = self
+            .rewinding
+            .as_mut()
+            .filter(|_| draft.items.iter().any(is_change))
+        {
+            if std::mem::take(is_first) {
+                draft.annotate(&Rewind::<true>);
+            } else {
+                draft.annotate(&Rewind::<false>);
+            }
+        }
+    }
+
+    pub(in crate::engine) const fn set_rewinding(&mut self, is_rewinding: bool) {
+        self.rewinding = if is_rewinding { Some(true) } else { None };
     }
 
     /// Records whether git can recreate a file.

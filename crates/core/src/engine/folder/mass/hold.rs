@@ -127,6 +127,10 @@ impl MassChanges {
         free
     }
 
+    pub(in crate::engine) fn held_paths(&self) -> impl Iterator<Item = &RelPath> {
+        self.waiting.keys()
+    }
+
     pub(in crate::engine::folder) fn is_waiting(&self, path: &RelPath) -> bool {
         self.waiting.contains_key(path)
     }

@@ -32,8 +32,10 @@ pub(in crate::engine) struct Restoring {
     /// `None` if a member with release a19c34f asked for it.
     command: Option<CommandId>,
     answer: Restore,
-    /// The directory to which the user has limited it.
-    within: Option<RelPath>,
+    /// The files and directories to which the user has limited it.
+    within: Option<BTreeSet<RelPath>>,
+    /// Contents that no member has, for which an earlier version is restored.
+    gone: BTreeSet<ContentHash>,
     wait_until: BootInstant,
     wake_at: Option<BootInstant>,
     is_planned: bool,
@@ -55,7 +57,7 @@ impl Restoring {
         command: Option<CommandId>,
         device: DeviceId,
         size: u64,
-        within: Option<RelPath>,
+        within: Option<BTreeSet<RelPath>>,
         now: BootInstant,
     ) -> Self {
         Self {
@@ -66,6 +68,7 @@ impl Restoring {
                 size,
             },
             within,
+            gone: BTreeSet::new(),
             wait_until: now.after(timers::RESTORE_WAIT_MAX),
             wake_at: None,
             is_planned: false,
@@ -81,7 +84,9 @@ impl Restoring {
     }
 
     fn covers(&self, path: &RelPath) -> bool {
-        self.within.as_ref().is_none_or(|dir| path.is_within(dir))
+        let is_within =
+            |tops: &BTreeSet<RelPath>| tops.contains(path) || path.ancestors().any(|dir| tops.contains(&dir));
+        self.within.as_ref().is_none_or(is_within)
     }
 
     fn fail(&mut self, path: RelPath, failure: RestoreFailure) {

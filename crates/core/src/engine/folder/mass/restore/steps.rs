@@ -111,6 +111,9 @@ impl MassChanges {
         cx: &Context<'_>,
     ) -> Vec<Draft> {
         let (mut puts, mut dirs, mut lapsed) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+        let mut members = global.replica.group.iter().flat_map(|group| group.members());
+        let are_all_connected =
+            members.all(|(device, ..)| *device == global.replica.me || peers.is_connected(device));
         for target in std::mem::take(&mut run.batch) {
             // Events may have arrived during the fetch.
             let Some(put) = self.prepare_put(&target, run, peers, global, cx) else {
@@ -119,10 +122,18 @@ impl MassChanges {
             let ((log, path), store) = (target, cx.store());
             match missing_content(deps, &put, store).map(|content| run.fetched.get(&content).cloned()) {
                 Some(None) => drop(run.queue.insert((log, path))),
+                // The last version may have been only on the device that deleted it.
+                Some(Some(Err(RestoreFailure::NoSource))) if are_all_connected => {
+                    run.gone.extend(content_of(&put.entry));
+                    run.queue.insert((log, path));
+                }
                 Some(Some(Err(failure))) => run.fail(path, failure),
                 None | Some(Some(Ok(()))) => {
-                    if let Some(change) = self.target().current(log, &path, store) {
-                        change.report_restored(&path, &mut run.report);
+                    match self.target().current(log, &path, store) {
+                        Some(change) if change.before == put.entry => {
+                            change.report_restored(&path, &mut run.report);
+                        }
+                        _ => run.report.push((path.clone(), RestoreOutcome::Earlier)),
                     }
                     lapsed.extend(global.open_lock_of_other(&path, store).map(|lease| lease.dot));
                     dirs.extend(path.ancestors().map(|dir| (log, dir)));
@@ -206,7 +217,10 @@ impl MassChanges {
             run.report.push((path.clone(), RestoreOutcome::Superseded));
             return None;
         };
-        let put = change.inverse(path, store);
+        let Some(put) = change.available_inverse(path, &run.gone, store) else {
+            run.fail(path.clone(), RestoreFailure::NoSource);
+            return None;
+        };
         match (
             global.restore_obstacle(&put, store),
             global.open_lock_of_other(path, store),

@@ -1,4 +1,4 @@
-//! `syncctl confirm-deletes --restore`.
+//! Restores the files of a mass change.
 
 use std::ffi::OsString;
 use std::time::Duration;
@@ -51,28 +51,7 @@ pub(crate) async fn run(
         None => Vec::new(),
     };
     let is_whole = path.is_empty();
-    let call = async |channel| {
-        let device = device.clone();
-        let response = if is_whole {
-            let request = v1::RestoreChangesRequest { device, dry_run };
-            GuardServiceClient::new(channel).restore_changes(request).await
-        } else {
-            let request = v1::RestoreChangesInRequest {
-                device,
-                dry_run,
-                path,
-            };
-            UndoServiceClient::new(channel).restore_changes_in(request).await
-        };
-        let mut parts = response?.into_inner();
-        let mut report = v1::RestoreChangesResponse::default();
-        while let Some(part) = parts.message().await? {
-            report.files.extend(part.files);
-            report.device = part.device;
-        }
-        Ok(Response::new(report))
-    };
-    let report = match session.call_on(RESTORE_TIMEOUT, call).await {
+    let report = match restore(session, &device, path, dry_run).await {
         // An older daemon restores without a report.
         Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run && is_whole => {
             return super::run(session, device, true).await;
@@ -92,7 +71,7 @@ pub(crate) async fn run(
         failed: paths_with(&report, &[UndoOutcome::Failed]).len() as u64,
         files: files.collect(),
     };
-    session.out.answer(&json, || text(&report, &json))?;
+    session.out.answer(&json, || text(&report, dry_run))?;
     if json.failed == 0 {
         return Ok(());
     }
@@ -103,6 +82,43 @@ pub(crate) async fn run(
         "other devices keep their copies\nfix the cause or connect a device that has the files, then retry"
     };
     Err(Failure::new(Exit::No, "NOT_RESTORED", message).hint(hint).into())
+}
+
+/// Returns the text of a dry run.
+pub(crate) async fn preview(session: &Session<'_>, device: &str) -> Result<String, Failure> {
+    let report = restore(session, device, Vec::new(), true).await;
+    let report = report.map_err(|failure| super::point_to_holder(failure, device))?;
+    Ok(text(&report, true))
+}
+
+async fn restore(
+    session: &Session<'_>,
+    device: &str,
+    path: Vec<u8>,
+    dry_run: bool,
+) -> Result<v1::RestoreChangesResponse, Failure> {
+    let call = async |channel| {
+        let device = device.to_owned();
+        let response = if path.is_empty() {
+            let request = v1::RestoreChangesRequest { device, dry_run };
+            GuardServiceClient::new(channel).restore_changes(request).await
+        } else {
+            let request = v1::RestoreChangesInRequest {
+                device,
+                dry_run,
+                path,
+            };
+            UndoServiceClient::new(channel).restore_changes_in(request).await
+        };
+        let mut parts = response?.into_inner();
+        let mut report = v1::RestoreChangesResponse::default();
+        while let Some(part) = parts.message().await? {
+            report.files.extend(part.files);
+            report.device = part.device;
+        }
+        Ok(Response::new(report))
+    };
+    session.call_on(RESTORE_TIMEOUT, call).await
 }
 
 fn paths_with<'r>(report: &'r v1::RestoreChangesResponse, outcomes: &[UndoOutcome]) -> Vec<&'r [u8]> {
@@ -117,7 +133,7 @@ fn paths_with<'r>(report: &'r v1::RestoreChangesResponse, outcomes: &[UndoOutcom
 fn describe(file: &v1::RestoredFile) -> (&'static str, &'static str, &str) {
     match file.outcome() {
         UndoOutcome::Undeleted => ("undeleted", "undelete", ""),
-        UndoOutcome::Reverted => ("reverted", "revert", ""),
+        UndoOutcome::Reverted => ("reverted", "revert", &file.reason),
         UndoOutcome::KeptBoth => (
             "kept_both",
             "keep both",
@@ -132,7 +148,7 @@ fn describe(file: &v1::RestoredFile) -> (&'static str, &'static str, &str) {
 }
 
 /// Lists the files that a dry run would restore, and all exceptions. Unrelated changes are only counted by directory.
-fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String {
+fn text(report: &v1::RestoreChangesResponse, dry_run: bool) -> String {
     let (mut lines, mut unrelated) = (Vec::new(), Vec::new());
     for file in &report.files {
         let ((_, label, why), path) = (describe(file), escape(&file.path));
@@ -140,7 +156,7 @@ fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String 
             unrelated.push(&file.path[..]);
         } else if !why.is_empty() {
             lines.push(format!("{label:<10}{path}: {}", prose(why)));
-        } else if totals.dry_run {
+        } else if dry_run {
             lines.push(format!("{label:<10}{path}"));
         }
     }
@@ -150,12 +166,14 @@ fn text(report: &v1::RestoreChangesResponse, totals: &ReportJson<'_>) -> String 
     }
     let files = files_by_directory(&paths_with(report, &RESTORED));
     let wait = "to wait: syncctl wait --for in-sync";
-    if totals.dry_run {
+    if dry_run {
         lines.push(format!("Would restore {files}; nothing was changed"));
     } else if report.device.is_none() && report.files.is_empty() {
         // An older daemon neither waits for the files nor lists them.
         lines.push(format!("Downloading the deleted files; {wait}"));
-    } else if totals.restored > 0 || totals.failed == 0 {
+    } else if !paths_with(report, &RESTORED).is_empty()
+        || paths_with(report, &[UndoOutcome::Failed]).is_empty()
+    {
         lines.push(format!("Restored {files}; {wait}"));
     }
     lines.join("\n")

@@ -1,4 +1,4 @@
-//! `syncctl confirm-deletes`.
+//! Answers the guard against mass changes, for `syncctl confirm-deletes` and `syncctl undo`.
 
 pub(crate) mod undo;
 
@@ -48,6 +48,6 @@ fn point_to_holder(failure: Failure, device: &str) -> Failure {
     let device = escape(device.as_bytes());
     failure.hint(format!(
         "{device} may be holding unpublished deletions; on {device}, run: syncctl status\n\
-         and answer there: syncctl confirm-deletes [--restore]"
+         and answer there: syncctl undo held, or syncctl confirm-deletes"
     ))
 }

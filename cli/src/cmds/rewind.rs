@@ -1,0 +1,227 @@
+//! `syncctl rewind` and `syncctl undo`.
+
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_proto::v1::rewind_service_client::RewindServiceClient;
+use p2p_sync_proto::v1::{self, RewindAction};
+use p2p_sync_proto::words::{HELD, counted, device_text};
+use serde::Serialize;
+use tonic::Response;
+
+use crate::args::{CommonArgs, RewindArgs, UndoArgs};
+use crate::confirm::confirm;
+use crate::exit::{Exit, Failure};
+use crate::guard::undo as mass;
+use crate::output::{JsonPath, Stop, escape, number, or_null, shell};
+use crate::view::DeviceJson;
+use crate::{Session, place, queries, when};
+
+/// The default time limit; a rewind includes the transfer of the files.
+const TIMEOUT: Duration = Duration::from_hours(24);
+/// The paths of each action that are named, except in a dry run.
+const NAMED: usize = 20;
+
+#[derive(Debug, Serialize)]
+struct Json<'a> {
+    schema: &'static str,
+    dry_run: bool,
+    time: Option<String>,
+    #[serde(serialize_with = "or_null")]
+    event: &'a str,
+    device: Option<DeviceJson>,
+    former_path: Option<JsonPath>,
+    may_be_held: bool,
+    failed: u64,
+    paths: Vec<PathJson<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct PathJson<'a> {
+    #[serde(flatten)]
+    path: JsonPath,
+    action: &'static str,
+    directory: bool,
+    moved_from: Option<JsonPath>,
+    #[serde(serialize_with = "or_null")]
+    note: &'a str,
+}
+
+pub(crate) async fn rewind(session: &mut Session<'_>, args: RewindArgs) -> Result<(), Stop> {
+    if args.to > SystemTime::now() {
+        let text = format!("{} is in the future", when::exact(args.to.into()));
+        return Err(Failure::new(Exit::Usage, "USAGE", text)
+            .hint("for an earlier day, write: --to 'yesterday 17:00'")
+            .into());
+    }
+    let request = v1::RewindRequest {
+        path: place::of(session, &args.path).await?,
+        time: Some(args.to.into()),
+        keep_new: args.keep_new,
+        ..Default::default()
+    };
+    run(session, request, args.common).await
+}
+
+pub(crate) async fn undo(session: &mut Session<'_>, UndoArgs { id, common }: UndoArgs) -> Result<(), Stop> {
+    let is_latest = id.is_none() && common.device.is_none();
+    let is_held = is_latest
+        && queries::status(session)
+            .await?
+            .folder
+            .unwrap_or_default()
+            .deletions_held
+            > 0;
+    let id = if is_held {
+        HELD.to_owned()
+    } else {
+        id.unwrap_or_default()
+    };
+    if id != HELD && !id.contains('@') {
+        let request = v1::RewindRequest {
+            event: id,
+            ..Default::default()
+        };
+        return run(session, request, common).await;
+    }
+    // The guard knows which changes belong to a mass change.
+    let name = id
+        .strip_suffix(HELD)
+        .filter(|rest| rest.is_empty() || rest.ends_with('@'));
+    let name = name.map_or(&*id, |rest| rest.trim_end_matches('@')).to_owned();
+    if !common.dry_run && !common.yes {
+        let preview = mass::preview(session, &name).await?;
+        session.note(&preview);
+        confirm(session, false, "Restore these files?")?;
+    }
+    mass::run(session, name, None, common.dry_run).await
+}
+
+async fn run(
+    session: &mut Session<'_>,
+    mut request: v1::RewindRequest,
+    args: CommonArgs,
+) -> Result<(), Stop> {
+    (request.device, request.dry_run) = (args.device.unwrap_or_default(), args.dry_run || !args.yes);
+    let mut result = call(session, request.clone()).await?;
+    let mut text = [heading(&request, &result), listing(&result, args.dry_run)].concat();
+    if request.dry_run && !args.dry_run && result.has_changes() {
+        text.push(result.summary(true));
+        session.note(&text.join("\n"));
+        confirm(session, false, "Continue?")?;
+        (request.dry_run, request.expected_plan, request.event) = (false, result.plan, result.event);
+        let previewed = result.entries;
+        result = call(session, request.clone()).await?;
+        let known: std::collections::BTreeSet<_> = previewed.iter().map(|it| (&it.path, it.action)).collect();
+        let news = result
+            .entries
+            .iter()
+            .filter(|it| !known.contains(&(&it.path, it.action)));
+        text = news.map(line).collect();
+    }
+    text.push(result.summary(request.dry_run));
+    if result.has_changes() {
+        text.push(match args.dry_run {
+            true => "Nothing was changed".to_owned(),
+            false => "To take this back: syncctl undo".to_owned(),
+        });
+    }
+    let json = json(&result, args.dry_run);
+    session.out.answer(&json, || text.join("\n"))?;
+    if json.failed == 0 {
+        return Ok(());
+    }
+    let message = format!("{} cannot be changed", counted(json.failed, "path", "paths"));
+    let again = match result.event.get(..12) {
+        Some(id) => format!("fix the cause, then run: syncctl undo {id}"),
+        None => "fix the cause, then run this command again".to_owned(),
+    };
+    Err(Failure::new(Exit::No, "NOT_ALL_REWOUND", message)
+        .hint(again)
+        .into())
+}
+
+async fn call(session: &Session<'_>, request: v1::RewindRequest) -> Result<v1::RewindResponse, Failure> {
+    let call = async |channel| {
+        let mut parts = RewindServiceClient::new(channel)
+            .rewind(request)
+            .await?
+            .into_inner();
+        let mut result = v1::RewindResponse::default();
+        while let Some(part) = parts.message().await? {
+            result.append(part);
+        }
+        Ok(Response::new(result))
+    };
+    session.call_on(TIMEOUT, call).await
+}
+
+fn heading(request: &v1::RewindRequest, result: &v1::RewindResponse) -> Vec<String> {
+    let time = result.time.map(when::exact).unwrap_or_default();
+    let path = match &request.path[..] {
+        [] => "the whole folder".to_owned(),
+        path => escape(path),
+    };
+    let mut lines = vec![
+        match (result.event.get(..12), result.device.as_ref().map(device_text)) {
+            (Some(id), author) => format!(
+                "Undoing {id}: the changes of {} at {time}",
+                author.unwrap_or_default()
+            ),
+            (None, Some(author)) => format!("Rewinding the changes of {author} in {path} to {time}"),
+            (None, None) => format!("Rewinding {path} to {time}"),
+        },
+    ];
+    if !result.former_path.is_empty() {
+        lines.push(format!(
+            "It keeps its name; to move it back too, rewind {}",
+            shell(&result.former_path)
+        ));
+    }
+    if result.may_be_held {
+        lines.push(
+            "Other devices may hold this as a mass change until you confirm it; see: syncctl status"
+                .to_owned(),
+        );
+    }
+    lines
+}
+
+fn listing(result: &v1::RewindResponse, is_complete: bool) -> Vec<String> {
+    let mut counts = std::collections::BTreeMap::<i32, usize>::new();
+    let shown = result.entries.iter().filter(|entry| {
+        let count = counts.entry(entry.action).or_default();
+        *count += usize::from(entry.note.is_empty());
+        is_complete || *count <= NAMED || !entry.note.is_empty()
+    });
+    let mut lines: Vec<_> = shown.map(line).collect();
+    if let more @ 1.. = result.entries.len() - lines.len() {
+        lines.push(format!("  and {} more; --dry-run lists all", number(more as u64)));
+    }
+    lines
+}
+
+fn line(entry: &v1::RewindEntry) -> String {
+    format!("  {:<8} {}", entry.action().verb(), entry.text())
+}
+
+fn json(result: &v1::RewindResponse, dry_run: bool) -> Json<'_> {
+    let path = |bytes: &[u8]| (!bytes.is_empty()).then(|| JsonPath::new(bytes));
+    let paths = result.entries.iter().map(|entry| PathJson {
+        path: JsonPath::new(&entry.path),
+        action: entry.action().verb(),
+        directory: entry.is_directory,
+        moved_from: path(&entry.moved_from),
+        note: &entry.note,
+    });
+    Json {
+        schema: "p2psync.rewind/1",
+        dry_run,
+        time: result.time.map(|time| time.to_string()),
+        event: &result.event,
+        device: result.device.clone().map(DeviceJson::from),
+        former_path: path(&result.former_path),
+        may_be_held: result.may_be_held,
+        failed: result.count(RewindAction::Fail),
+        paths: paths.collect(),
+    }
+}

@@ -1,0 +1,159 @@
+//! The RPC that rewinds a path, or undoes a burst of changes.
+
+use std::time::{Duration, SystemTime};
+
+use p2p_sync_core::engine::DELETE_GUARD;
+use p2p_sync_core::engine::rewind::{Plan, Step};
+use p2p_sync_proto::reason;
+use p2p_sync_proto::v1::rewind_service_server::RewindService;
+use p2p_sync_proto::v1::{self, RewindAction};
+use tonic::{Code, Request, Response, Status};
+
+use super::permission::Requirement;
+use super::service::Rpcs;
+use super::status::{invalid, with_reason};
+use super::{convert, history, naming};
+use crate::sync::api::files::FilesCommand;
+use crate::sync::api::rewind::{RewindCommand, Selection};
+use crate::sync::api::{LoopRequest, other_members};
+
+/// Entries in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
+const ENTRIES_PER_MESSAGE: usize = 256;
+
+#[tonic::async_trait]
+impl RewindService for Rpcs {
+    type RewindStream = history::Reply<v1::RewindResponse>;
+
+    async fn rewind(
+        &self,
+        request: Request<v1::RewindRequest>,
+    ) -> Result<Response<Self::RewindStream>, Status> {
+        let request = request.into_inner();
+        let selection = selection(self, &request).await?;
+        let device = match selection {
+            Selection::Since(_, device) => device,
+            Selection::Burst(..) | Selection::LatestBurst(_) => None,
+        };
+        let expected = Some(request.expected_plan).filter(|plan| !plan.is_empty());
+        let command = RewindCommand {
+            path: convert::rel_path(request.path)?,
+            selection,
+            keep_new: request.keep_new,
+            dry_run: request.dry_run,
+            expected: expected.clone(),
+        };
+        let result = self
+            .request(|reply| LoopRequest::Files(FilesCommand::Rewind(command, reply)))
+            .await?;
+        let result = result.map_err(|error| Requirement::write().status(&error, self.own_role()))?;
+        if expected.is_some_and(|plan| plan != result.digest) {
+            let message = "The folder has changed since the preview, so nothing was done; review it again";
+            return Err(with_reason(Code::Aborted, reason::CHANGED_MEANWHILE, message));
+        }
+        let names = self.backend.status.borrow().clone();
+        let replaced = result
+            .plan
+            .steps
+            .iter()
+            .filter(|step| step.replaces_file())
+            .count();
+        let author = result.burst.map(|(author, _)| author).or(device);
+        let head = v1::RewindResponse {
+            entries: Vec::new(),
+            plan: result.digest,
+            event: result.burst.map(|(_, id)| id.to_hex()).unwrap_or_default(),
+            device: author.and_then(|author| history::author(author.short(), &names).0),
+            time: Some(p2p_sync_item_messages::time(result.time_ms)),
+            former_path: result
+                .former_path
+                .map(|path| path.as_bytes().to_vec())
+                .unwrap_or_default(),
+            may_be_held: replaced > DELETE_GUARD && other_members(&names.engine).next().is_some(),
+        };
+        let mut entries = entries(result.plan).into_iter();
+        let parts =
+            (0..entries.len().div_ceil(ENTRIES_PER_MESSAGE).max(1)).map(move |_| v1::RewindResponse {
+                entries: entries.by_ref().take(ENTRIES_PER_MESSAGE).collect(),
+                ..head.clone()
+            });
+        Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
+    }
+}
+
+async fn selection(rpcs: &Rpcs, request: &v1::RewindRequest) -> Result<Selection, Status> {
+    let device = match request.device.as_str() {
+        "" => None,
+        name => Some(naming::device(name, &rpcs.members().await?)?),
+    };
+    let invalid = |message: &str| invalid(reason::INVALID_ARGUMENT, message);
+    match (request.time, request.event.as_str()) {
+        (Some(time), "") => {
+            let time = SystemTime::try_from(time).map_err(|error| invalid(&error.to_string()))?;
+            let since = time
+                .duration_since(SystemTime::UNIX_EPOCH)
+                .unwrap_or(Duration::ZERO);
+            Ok(Selection::Since(
+                u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
+                device,
+            ))
+        }
+        (Some(_), _) => Err(invalid("Specify a time or an event, not both")),
+        (None, "") => {
+            let own = rpcs.backend.status.borrow().engine.device;
+            device
+                .or(own)
+                .map(Selection::LatestBurst)
+                .ok_or_else(|| invalid("This device has no history yet"))
+        }
+        (None, name) => {
+            let event = rpcs.event(name).await?.0.event.stored;
+            if device.is_some_and(|device| device != event.author) {
+                return Err(invalid(&format!(
+                    "Event {name} belongs to another device; see: syncctl log"
+                )));
+            }
+            Ok(Selection::Burst(event.log, event.seq))
+        }
+    }
+}
+
+fn entries(plan: Plan) -> Vec<v1::RewindEntry> {
+    let steps = plan.steps.iter().map(|step| {
+        let (action, is_directory) = match step {
+            Step::Move { is_dir, .. } => (RewindAction::Move, *is_dir),
+            Step::Remove { was, .. } => (RewindAction::Delete, was.node.is_dir()),
+            Step::Put { entry, was: None, .. } => (RewindAction::Restore, entry.node.is_dir()),
+            Step::Put { entry, .. } => (RewindAction::Revert, entry.node.is_dir()),
+        };
+        let is_earlier = matches!(step, Step::Put { .. }) && plan.earlier.contains(step.path());
+        v1::RewindEntry {
+            path: step.path().as_bytes().to_vec(),
+            action: action.into(),
+            is_directory,
+            moved_from: step
+                .moved_from()
+                .map(|from| from.as_bytes().to_vec())
+                .unwrap_or_default(),
+            note: if is_earlier {
+                "that version is gone, so it gets the nearest earlier one"
+            } else {
+                ""
+            }
+            .to_owned(),
+        }
+    });
+    let left = plan.left.iter().map(|(path, reason)| v1::RewindEntry {
+        path: path.as_bytes().to_vec(),
+        action: if reason.is_failure() {
+            RewindAction::Fail
+        } else {
+            RewindAction::Skip
+        }
+        .into(),
+        note: reason.to_string(),
+        ..Default::default()
+    });
+    let mut entries: Vec<_> = steps.chain(left).collect();
+    entries.sort_by(|a, b| a.path.cmp(&b.path));
+    entries
+}

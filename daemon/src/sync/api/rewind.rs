@@ -1,0 +1,58 @@
+//! Requests and results of rewinds and undos.
+
+use std::collections::BTreeSet;
+
+use p2p_sync_core::engine::rewind::Plan;
+use p2p_sync_core::engine::{RestoreReport, Unsettled};
+use p2p_sync_core::ids::{DeviceId, EventId, ShortId};
+use p2p_sync_core::rel_path::RelPath;
+use tokio::sync::oneshot;
+
+use super::ReplyTo;
+
+/// The changes to take back.
+#[derive(Debug)]
+pub(crate) enum Selection {
+    /// Those from a time on, in milliseconds since 1970; of one device, or of all.
+    Since(u64, Option<DeviceId>),
+    /// The burst that contains an event of a log.
+    Burst(ShortId, u64),
+    LatestBurst(DeviceId),
+}
+
+#[derive(Debug)]
+pub(crate) struct RewindCommand {
+    pub(crate) path: Option<RelPath>,
+    pub(crate) selection: Selection,
+    pub(crate) keep_new: bool,
+    pub(crate) dry_run: bool,
+    /// The [`Rewound::digest`] of a dry run. With another digest, this is a dry run too.
+    pub(crate) expected: Option<String>,
+}
+
+/// The result of a rewind, or the expected one.
+#[derive(Debug)]
+pub(crate) struct Rewound {
+    /// The steps that were, or would be, taken.
+    pub(crate) plan: Plan,
+    /// Identifies the planned steps by kind and path.
+    pub(crate) digest: String,
+    /// The author and last event of a burst.
+    pub(crate) burst: Option<(DeviceId, EventId)>,
+    pub(crate) time_ms: u64,
+    pub(crate) former_path: Option<RelPath>,
+}
+
+/// A rewind's request to the event loop.
+#[derive(Debug)]
+pub(crate) enum RewindAsk {
+    /// Fails if this device cannot publish changes.
+    Unsettled(ReplyTo<Unsettled>),
+    /// Report whether local changes are being scanned or published.
+    IsPublishing(oneshot::Sender<bool>),
+    SetRewinding(bool),
+    /// Undo a device's held changes at these paths.
+    RestoreHeld(DeviceId, BTreeSet<RelPath>, ReplyTo<RestoreReport>),
+    /// Reply once the changes so far are synced, or at once while paused.
+    Settle(ReplyTo<Option<String>>),
+}

@@ -1,0 +1,190 @@
+//! Takes changes back as edits of this device's user, by the core's plan (docs/internals/rewind.md).
+//!
+//! No progress is stored. After a crash the scanner publishes what was done, and the same request plans the rest.
+
+mod apply;
+mod facts;
+mod selection;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::Unsettled;
+use p2p_sync_core::engine::rewind::{Changes, Plan, Reason, Step};
+use p2p_sync_core::rel_path::RelPath;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use self::facts::Known;
+use super::settling::PATIENCE;
+use super::{Ask, History};
+use crate::sync::api::rewind::{RewindAsk, RewindCommand, Rewound};
+use crate::sync::api::{ControlError, ReplyTo};
+
+/// How often a rewind waits [`PATIENCE`] for local changes to be published. A program may write for ever.
+const MAX_WAITS: usize = 15;
+
+/// One rewind or undo.
+struct Rewinder(Arc<History>);
+
+/// Marks the changes that are published until it is dropped.
+struct Marking<'r>(&'r Rewinder);
+
+impl Drop for Marking<'_> {
+    fn drop(&mut self) {
+        let _ = self.0.0.ask(Ask::Rewind(RewindAsk::SetRewinding(false)));
+    }
+}
+
+/// Runs a command. If its caller goes, it ends between two batches of steps.
+pub(super) async fn run(history: Arc<History>, command: RewindCommand, reply: ReplyTo<Rewound>) {
+    let result = Rewinder(history).run(command, &|| reply.is_closed()).await;
+    let _ = reply.send(result);
+}
+
+impl Rewinder {
+    async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> RewindAsk) -> Result<T, ControlError> {
+        let (reply, answer) = oneshot::channel();
+        self.0.ask(Ask::Rewind(ask(reply)))?;
+        answer.await.map_err(|_| ControlError::Stopping)
+    }
+
+    /// Waits until the local changes so far are in the ledger, but not for a long download.
+    async fn publish(&self) -> Result<(), ControlError> {
+        for _ in 0..MAX_WAITS {
+            if timeout(PATIENCE, self.ask(RewindAsk::Settle)).await.is_ok()
+                || !self.ask(RewindAsk::IsPublishing).await?
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn run(
+        &self,
+        command: RewindCommand,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Rewound, ControlError> {
+        let permit = (!command.dry_run).then(|| self.0.restoring.try_acquire());
+        let _permit = permit.transpose().map_err(|_| ControlError::Restoring)?;
+        self.publish().await?;
+        let unsettled = self.ask(RewindAsk::Unsettled).await??;
+        let (history, missing) = (Arc::clone(&self.0), unsettled.missing.clone());
+        let command = Arc::new(command);
+        let wanted = Arc::clone(&command);
+        let select = self
+            .0
+            .query(move |view| selection::changes(view, &history.dates(view).timeline, &wanted, missing));
+        let (changes, mut result) = select.await??;
+        let (mut changes, mut known) = (Arc::new(changes), Known::new(&unsettled, true));
+        result.plan = self.plan(&changes, &mut known).await?;
+        result.digest = digest(&result.plan);
+        self.check_keeps_versions(&result.plan).await?;
+        if !command.dry_run && command.expected.as_ref().is_none_or(|it| *it == result.digest) {
+            let held: BTreeSet<_> = unsettled
+                .held
+                .iter()
+                .filter(|path| changes.changes_file(path))
+                .cloned()
+                .collect();
+            let planned = (!held.is_empty()).then(|| result.plan.clone());
+            if planned.is_some() {
+                changes = self.restore_held(changes, &unsettled, held).await?;
+                known = Known::new(&self.ask(RewindAsk::Unsettled).await??, false);
+                result.plan = self.plan(&changes, &mut known).await?;
+            }
+            self.0.ask(Ask::Rewind(RewindAsk::SetRewinding(true)))?;
+            let _marking = Marking(self);
+            self.apply(&mut result.plan, known.fingerprints, is_cancelled)
+                .await?;
+            if let Some(Plan { steps, earlier, .. }) = planned {
+                let left = &result.plan.left;
+                result.plan.steps = steps
+                    .into_iter()
+                    .filter(|step| !left.contains_key(step.path()))
+                    .collect();
+                result.plan.earlier = earlier;
+            }
+        }
+        if result.burst.is_none() {
+            list_private(&mut result.plan, command.path.as_ref(), unsettled);
+        }
+        Ok(result)
+    }
+
+    async fn check_keeps_versions(&self, plan: &Plan) -> Result<(), ControlError> {
+        let (reply, answer) = oneshot::channel();
+        self.0.ask(Ask::KeepsVersions(reply))?;
+        let keeps_versions = answer.await.map_err(|_| ControlError::Stopping)?;
+        match plan
+            .steps
+            .iter()
+            .find(|step| !keeps_versions && step.replaces_file())
+        {
+            Some(step) => Err(ControlError::NotChanged {
+                path: step.path().clone(),
+                why: "this device keeps no old versions, so the change could not be taken back".to_owned(),
+            }),
+            None => Ok(()),
+        }
+    }
+
+    /// Has the engine undo held mass changes: their files are still on the disk, so no edit could bring them back to the ledger.
+    async fn restore_held(
+        &self,
+        changes: Arc<Changes>,
+        unsettled: &Unsettled,
+        paths: BTreeSet<RelPath>,
+    ) -> Result<Arc<Changes>, ControlError> {
+        for device in &unsettled.questioned {
+            // A file that is still held afterwards fails in the next plan.
+            let _report = self
+                .ask(|reply| RewindAsk::RestoreHeld(*device, paths.clone(), reply))
+                .await?;
+        }
+        self.publish().await?;
+        let mut changes = Arc::unwrap_or_clone(changes);
+        let refresh = self.0.query(move |view| {
+            for path in paths
+                .iter()
+                .flat_map(|path| path.ancestors().chain([path.clone()]))
+                .collect::<BTreeSet<_>>()
+            {
+                changes.refresh(view, &path);
+            }
+            Arc::new(changes)
+        });
+        refresh.await
+    }
+}
+
+/// Adds the local changes that the ledger, and so the plan, does not know.
+fn list_private(plan: &mut Plan, top: Option<&RelPath>, unsettled: Unsettled) {
+    let unpublished = unsettled
+        .unpublished
+        .into_iter()
+        .map(|path| (path, Reason::Unpublished));
+    let private = unpublished.chain(
+        unsettled
+            .withheld
+            .into_iter()
+            .map(|path| (path, Reason::Withheld)),
+    );
+    plan.left
+        .extend(private.filter(|(path, _)| top.is_none_or(|top| path == top || path.is_below(top))));
+}
+
+/// Leaves out the contents, so that a program which keeps saving one file does not prevent every confirmation.
+fn digest(plan: &Plan) -> String {
+    let mut hasher = blake3::Hasher::new();
+    for step in &plan.steps {
+        let kind = match step {
+            Step::Move { .. } => 1,
+            Step::Remove { .. } => 2,
+            Step::Put { was, .. } => 3 + u8::from(was.is_some()),
+        };
+        hasher.update(step.path().as_bytes()).update(&[0, kind]);
+    }
+    hasher.finalize().to_hex()[..16].to_owned()
+}

@@ -1,0 +1,210 @@
+//! Gathers what the planner asks about paths and contents, and plans again until it has no new question.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+use p2p_sync_core::engine::rewind::{Changes, Facts, Plan, Reason};
+use p2p_sync_core::engine::{Cause, StateView as _, Unsettled};
+use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Fingerprint;
+use p2p_sync_folder::vfs::is_dir_fingerprint;
+use p2p_sync_proto::words::escape;
+use tokio::sync::oneshot;
+
+use super::Rewinder;
+use crate::sync::api::history::{Content, Location};
+use crate::sync::api::{ControlError, Obstacle};
+use crate::sync::history::locked::NEEDS_LOCK;
+use crate::sync::history::{Ask, History};
+
+/// The paths, or contents, that are asked about at once.
+const BATCH: usize = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct Known {
+    obstacles: BTreeMap<RelPath, Option<Reason>>,
+    absences: BTreeMap<Content, Option<Reason>>,
+    /// The files that may be replaced, as they were found.
+    pub(super) fingerprints: BTreeMap<RelPath, Fingerprint>,
+    /// Paths at which the disk may differ from the ledger.
+    expected: BTreeSet<RelPath>,
+    /// The questions without an answer, which the planner was told are no obstacle.
+    open_paths: BTreeMap<RelPath, bool>,
+    open_contents: BTreeSet<Content>,
+}
+
+impl Known {
+    /// `may_restore_held` says whether held mass changes are yet to be undone.
+    pub(super) fn new(unsettled: &Unsettled, may_restore_held: bool) -> Self {
+        let held = unsettled.held.iter().filter(|_| may_restore_held);
+        let withheld = unsettled
+            .withheld
+            .iter()
+            .map(|path| (path.clone(), Some(Reason::Withheld)));
+        Self {
+            obstacles: withheld.collect(),
+            expected: held.chain(&unsettled.missing).cloned().collect(),
+            ..Self::default()
+        }
+    }
+}
+
+impl Facts for Known {
+    fn obstacle(&mut self, path: &RelPath, is_dir: bool) -> Option<Reason> {
+        if !self.obstacles.contains_key(path) {
+            self.open_paths.insert(path.clone(), is_dir);
+        }
+        self.obstacles.get(path)?.clone()
+    }
+
+    fn absence(&mut self, content: ContentHash, size: u64) -> Option<Reason> {
+        if !self.absences.contains_key(&(content, size)) {
+            self.open_contents.insert((content, size));
+        }
+        self.absences.get(&(content, size))?.clone()
+    }
+}
+
+impl Rewinder {
+    pub(super) async fn plan(&self, changes: &Arc<Changes>, known: &mut Known) -> Result<Plan, ControlError> {
+        loop {
+            let (changes, mut facts) = (Arc::clone(changes), std::mem::take(known));
+            let plan;
+            (plan, *known) = self
+                .0
+                .query(move |view| (changes.plan(view, &mut facts), facts))
+                .await?;
+            let paths: Vec<_> = std::mem::take(&mut known.open_paths).into_iter().collect();
+            let contents: Vec<_> = std::mem::take(&mut known.open_contents).into_iter().collect();
+            for batch in paths.chunks(BATCH) {
+                self.check_paths(batch, known).await?;
+            }
+            for batch in contents.chunks(BATCH) {
+                let found = self.0.locate(batch.iter().copied().collect()).await?.contents;
+                known.absences.extend(
+                    found
+                        .into_iter()
+                        .map(|(content, location)| (content, absence(&location))),
+                );
+            }
+            let is_as_assumed = paths.iter().all(|(path, _)| known.obstacles[path].is_none())
+                && contents.iter().all(|content| known.absences[content].is_none());
+            if is_as_assumed {
+                return Ok(plan);
+            }
+        }
+    }
+
+    async fn check_paths(&self, paths: &[(RelPath, bool)], known: &mut Known) -> Result<(), ControlError> {
+        let rules = self.0.ignore_rules().await?;
+        let reasons = try_join_all(
+            paths
+                .iter()
+                .map(|(path, _)| self.refusal(path, known.expected.contains(path))),
+        )
+        .await?;
+        let mut unchecked = Vec::new();
+        for ((path, is_dir), reason) in paths.iter().zip(reasons) {
+            let reason = rules
+                .is_ignored(path, *is_dir)
+                .then_some(Reason::Ignored)
+                .or(reason);
+            unchecked.extend((reason.is_none() && !known.expected.contains(path)).then(|| path.clone()));
+            known.obstacles.insert(path.clone(), reason);
+        }
+        let history = Arc::clone(&self.0);
+        let examine = move |view: &crate::store::StoreView| {
+            let rows = unchecked.into_iter().map(|path| (view.installed(&path), path));
+            rows.map(|(row, path)| (on_disk(&history, &path, row.map(|it| it.fingerprint)), path))
+                .collect::<Vec<_>>()
+        };
+        for (found, path) in self.0.query(examine).await? {
+            match found {
+                Ok(found) => known.fingerprints.extend(found.map(|it| (path, it))),
+                Err(reason) => drop(known.obstacles.insert(path, Some(reason))),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns why the engine would not publish a change of a path, or would overwrite it.
+    async fn refusal(&self, path: &RelPath, is_expected: bool) -> Result<Option<Reason>, ControlError> {
+        let (reply, answer) = oneshot::channel();
+        self.0.ask(Ask::Writable {
+            path: path.clone(),
+            reply,
+        })?;
+        let refused = |why: &str| Some(Reason::Refused(why.to_owned()));
+        let why = match answer.await.map_err(|_| ControlError::Stopping)? {
+            Ok(why) => why,
+            Err(ControlError::Ignored { .. } | ControlError::LeftOutAbove { .. }) => {
+                return Ok(Some(Reason::Ignored));
+            }
+            Err(ControlError::MayNotWrite { .. }) => {
+                return Ok(refused("this device's role does not allow changing it"));
+            }
+            Err(error @ (ControlError::Stopping | ControlError::NotReady)) => return Err(error),
+            Err(error) => return Ok(refused(&error.to_string())),
+        };
+        // A write waits for a lease to end, so only durable locks are refused.
+        if let Some(lock) = why.report.locks.iter().find(|lock| lock.durable && !lock.is_own) {
+            let (reply, answer) = oneshot::channel();
+            self.0.ask(Ask::Name {
+                device: lock.holder,
+                reply,
+            })?;
+            let name = answer.await.map_err(|_| ControlError::Stopping)?;
+            return Ok(refused(&format!("it is locked by {}", escape(name.as_bytes()))));
+        }
+        Ok(match (why.obstacle, why.report.cause) {
+            (Some(Obstacle::Ignored), _) => Some(Reason::Ignored),
+            (Some(Obstacle::Unreadable(why)), _) => refused(&why),
+            _ if why.report.needs_lock && why.report.present && !is_expected => refused(NEEDS_LOCK),
+            (_, Cause::InSync | Cause::Deleted | Cause::Unknown) => None,
+            _ if is_expected => None,
+            (_, Cause::Publishing | Cause::Leased { .. } | Cause::NeedsLock | Cause::JoinHeld) => {
+                Some(Reason::Unpublished)
+            }
+            (
+                _,
+                Cause::Parked {
+                    reason: Some(why), ..
+                },
+            ) if why == p2p_sync_core::file_set::IN_USE => Some(Reason::InUse),
+            (
+                _,
+                Cause::Parked {
+                    reason: Some(why), ..
+                },
+            ) => refused(&why),
+            _ => refused("its latest version has not arrived here; try again when it is in sync"),
+        })
+    }
+}
+
+/// Returns the fingerprint of the file at a path, unless the disk has something other than the recorded entry.
+fn on_disk(
+    history: &History,
+    path: &RelPath,
+    row: Option<Fingerprint>,
+) -> Result<Option<Fingerprint>, Reason> {
+    // A path below a file or a missing directory is free, too.
+    match (history.installer.examine(path).ok().flatten(), row) {
+        (None, None) => Ok(None),
+        (Some(found), row) if is_dir_fingerprint(&found) && row.is_none_or(|it| is_dir_fingerprint(&it)) => {
+            Ok(None)
+        }
+        (Some(found), Some(row)) if history.installer.stands(path, &row) => Ok(Some(found)),
+        _ => Err(Reason::Unpublished),
+    }
+}
+
+fn absence(location: &Location) -> Option<Reason> {
+    match location {
+        Location::Gone => Some(Reason::Gone),
+        _ => (!location.can_be_fetched()).then_some(Reason::Offline),
+    }
+}
