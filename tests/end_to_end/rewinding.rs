@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::process::Command;
-use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -14,11 +13,14 @@ use serde_json::Value;
 use crate::page::Browser;
 
 /// Returns a time that is after all changes so far, and before all later ones.
-fn now() -> String {
-    sleep(Duration::from_millis(20));
-    let time = jiff::Timestamp::now().to_string();
-    sleep(Duration::from_millis(20));
-    time
+fn now() -> Result<String> {
+    // Events are dated to the millisecond.
+    let time = jiff::Timestamp::now().checked_add(Duration::from_millis(2))?;
+    wait_until("the clock", PATIENCE, || {
+        Ok((jiff::Timestamp::now() > time)
+            .then(|| time.to_string())
+            .ok_or_else(String::new))
+    })
 }
 
 fn published(device: &Device) -> Result<Tree> {
@@ -106,7 +108,7 @@ fn a_rewind_is_exact_and_can_be_taken_back() -> Result<()> {
     }
     symlink("edited", anna.path("link"))?;
     fs::set_permissions(anna.path("photos/sub"), fs::Permissions::from_mode(0o700))?;
-    let (past, then) = (group.settle()?, now());
+    let (past, then) = (group.settle()?, now()?);
     fs::rename(ben.path("photos"), ben.path("letters/photos"))?;
     fs::rename(ben.path("renamed"), ben.path("other name"))?;
     group.settle()?;
@@ -142,7 +144,7 @@ fn a_rewind_is_exact_and_can_be_taken_back() -> Result<()> {
     );
     let preview = anna.ctl_json(["rewind", ".", "--to", &then, "--dry-run", "--json"])?;
     group.settle_as(&present)?;
-    let before_rewind = now();
+    let before_rewind = now()?;
     let done = rewind(anna, ".", &then, &[])?;
     ensure!(done["paths"] == preview["paths"], "{done}\n{preview}");
     group.settle_as(&past)?;
@@ -165,7 +167,9 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
     let all = published(&device)?;
     for number in 0..300 {
         fs::remove_file(device.path(&format!("many/{number}")))?;
-        sleep(Duration::from_millis(20));
+        if number % 50 == 0 {
+            published(&device)?;
+        }
     }
     let emptied = published(&device)?;
     let browser = Browser::open(&device)?;
@@ -214,7 +218,7 @@ fn private_files_the_rules_and_locked_files_are_listed_and_stay() -> Result<()> 
         anna.write(path, "#old\n")?;
     }
     group.settle()?;
-    let then = now();
+    let then = now()?;
     for path in ["locked", "ignored later", "in use", "plain", "new/file"] {
         ben.write(path, "new")?;
     }
@@ -253,7 +257,7 @@ fn a_repository_keeps_its_commits_and_a_deleted_one_returns_whole() -> Result<()
     git(&anna.folder(), &["init", "code"])?;
     commit(anna, "first")?;
     group.settle()?;
-    let then = now();
+    let then = now()?;
     commit(anna, "second")?;
     group.settle()?;
     let check = |device: &Device| {
@@ -298,7 +302,7 @@ fn edited_and_deleted() -> Result<(Group, String)> {
         group[1].write(&format!("photos/{number}"), format!("\0edited {number}"))?;
     }
     group[1].ctl_ok(["wait", "--for", "in-sync"])?;
-    let then = now();
+    let then = now()?;
     fs::remove_dir_all(group[1].path("photos"))?;
     wait_for_warning(&group[1], "MASS_CHANGES", true)?;
     group[0].start()?;
@@ -345,7 +349,7 @@ fn held_deletions_come_back() -> Result<()> {
         group[0].write(&format!("photos/{number}"), format!("\0{number}"))?;
     }
     let tree = group.settle()?;
-    for command in [&["undo", "--yes"][..], &["rewind", ".", "--to", &now(), "--yes"]] {
+    for command in [&["undo", "--yes"][..], &["rewind", ".", "--to", &now()?, "--yes"]] {
         group[1].stop()?;
         fs::remove_dir_all(group[1].path("photos"))?;
         group[1].start()?;
@@ -367,7 +371,7 @@ fn running_it_again_after_a_crash_finishes_the_job() -> Result<()> {
         (0..1500).try_for_each(|it| device.write(&format!("d/{it:04}"), format!("{text}{it}")))
     };
     write(&device, "old")?;
-    let (past, then) = (published(&device)?, now());
+    let (past, then) = (published(&device)?, now()?);
     fs::rename(device.path("d"), device.path("e"))?;
     published(&device)?;
     (0..1500).try_for_each(|it| device.write(&format!("e/{it:04}"), "new"))?;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::engine::rewind::{Facts, Plan as Steps, Reason, Request};
+use p2p_sync_core::engine::rewind::{Facts, Plan as Steps, Reason, RewindRequest};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
@@ -82,8 +82,8 @@ impl Group {
         self.world.wall_ms(0)
     }
 
-    fn rewind(&mut self, top: &str, time_ms: u64, adjust: impl FnOnce(&mut Request)) -> Steps {
-        let mut request = Request::default();
+    fn rewind(&mut self, top: &str, time_ms: u64, adjust: impl FnOnce(&mut RewindRequest)) -> Steps {
+        let mut request = RewindRequest::default();
         (request.path, request.since) = (RelPath::parse(top).ok(), self.world.timeline(0).before(time_ms));
         adjust(&mut request);
         self.script += &format!("; REWIND {top}");

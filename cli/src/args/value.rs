@@ -86,7 +86,7 @@ mod tests {
         let now = past("0s").unwrap();
         let ago = past("2h").unwrap();
         assert!(ago < now, "{ago:?} {now:?}");
-        for bad in ["", "yesterday", "2026-13-01T00:00:00Z", "999999999999999999d"] {
+        for bad in ["", "last week", "2026-13-01T00:00:00Z", "999999999999999999d"] {
             assert!(past(bad).is_err(), "{bad}");
         }
     }

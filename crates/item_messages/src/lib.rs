@@ -9,11 +9,13 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::access::{Role, Scopes};
 use p2p_sync_core::ids::{DeviceId, Dot};
 use p2p_sync_core::ledger::{
-    EndReason, Grant, GrantVia, Item, Keep, LockGrant, LogHead, Person, Policy, Put, Revoke, Voters,
+    EndReason, Grant, GrantVia, Item, Keep, LockGrant, LogHead, Person, Policy, Put, Revoke, VerifiedEvent,
+    Voters,
 };
 use p2p_sync_core::lock::{Resource, SlotId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
+use p2p_sync_proto::bursts::Activity;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 
@@ -76,6 +78,26 @@ pub fn what(item: &Item, device: ToDevice) -> Option<What> {
         }),
         _ => return None,
     })
+}
+
+/// Returns the file changes of an event, for finding its burst.
+#[must_use]
+#[doc(hidden)] // Internal.
+pub fn activity(event: &VerifiedEvent) -> Option<Activity> {
+    let moves = event.dir_moves();
+    let is_moved = |path: &RelPath| moves.iter().any(|it| path.rebased(&it.from, &it.to).is_some());
+    let items = event.body.items.iter().map(|item| v1::EventItem {
+        what: match *item {
+            Item::Del { ref path, .. } if is_moved(path) => Some(What::DirMove(v1::DirMoveItem::default())),
+            Item::Unknown { tag } => Some(What::Other(v1::OtherItem {
+                tag,
+                ..Default::default()
+            })),
+            _ => what(item, |_, _, _| v1::Device::default()),
+        },
+        ..Default::default()
+    });
+    Activity::of(event.header.seq, event.header.wall_ms, &items.collect::<Vec<_>>())
 }
 
 fn granted(grant: &Grant, device: ToDevice) -> v1::GrantItem {

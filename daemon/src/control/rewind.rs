@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::DELETE_GUARD;
-use p2p_sync_core::engine::rewind::{Plan, Step};
+use p2p_sync_core::engine::rewind::{Plan, RewindStep};
 use p2p_sync_proto::reason;
 use p2p_sync_proto::v1::rewind_service_server::RewindService;
 use p2p_sync_proto::v1::{self, RewindAction};
@@ -120,12 +120,12 @@ async fn selection(rpcs: &Rpcs, request: &v1::RewindRequest) -> Result<Selection
 fn entries(plan: Plan) -> Vec<v1::RewindEntry> {
     let steps = plan.steps.iter().map(|step| {
         let (action, is_directory) = match step {
-            Step::Move { is_dir, .. } => (RewindAction::Move, *is_dir),
-            Step::Remove { was, .. } => (RewindAction::Delete, was.node.is_dir()),
-            Step::Put { entry, was: None, .. } => (RewindAction::Restore, entry.node.is_dir()),
-            Step::Put { entry, .. } => (RewindAction::Revert, entry.node.is_dir()),
+            RewindStep::Move { is_dir, .. } => (RewindAction::Move, *is_dir),
+            RewindStep::Remove { was, .. } => (RewindAction::Delete, was.node.is_dir()),
+            RewindStep::Put { entry, was: None, .. } => (RewindAction::Restore, entry.node.is_dir()),
+            RewindStep::Put { entry, .. } => (RewindAction::Revert, entry.node.is_dir()),
         };
-        let is_earlier = matches!(step, Step::Put { .. }) && plan.earlier.contains(step.path());
+        let is_earlier = matches!(step, RewindStep::Put { .. }) && plan.earlier.contains(step.path());
         v1::RewindEntry {
             path: step.path().as_bytes().to_vec(),
             action: action.into(),

@@ -3,7 +3,7 @@
 //! **After the steps of a [`Plan`], every path in the request has the entry that it would have without those changes, or the plan
 //! names it with a [`Reason`].** The steps are ordinary edits, so a second plan can take them back, or finish them after a crash.
 //!
-//! [`Changes`] reads the ledger once. [`Changes::plan`] adds what only the caller knows ([`Facts`]), and may be repeated as it learns
+//! [`Reversal`] reads the ledger once. [`Reversal::plan`] adds what only the caller knows ([`Facts`]), and may be repeated as it learns
 //! more.
 
 mod changes;
@@ -15,7 +15,7 @@ mod trace;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-pub use self::changes::Changes;
+pub use self::changes::Reversal;
 pub use self::timeline::{Moment, Timeline};
 use crate::ids::{ContentHash, ShortId};
 use crate::rel_path::RelPath;
@@ -24,7 +24,7 @@ use crate::tree::Entry;
 /// The changes to take back.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
-pub struct Request {
+pub struct RewindRequest {
     /// A file or directory; `None` is the whole folder.
     pub path: Option<RelPath>,
     /// The name that `path` had at `since`, if it differs. That rename is not taken back.
@@ -95,7 +95,7 @@ impl Reason {
 /// One edit of the folder. Its paths are those after the earlier steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the fields have no further meaning")]
-pub enum Step {
+pub enum RewindStep {
     /// Renames an entry to a free path, a directory with everything in it.
     Move {
         from: RelPath,
@@ -112,7 +112,7 @@ pub enum Step {
     },
 }
 
-impl Step {
+impl RewindStep {
     /// Returns the path that it writes or removes.
     #[must_use]
     pub const fn path(&self) -> &RelPath {
@@ -146,7 +146,7 @@ impl Step {
 #[non_exhaustive]
 pub struct Plan {
     /// In order. Moves and the directories that they need come first, then removals, then the rest.
-    pub steps: Vec<Step>,
+    pub steps: Vec<RewindStep>,
     /// The paths that stay as they are.
     pub left: BTreeMap<RelPath, Reason>,
     /// The files that get an earlier version, because the right one is gone.

@@ -96,20 +96,7 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         items.sort_by_key(|(_, item)| !matches!(item, Item::Unknown { .. }));
         total = items.len();
     }
-    // A directory's deletion does not name its new path.
-    let new_dirs = read.body.items.iter().filter_map(|item| match item {
-        Item::Put(put) if put.entry.node.is_dir() => Some(&put.path),
-        _ => None,
-    });
-    let old_end = |path: &RelPath| {
-        moves
-            .iter()
-            .find_map(|moved| path.rebased(&moved.to, &moved.from))
-    };
-    let mut moved_dirs: BTreeMap<_, _> = new_dirs
-        .filter_map(|to| Some((old_end(to)?, to.clone())))
-        .collect();
-    moved_dirs.extend(moves.iter().map(|moved| (moved.from.clone(), moved.to.clone())));
+    let moved_dirs = moved_dirs(read, &moves);
     let mut moves = moves.into_iter();
     let message = |(index, item): (u32, &Item)| {
         let mut what = match item {
@@ -126,14 +113,7 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
             let record = merged.iter().find(|record| record.dot.item == index);
             put.merge = record.and_then(|record| merges::message(record, names));
         }
-        if let (
-            Some(What::Del(del)),
-            Item::Del {
-                path, moved_to: None, ..
-            },
-        ) = (&mut what, item)
-            && let Some(to) = moved_dirs.get(path)
-        {
+        if let (Some(What::Del(del)), Some(to)) = (&mut what, item.path().and_then(|it| moved_dirs.get(it))) {
             del.moved_to = to.as_bytes().to_vec();
         }
         if let Some(What::Reviewed(reviewed)) = &mut what {
@@ -143,6 +123,20 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         v1::EventItem { index, what, void }
     };
     (items.into_iter().take(shown.items).map(message).collect(), total)
+}
+
+/// Returns the new path of each directory that an event moves, which its deletion does not name.
+fn moved_dirs(event: &VerifiedEvent, moves: &[DirMove]) -> BTreeMap<RelPath, RelPath> {
+    let pairs = event.body.items.iter().filter_map(|item| match item {
+        Item::Put(put) if put.entry.node.is_dir() => {
+            let from = moves.iter().find_map(|it| put.path.rebased(&it.to, &it.from))?;
+            Some((from, put.path.clone()))
+        }
+        _ => None,
+    });
+    pairs
+        .chain(moves.iter().map(|it| (it.from.clone(), it.to.clone())))
+        .collect()
 }
 
 fn dir_move(moved: DirMove) -> What {

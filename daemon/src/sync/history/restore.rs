@@ -437,12 +437,9 @@ fn next_batch(view: &StoreView, installer: &Installer, target: &Target, after: O
             continue;
         };
         let path = scope.target(&path);
-        if stands(view, installer, &path, &entry) {
-            batch.unchanged += 1;
-            continue;
-        }
-        if GitDir::member(&path, |it| view.has_history(it))
-            .is_some_and(|(dir, _)| target.repositories.contains(&dir))
+        let repository = GitDir::member(&path, |it| view.has_history(it));
+        if repository.is_some_and(|(dir, _)| target.repositories.contains(&dir))
+            || stands(view, installer, &path, &entry)
         {
             batch.unchanged += 1;
             continue;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::Unsettled;
-use p2p_sync_core::engine::rewind::{Changes, Plan, Reason, Step};
+use p2p_sync_core::engine::rewind::{Plan, Reason, Reversal, RewindStep};
 use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -133,10 +133,10 @@ impl Rewinder {
     /// Has the engine undo held mass changes: their files are still on the disk, so no edit could bring them back to the ledger.
     async fn restore_held(
         &self,
-        changes: Arc<Changes>,
+        changes: Arc<Reversal>,
         unsettled: &Unsettled,
         paths: BTreeSet<RelPath>,
-    ) -> Result<Arc<Changes>, ControlError> {
+    ) -> Result<Arc<Reversal>, ControlError> {
         for device in &unsettled.questioned {
             // A file that is still held afterwards fails in the next plan.
             let _report = self
@@ -180,9 +180,9 @@ fn digest(plan: &Plan) -> String {
     let mut hasher = blake3::Hasher::new();
     for step in &plan.steps {
         let kind = match step {
-            Step::Move { .. } => 1,
-            Step::Remove { .. } => 2,
-            Step::Put { was, .. } => 3 + u8::from(was.is_some()),
+            RewindStep::Move { .. } => 1,
+            RewindStep::Remove { .. } => 2,
+            RewindStep::Put { was, .. } => 3 + u8::from(was.is_some()),
         };
         hasher.update(step.path().as_bytes()).update(&[0, kind]);
     }

@@ -1,7 +1,7 @@
 //! Takes changes back by the core's plan, as the daemon's rewind does.
 
 use p2p_sync_core::engine::FoundBy;
-use p2p_sync_core::engine::rewind::{Changes, Facts, Plan, Request, Step, Timeline};
+use p2p_sync_core::engine::rewind::{Facts, Plan, Reversal, RewindRequest, RewindStep, Timeline};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ledger::Header;
 use p2p_sync_core::tree::{Entry, Node};
@@ -35,17 +35,17 @@ impl World {
     pub fn rewind(
         &mut self,
         device: usize,
-        request: Request,
+        request: RewindRequest,
         facts: &mut dyn Facts,
         bytes: &dyn Fn(&ContentHash) -> Vec<u8>,
     ) -> Result<Plan, String> {
         let view = self.devices[device].store.durable();
-        let plan = Changes::of(view, request).plan(view, facts);
+        let plan = Reversal::of(view, request).plan(view, facts);
         let moves = plan
             .steps
             .iter()
-            .rposition(|step| matches!(step, Step::Move { .. }));
-        let phases: [&[Step]; 2] = plan.steps.split_at(moves.map_or(0, |last| last + 1)).into();
+            .rposition(|step| matches!(step, RewindStep::Move { .. }));
+        let phases: [&[RewindStep]; 2] = plan.steps.split_at(moves.map_or(0, |last| last + 1)).into();
         for steps in phases.into_iter().filter(|steps| !steps.is_empty()) {
             for step in steps {
                 self.take_step(device, step, bytes)
@@ -68,7 +68,7 @@ impl World {
     fn take_step(
         &mut self,
         device: usize,
-        step: &Step,
+        step: &RewindStep,
         bytes: &dyn Fn(&ContentHash) -> Vec<u8>,
     ) -> Option<()> {
         self.with_hand(device, |hand| {
@@ -78,15 +78,15 @@ impl World {
                 .is_none_or(|dir| disk.lstat(&dir).is_some_and(|it| it.is_dir()))
                 .then_some(())?;
             match step {
-                Step::Move { from, .. } if found.is_none() && disk.lstat(from).is_some() => {
+                RewindStep::Move { from, .. } if found.is_none() && disk.lstat(from).is_some() => {
                     disk.rename(from, path);
                 }
-                Step::Remove { was, .. }
+                RewindStep::Remove { was, .. }
                     if found.as_ref() == Some(&was.node) && disk.below(path).is_empty() =>
                 {
                     disk.remove_all(path);
                 }
-                Step::Put { entry, was, .. } if found.as_ref() == was.as_ref().map(|it| &it.node) => {
+                RewindStep::Put { entry, was, .. } if found.as_ref() == was.as_ref().map(|it| &it.node) => {
                     let Entry { node, mode, mtime_ns } = entry;
                     match node {
                         _ if found.as_ref() == Some(node) => disk.set_meta(path, *mode, *mtime_ns),

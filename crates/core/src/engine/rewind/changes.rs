@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::trace::{Touched, Trace};
-use super::{Reason, Request, below, is_dir};
+use super::{Reason, RewindRequest, below, is_dir};
 use crate::engine::io::StateView;
 use crate::engine::lineage::former_versions;
 use crate::fold::{PathState, Version, WriteOrder};
@@ -13,7 +13,7 @@ use crate::tree::{Entry, Node};
 
 /// One path of a request.
 #[derive(Debug, Clone)]
-pub(super) struct Change {
+pub(super) struct PathTarget {
     pub(super) now: Option<Entry>,
     pub(super) wanted: Option<Entry>,
     /// The path whose earlier versions yield `wanted`, and its first write that is taken back.
@@ -21,7 +21,7 @@ pub(super) struct Change {
     pub(super) left: Option<Reason>,
 }
 
-impl Change {
+impl PathTarget {
     pub(super) fn none(now: Option<Entry>) -> Self {
         Self {
             wanted: now.clone(),
@@ -54,17 +54,17 @@ impl Change {
 
 /// What a request changes according to the ledger.
 #[derive(Debug, Clone)]
-pub struct Changes {
-    request: Request,
-    pub(super) paths: BTreeMap<RelPath, Change>,
+pub struct Reversal {
+    request: RewindRequest,
+    pub(super) paths: BTreeMap<RelPath, PathTarget>,
     /// The path to which each moved entry returns, by its present one.
     pub(super) homes: BTreeMap<RelPath, RelPath>,
 }
 
-impl Changes {
+impl Reversal {
     /// Reads the events since the request's moment. The cost does not depend on the size of the folder.
     #[must_use]
-    pub fn of(view: &dyn StateView, request: Request) -> Self {
+    pub fn of(view: &dyn StateView, request: RewindRequest) -> Self {
         let trace = Trace::of(view, &request);
         let mut this = Self {
             request,
@@ -74,7 +74,7 @@ impl Changes {
         this.add_requested(view, &trace);
         this.add_moved(view, &trace);
         // The fold lets a directory win over a file of the same name.
-        let is_crowded = |(path, it): &(&RelPath, &Change)| {
+        let is_crowded = |(path, it): &(&RelPath, &PathTarget)| {
             it.wanted.is_some()
                 && !is_dir(it.wanted.as_ref())
                 && below(&this.paths, path).any(|(_, it)| it.wanted.is_some())
@@ -137,7 +137,7 @@ impl Changes {
             .cloned()
             .collect::<Vec<_>>()
         {
-            let unchanged = || Change::none(present(view, &path));
+            let unchanged = || PathTarget::none(present(view, &path));
             self.paths.entry(path.clone()).or_insert_with(unchanged).now = None;
         }
     }
@@ -218,7 +218,7 @@ impl Changes {
         self.paths.insert(path, change);
     }
 
-    fn change(&self, view: &dyn StateView, path: &RelPath, touched: &Touched) -> Change {
+    fn change(&self, view: &dyn StateView, path: &RelPath, touched: &Touched) -> PathTarget {
         let source = match self.rename() {
             Some((old, new)) => path.rebased(new, old).unwrap_or_else(|| path.clone()),
             None => touched.path.clone(),
@@ -237,7 +237,7 @@ impl Changes {
             () if self.request.events.is_some() && is_changed => Some(Reason::ChangedSince),
             () => None,
         };
-        Change {
+        PathTarget {
             left: left.filter(|_| now.as_ref().map(key) != wanted.as_ref().map(key)),
             now,
             wanted,
@@ -253,7 +253,7 @@ impl Changes {
     }
 
     /// Returns the versions of a file that precede the wanted one, newest first.
-    pub(super) fn earlier(&self, view: &dyn StateView, change: &Change) -> Vec<Entry> {
+    pub(super) fn earlier(&self, view: &dyn StateView, change: &PathTarget) -> Vec<Entry> {
         let Some((path, first)) = &change.source else {
             return Vec::new();
         };

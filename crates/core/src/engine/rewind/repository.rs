@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::changes::{Change, present};
+use super::changes::{PathTarget, present};
 use super::{Facts, Reason};
 use crate::engine::io::StateView;
 use crate::file_set::Role;
@@ -16,7 +16,7 @@ use crate::rel_path::RelPath;
 pub(super) fn adjust(
     view: &dyn StateView,
     facts: &mut dyn Facts,
-    paths: &mut BTreeMap<RelPath, Change>,
+    paths: &mut BTreeMap<RelPath, PathTarget>,
 ) -> BTreeMap<RelPath, Reason> {
     let mut members: BTreeMap<GitDir, Vec<RelPath>> = BTreeMap::new();
     let mut known: BTreeMap<Option<RelPath>, Option<GitDir>> = BTreeMap::new();
@@ -57,7 +57,7 @@ pub(super) fn adjust(
             for path in members {
                 paths
                     .entry(path)
-                    .and_modify(|it| *it = Change::none(it.now.take()));
+                    .and_modify(|it| *it = PathTarget::none(it.now.take()));
             }
         }
     }
@@ -70,7 +70,7 @@ fn undelete(
     facts: &mut dyn Facts,
     (dir, head): (&GitDir, &RelPath),
     members: &[RelPath],
-    paths: &mut BTreeMap<RelPath, Change>,
+    paths: &mut BTreeMap<RelPath, PathTarget>,
 ) -> Result<(), Reason> {
     // After a rename, only the present name has the latest commits.
     let history = |path: &RelPath| match &paths[path].source {

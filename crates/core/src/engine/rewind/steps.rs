@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::changes::{Change, Changes, directory, present};
-use super::{Facts, Plan, Reason, Step, below, is_dir, repository};
+use super::changes::{PathTarget, Reversal, directory, present};
+use super::{Facts, Plan, Reason, RewindStep, below, is_dir, repository};
 use crate::engine::io::StateView;
 use crate::ignore::GROUP_FILE;
 use crate::rel_path::RelPath;
@@ -13,12 +13,12 @@ use crate::tree::Entry;
 struct Planner<'p> {
     view: &'p dyn StateView,
     facts: &'p mut dyn Facts,
-    paths: BTreeMap<RelPath, Change>,
+    paths: BTreeMap<RelPath, PathTarget>,
     homes: BTreeMap<RelPath, RelPath>,
     plan: Plan,
 }
 
-impl Changes {
+impl Reversal {
     /// Returns the steps that can be taken, given these facts.
     #[must_use]
     pub fn plan(&self, view: &dyn StateView, facts: &mut dyn Facts) -> Plan {
@@ -62,8 +62,8 @@ impl Planner<'_> {
             .as_ref()
     }
 
-    fn change(&mut self, path: &RelPath) -> &mut Change {
-        let unchanged = || Change::none(present(self.view, path));
+    fn change(&mut self, path: &RelPath) -> &mut PathTarget {
+        let unchanged = || PathTarget::none(present(self.view, path));
         self.paths.entry(path.clone()).or_insert_with(unchanged)
     }
 
@@ -84,8 +84,8 @@ impl Planner<'_> {
         for path in missing.into_iter().rev() {
             let wanted = self.wanted(&path).filter(|it| it.node.is_dir()).cloned();
             let entry = wanted.unwrap_or_else(|| directory(self.view, &path));
-            *self.change(&path) = Change::none(Some(entry.clone()));
-            self.plan.steps.push(Step::Put {
+            *self.change(&path) = PathTarget::none(Some(entry.clone()));
+            self.plan.steps.push(RewindStep::Put {
                 path,
                 entry,
                 was: None,
@@ -109,7 +109,7 @@ impl Planner<'_> {
             };
             self.make_parents(&to);
             for (old, new) in entries {
-                let moved = std::mem::replace(self.change(&old), Change::none(None));
+                let moved = std::mem::replace(self.change(&old), PathTarget::none(None));
                 let there = self.change(&new);
                 there.wanted = there.wanted.take().or(moved.wanted);
                 there.now = moved.now;
@@ -118,7 +118,7 @@ impl Planner<'_> {
                     self.homes.insert(new, home);
                 }
             }
-            self.plan.steps.push(Step::Move {
+            self.plan.steps.push(RewindStep::Move {
                 from,
                 to,
                 is_dir: true,
@@ -144,7 +144,7 @@ impl Planner<'_> {
     }
 
     /// Leaves the paths that have an obstacle or no content, and both ends of their moves.
-    fn check_paths(&mut self, changes: &Changes) {
+    fn check_paths(&mut self, changes: &Reversal) {
         for (path, change) in self
             .paths
             .iter_mut()
@@ -194,7 +194,7 @@ impl Planner<'_> {
     /// Renames the files whose former path is free. The others return as copies.
     fn move_files(&mut self) {
         for (from, to) in std::mem::take(&mut self.homes) {
-            let is_leaving = |it: &&Change| it.left.is_none() && it.differs() && !is_dir(it.now.as_ref());
+            let is_leaving = |it: &&PathTarget| it.left.is_none() && it.differs() && !is_dir(it.now.as_ref());
             let now = self
                 .paths
                 .get(&from)
@@ -203,7 +203,7 @@ impl Planner<'_> {
             if now.is_some() && self.wanted(&to).is_some_and(|it| !it.node.is_dir()) && self.is_free(&to) {
                 self.make_parents(&to);
                 (self.change(&from).now, self.change(&to).now) = (None, now);
-                self.plan.steps.push(Step::Move {
+                self.plan.steps.push(RewindStep::Move {
                     from,
                     to,
                     is_dir: false,
@@ -258,12 +258,12 @@ impl Planner<'_> {
             let (mut was, is_wanted_dir) = (change.now, change.wanted.as_ref().map(|it| it.node.is_dir()));
             if let Some(was) = was.take_if(|was| Some(was.node.is_dir()) != is_wanted_dir) {
                 let path = path.clone();
-                removals.push(Step::Remove { path, was });
+                removals.push(RewindStep::Remove { path, was });
             }
-            puts.extend(change.wanted.map(|entry| Step::Put { path, entry, was }));
+            puts.extend(change.wanted.map(|entry| RewindStep::Put { path, entry, was }));
         }
         // A git directory counts as existing once it has its HEAD.
-        puts.sort_by_key(|step| matches!(step, Step::Put { path, entry, .. } if path.file_name() == b"HEAD" && !entry.node.is_dir()));
+        puts.sort_by_key(|step| matches!(step, RewindStep::Put { path, entry, .. } if path.file_name() == b"HEAD" && !entry.node.is_dir()));
         self.plan.steps.extend(removals.into_iter().rev().chain(puts));
         self.plan
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Request, below};
+use super::{RewindRequest, below};
 use crate::engine::io::StateView;
 use crate::fold::{Version, WriteOrder};
 use crate::ids::{Dot, ShortId};
@@ -52,7 +52,7 @@ struct Event {
     dir_moves: Vec<DirMove>,
 }
 
-impl Request {
+impl RewindRequest {
     pub(super) fn takes(&self, log: ShortId, seq: u64) -> bool {
         let events = self.events.as_ref().unwrap_or_else(|| self.since.later_events());
         events.get(&log).is_some_and(|range| range.contains(&seq))
@@ -60,7 +60,7 @@ impl Request {
 }
 
 impl Event {
-    fn read(view: &dyn StateView, request: &Request, log: ShortId, seq: u64) -> Option<Self> {
+    fn read(view: &dyn StateView, request: &RewindRequest, log: ShortId, seq: u64) -> Option<Self> {
         let event = view.event(log, seq)?.event.read_stored().ok()?;
         let (mut writes, dir_moves) = (BTreeMap::new(), event.dir_moves());
         for (item, change) in (0..).zip(&event.body.items) {
@@ -101,7 +101,7 @@ impl Event {
 }
 
 impl Trace {
-    pub(super) fn of(view: &dyn StateView, request: &Request) -> Self {
+    pub(super) fn of(view: &dyn StateView, request: &RewindRequest) -> Self {
         let logs = request.since.later_events().iter();
         let places = logs.flat_map(|(log, later)| later.clone().map(|seq| (*log, seq)));
         let mut events: Vec<_> = places
@@ -122,7 +122,7 @@ impl Trace {
     }
 
     /// Updates the origins. The moves of one event happen at once.
-    fn follow_files(&mut self, view: &dyn StateView, request: &Request, event: &Event) {
+    fn follow_files(&mut self, view: &dyn StateView, request: &RewindRequest, event: &Event) {
         let mut arrived = Vec::new();
         for (from, to) in &event.moves {
             let first = event.is_taken.then(|| Origin {

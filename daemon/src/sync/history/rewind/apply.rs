@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
-use p2p_sync_core::engine::rewind::{Plan, Reason, Step};
+use p2p_sync_core::engine::rewind::{Plan, Reason, RewindStep};
 use p2p_sync_core::engine::{InstallAction, InstallJob};
 use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint};
-use p2p_sync_folder::installer::{RestoreOutcome, removal, untracked_move};
+use p2p_sync_folder::installer::{Installer, RestoreOutcome, removal, untracked_move};
 use p2p_sync_folder::vfs::is_dir_fingerprint;
 
 use super::Rewinder;
@@ -28,7 +28,9 @@ impl Rewinder {
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Result<(), ControlError> {
         let mut steps = std::mem::take(&mut plan.steps);
-        let moves = steps.iter().rposition(|step| matches!(step, Step::Move { .. }));
+        let moves = steps
+            .iter()
+            .rposition(|step| matches!(step, RewindStep::Move { .. }));
         let rest = steps.split_off(moves.map_or(0, |last| last + 1));
         // Later steps assume that a move was made, so they leave both ends of a failed one alone.
         let mut unmoved = BTreeSet::new();
@@ -65,9 +67,9 @@ impl Rewinder {
     /// Returns each step with the reason for its failure, if it failed.
     async fn take_steps(
         &self,
-        mut steps: Vec<Step>,
+        mut steps: Vec<RewindStep>,
         found: &mut Fingerprints,
-    ) -> Result<Vec<(Step, Option<Reason>)>, ControlError> {
+    ) -> Result<Vec<(RewindStep, Option<Reason>)>, ControlError> {
         let mut results = Vec::new();
         for round in 1..=TRIES {
             let contents: BTreeSet<Content> = steps.iter().filter_map(needed_content).collect();
@@ -111,7 +113,7 @@ impl Rewinder {
     /// Runs the installer, reports the paths to the scanner, and follows moves in `found`.
     async fn install(
         &self,
-        steps: &[Step],
+        steps: &[RewindStep],
         found: &mut Fingerprints,
     ) -> Result<Vec<RestoreOutcome>, ControlError> {
         let known = steps
@@ -119,31 +121,10 @@ impl Rewinder {
             .map(|step| (step.clone(), found.get(step.path()).copied()));
         let known: Vec<_> = known.collect();
         let jobs = self.0.blocking(move |this| {
-            let directory = |path: &RelPath| {
-                this.installer
-                    .examine(path)
-                    .ok()
-                    .flatten()
-                    .filter(is_dir_fingerprint)
-            };
-            let job = |(step, file): (Step, Option<Fingerprint>)| match step {
-                Step::Move { from, to, .. } => untracked_move(from, to),
-                Step::Remove { path, was } if was.node.is_dir() => {
-                    removal(&path, directory(&path).unwrap_or_default())
-                }
-                Step::Remove { path, .. } => removal(&path, file.unwrap_or_default()),
-                Step::Put { path, entry, was } => InstallJob {
-                    expect: file.filter(|_| was.is_some()),
-                    action: match was
-                        .is_some_and(|was| was.node == entry.node && entry.node.content().is_some())
-                    {
-                        true => InstallAction::SetMeta { entry },
-                        false => InstallAction::Put { entry, keep: true },
-                    },
-                    path,
-                },
-            };
-            Ok(known.into_iter().map(job).collect())
+            Ok(known
+                .into_iter()
+                .map(|(step, file)| job(&this.installer, step, file))
+                .collect())
         });
         let outcomes: Vec<_> = self
             .0
@@ -162,7 +143,7 @@ impl Rewinder {
             .zip(&outcomes)
             .filter(|(_, outcome)| **outcome == RestoreOutcome::Done)
         {
-            if let Step::Move { from, to, is_dir } = step {
+            if let RewindStep::Move { from, to, is_dir } = step {
                 let inside = found
                     .range(from..)
                     .take_while(|(path, _)| path.as_bytes().starts_with(from.as_bytes()));
@@ -190,8 +171,8 @@ impl Rewinder {
     }
 
     /// Returns whether a step removes a directory that still has entries, such as ignored files.
-    async fn has_entries(&self, step: &Step) -> Result<bool, ControlError> {
-        let Step::Remove { path, .. } = step.clone() else {
+    async fn has_entries(&self, step: &RewindStep) -> Result<bool, ControlError> {
+        let RewindStep::Remove { path, .. } = step.clone() else {
             return Ok(false);
         };
         let list = self.0.blocking(move |this| {
@@ -202,10 +183,30 @@ impl Rewinder {
     }
 }
 
+/// `file` is the fingerprint of the file that was checked at the step's path.
+fn job(installer: &Installer, step: RewindStep, file: Option<Fingerprint>) -> InstallJob {
+    match step {
+        RewindStep::Move { from, to, .. } => untracked_move(from, to),
+        RewindStep::Remove { path, was } if was.node.is_dir() => {
+            let found = installer.examine(&path).ok().flatten().filter(is_dir_fingerprint);
+            removal(&path, found.unwrap_or_default())
+        }
+        RewindStep::Remove { path, .. } => removal(&path, file.unwrap_or_default()),
+        RewindStep::Put { path, entry, was } => InstallJob {
+            path,
+            expect: file.filter(|_| was.is_some()),
+            action: match was.is_some_and(|was| was.node == entry.node && entry.node.content().is_some()) {
+                true => InstallAction::SetMeta { entry },
+                false => InstallAction::Put { entry, keep: true },
+            },
+        },
+    }
+}
+
 /// Takes steps of one kind. A directory's move is alone, since later steps depend on it.
-fn next_batch(steps: &mut std::iter::Peekable<impl Iterator<Item = Step>>) -> Vec<Step> {
-    let (mut batch, mut bytes) = (Vec::<Step>::new(), 0);
-    let is_alone = |step: &Step| matches!(step, Step::Move { is_dir: true, .. });
+fn next_batch(steps: &mut std::iter::Peekable<impl Iterator<Item = RewindStep>>) -> Vec<RewindStep> {
+    let (mut batch, mut bytes) = (Vec::<RewindStep>::new(), 0);
+    let is_alone = |step: &RewindStep| matches!(step, RewindStep::Move { is_dir: true, .. });
     while batch.len() < BATCH_PATHS
         && bytes < BATCH_BYTES
         && let Some(step) = steps.next_if(|next| {
@@ -222,8 +223,8 @@ fn next_batch(steps: &mut std::iter::Peekable<impl Iterator<Item = Step>>) -> Ve
     batch
 }
 
-fn needed_content(step: &Step) -> Option<Content> {
-    let Step::Put {
+fn needed_content(step: &RewindStep) -> Option<Content> {
+    let RewindStep::Put {
         entry: Entry { node, .. },
         was,
         ..

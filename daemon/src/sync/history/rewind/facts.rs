@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use p2p_sync_core::engine::rewind::{Changes, Facts, Plan, Reason};
+use p2p_sync_core::engine::rewind::{Facts, Plan, Reason, Reversal};
 use p2p_sync_core::engine::{Cause, StateView as _, Unsettled};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
@@ -69,7 +69,11 @@ impl Facts for Known {
 }
 
 impl Rewinder {
-    pub(super) async fn plan(&self, changes: &Arc<Changes>, known: &mut Known) -> Result<Plan, ControlError> {
+    pub(super) async fn plan(
+        &self,
+        changes: &Arc<Reversal>,
+        known: &mut Known,
+    ) -> Result<Plan, ControlError> {
         loop {
             let (changes, mut facts) = (Arc::clone(changes), std::mem::take(known));
             let plan;
