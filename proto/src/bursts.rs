@@ -77,6 +77,8 @@ impl Activity {
             .filter_map(|item| item.what.as_ref())
         {
             match what {
+                // A merge is not its author's work, and has an undo of its own.
+                What::Put(put) if put.merge.is_some() => {}
                 What::Put(put) if put.kind() == VersionKind::Directory => {
                     of_dirs.extend((!put.is_metadata).then_some(Kind::Add));
                 }

@@ -180,7 +180,7 @@ fn a_backup_that_is_copied_over_the_folder_is_listed_and_undone() -> Result<()> 
         .nth(1)
         .context("A command")?;
     wait_for_status(&group[1], &["\"connected\":1"])?;
-    group[1].ctl_ok(undo.split(' ').take(3))?;
+    group[1].ctl_ok(undo.split([' ', '.']).take(2).chain(["--yes"]))?;
     group.settle_as(&newer)?;
     ensure!(!group[0].status()?.0.to_string().contains("FILES_REVERTED"));
     Ok(())

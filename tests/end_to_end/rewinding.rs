@@ -190,6 +190,10 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
     ensure!(device.tree()? == emptied, "An outdated preview was applied");
     browser.answer(&action, "")?;
     ensure!(published(&device)? == all);
+    (0..20).try_for_each(|number| device.write(&format!("many/{number}"), "spoilt"))?;
+    published(&device)?;
+    device.ctl_ok(["undo", "--yes"])?;
+    ensure!(published(&device)? == all && !device.status()?.0.to_string().contains("FILES_REVERTED"));
 
     device.write("many/1", "edited")?;
     published(&device)?;
@@ -246,6 +250,68 @@ fn private_files_the_rules_and_locked_files_are_listed_and_stay() -> Result<()> 
     );
     for path in ["locked", "ignored later", "in use"] {
         ensure!(text(anna, path)? == "new");
+    }
+    Ok(())
+}
+
+#[test]
+fn conflict_copies_and_merged_work_stay() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.write("clash.txt", "base\n")?;
+    anna.write("merged.txt", "1\n2\n3\n4\n5\n")?;
+    group.settle()?;
+    let then = now()?;
+    ben.ctl_ok(["pause"])?;
+    anna.write("clash.txt", "anna\n")?;
+    anna.write("merged.txt", "anna\n2\n3\n4\n5\n")?;
+    published(anna)?;
+    ben.write("clash.txt", "ben\n")?;
+    ben.write("merged.txt", "1\n2\n3\n4\nben\n")?;
+    ben.ctl_ok(["resume"])?;
+    let is_merged = |device: &Device| text(device, "merged.txt").is_ok_and(|it| it == "anna\n2\n3\n4\nben\n");
+    wait_until("the merge", PATIENCE, || {
+        Ok((is_merged(anna) && is_merged(ben))
+            .then_some(())
+            .ok_or_else(String::new))
+    })?;
+    group.settle()?;
+    for name in [&anna.name, &ben.name] {
+        let done = rewind(ben, "merged.txt", &then, &["--device", name])?;
+        ensure!(paths(&done, "skip") == ["merged.txt"] && is_merged(ben), "{done}");
+    }
+    let copy = paths(&rewind(ben, "clash.txt", &then, &[])?, "skip")
+        .pop()
+        .context("No conflict copy")?;
+    let kept = text(ben, &copy)?;
+    group.settle()?;
+    // With the file back at their common ancestor, the copy may be merged into it.
+    ensure!(
+        [&copy, "clash.txt"]
+            .iter()
+            .any(|path| text(anna, path).is_ok_and(|it| it == kept))
+    );
+    Ok(())
+}
+
+#[test]
+fn arguments_that_could_mean_everything_are_refused() -> Result<()> {
+    let mut device = Device::new("lone")?;
+    device.write("older than the ledger", "kept")?;
+    device.start()?;
+    let tree = published(&device)?;
+    for (args, code) in [
+        (&["rewind", ".", "--to", "yesterday"][..], 1),
+        (&["rewind", "", "--to", "1s"], 64),
+        (&["rewind", ".", "--to", "17"], 64),
+        (&["rewind", ".", "--to", "2999-01-01"], 64),
+        (&["undo", ""], 64),
+    ] {
+        let refused = device.ctl(args.iter().copied().chain(["--yes"]))?;
+        ensure!(
+            refused.code == Some(code) && device.tree()? == tree,
+            "{args:?}: {refused:?}"
+        );
     }
     Ok(())
 }

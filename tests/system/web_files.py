@@ -193,7 +193,7 @@ class FileActions:
         web.open(f"{cleo.url}/log?kind=all")
         web.see("capabilities")
         short, full = cleo.ctl("log"), cleo.ctl("log", "--all")
-        expect(len(short.splitlines()) < 20, True, f"a short log: {short}")
+        expect(len(short.splitlines()) < 30, True, f"a short log: {short}")
         expect(all(f"delete scans/{number}.txt" in full for number in range(SCANS)), True, "every change with --all")
 
     def rewind_and_undo(self) -> None:

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::time::SystemTime;
 
+use clap::builder::{NonEmptyStringValueParser, PathBufValueParser, TypedValueParser as _};
 use clap::{Args, ValueHint};
 
 use super::PATH;
@@ -34,10 +35,10 @@ Examples:
 
 #[derive(Debug, Args)]
 pub(crate) struct RewindArgs {
-    #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
+    #[arg(help = PATH, value_hint = ValueHint::AnyPath, value_parser = PathBufValueParser::new().map(OsString::from))]
     pub(crate) path: OsString,
     /// An age such as 2h, a time such as 14:30 or 'yesterday 17:00', or a date
-    #[arg(long, value_name = "TIME", value_parser = past)]
+    #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) to: SystemTime,
     /// Keep the files that were created since
     #[arg(long)]
@@ -49,6 +50,7 @@ pub(crate) struct RewindArgs {
 #[derive(Debug, Args)]
 pub(crate) struct UndoArgs {
     /// An event of the burst from `syncctl log`, or an ID from `syncctl status`
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) id: Option<String>,
     #[command(flatten)]
     pub(crate) common: CommonArgs,
@@ -57,7 +59,7 @@ pub(crate) struct UndoArgs {
 #[derive(Debug, Args)]
 pub(crate) struct CommonArgs {
     /// Take back only this device's changes
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) device: Option<String>,
     /// List what would change, and change nothing
     #[arg(long)]
@@ -65,4 +67,14 @@ pub(crate) struct CommonArgs {
     /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
+}
+
+/// Elsewhere a bare number means seconds; here it could be an hour of the day.
+fn time(text: &str) -> Result<SystemTime, String> {
+    match text.parse::<u64>() {
+        Ok(number) => Err(format!(
+            "write {number}:00 for a time of day, or {number}h for an age"
+        )),
+        Err(_) => past(text),
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_proto::reason;
 use p2p_sync_proto::v1::rewind_service_client::RewindServiceClient;
 use p2p_sync_proto::v1::{self, RewindAction};
 use p2p_sync_proto::words::{HELD, counted, device_text};
@@ -105,7 +106,7 @@ async fn run(
     let mut result = call(session, request.clone()).await?;
     let mut text = [heading(&request, &result), listing(&result, args.dry_run)].concat();
     if request.dry_run && !args.dry_run && result.has_changes() {
-        text.push(result.summary(true));
+        text.extend(summary(&result, true));
         session.note(&text.join("\n"));
         confirm(session, false, "Continue?")?;
         (request.dry_run, request.expected_plan, request.event) = (false, result.plan, result.event);
@@ -118,7 +119,7 @@ async fn run(
             .filter(|it| !known.contains(&(&it.path, it.action)));
         text = news.map(line).collect();
     }
-    text.push(result.summary(request.dry_run));
+    text.extend(summary(&result, request.dry_run));
     if result.has_changes() {
         text.push(match args.dry_run {
             true => "Nothing was changed".to_owned(),
@@ -152,7 +153,13 @@ async fn call(session: &Session<'_>, request: v1::RewindRequest) -> Result<v1::R
         }
         Ok(Response::new(result))
     };
-    session.call_on(TIMEOUT, call).await
+    session
+        .call_on(TIMEOUT, call)
+        .await
+        .map_err(|failure| match failure.reason.as_str() {
+            reason::NO_SUCH_VERSION => failure.hint("list recent changes: syncctl log"),
+            _ => failure,
+        })
 }
 
 fn heading(request: &v1::RewindRequest, result: &v1::RewindResponse) -> Vec<String> {
@@ -177,13 +184,12 @@ fn heading(request: &v1::RewindRequest, result: &v1::RewindResponse) -> Vec<Stri
             shell(&result.former_path)
         ));
     }
-    if result.may_be_held {
-        lines.push(
-            "Other devices may hold this as a mass change until you confirm it; see: syncctl status"
-                .to_owned(),
-        );
-    }
     lines
+}
+
+fn summary(result: &v1::RewindResponse, is_preview: bool) -> impl Iterator<Item = String> {
+    let held = "Other devices may hold this as a mass change until you run: syncctl confirm-deletes";
+    std::iter::once(result.summary(is_preview)).chain(result.may_be_held.then(|| held.to_owned()))
 }
 
 fn listing(result: &v1::RewindResponse, is_complete: bool) -> Vec<String> {

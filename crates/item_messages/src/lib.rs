@@ -86,7 +86,11 @@ pub fn what(item: &Item, device: ToDevice) -> Option<What> {
 pub fn activity(event: &VerifiedEvent) -> Option<Activity> {
     let moves = event.dir_moves();
     let is_moved = |path: &RelPath| moves.iter().any(|it| path.rebased(&it.from, &it.to).is_some());
-    let items = event.body.items.iter().map(|item| v1::EventItem {
+    let merges = event.merge_notes();
+    let items = (0..)
+        .zip(&event.body.items)
+        .filter(|(index, _)| merges.iter().all(|(put, _)| put != index));
+    let items = items.map(|(_, item)| v1::EventItem {
         what: match *item {
             Item::Del { ref path, .. } if is_moved(path) => Some(What::DirMove(v1::DirMoveItem::default())),
             Item::Unknown { tag } => Some(What::Other(v1::OtherItem {

@@ -265,7 +265,7 @@ fn the_versions_that_a_listed_change_replaced_are_not_pruned() -> Result<()> {
         let undo = expect_listed(&mut nas)?;
         nas.ctl_ok(["versions", "prune", "--yes"])?;
         anna.ctl_ok(["versions", "prune", "--yes"])?;
-        nas.ctl_ok(undo.iter().map(String::as_str))?;
+        nas.ctl_ok(undo.iter().map(String::as_str).chain(["--yes"]))?;
         settle(&[&anna, &nas])?;
         ensure!(intact(&anna.path("work"), text) == COUNT, "{text}");
     }

@@ -163,7 +163,7 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
     fs::remove_dir_all(anna.path("photos"))?;
     wait_for_question(&mut nas)?;
     let browser = crate::page::Browser::open(&nas)?;
-    let advice = "confirm-deletes anna --restore";
+    let advice = "undo anna@held";
     let preview = browser.get("/restore?path=photos&at=2100-01-01T10:00")?;
     ensure!(preview.contains(advice), "{preview}");
     let dated = nas.ctl(["restore", "--before", "0s", "letter.txt"])?;

@@ -199,12 +199,14 @@ fn files_that_were_deleted_before_their_folder_are_restored_together() -> Result
     browser.answer(AGAIN, "")?;
     group.settle()?;
     let page = wait_for(&["Undo the last deletions"], || browser.get("/deleted"))?;
-    let link = page
-        .split('"')
-        .find(|part| part.contains("/restore?") && part.contains("at="));
-    let link = link.unwrap_or_default().replace("&amp;", "&");
-    wait_for(&["3 deleted files come back"], || browser.get(&link))?;
-    browser.answer(&link, "")?;
+    let link = |page: &str| {
+        page.split('"')
+            .find(|it| it.contains("/rewind?"))
+            .unwrap_or_default()
+            .replace("&amp;", "&")
+    };
+    let preview = wait_for(&["3 to restore"], || browser.get(&link(&page)))?;
+    browser.answer(&link(&preview), "")?;
     ensure!(group.settle()?.items.keys().eq(before.items.keys()));
     Ok(())
 }

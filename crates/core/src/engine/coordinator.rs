@@ -71,6 +71,7 @@ impl Parts {
             breaks: Breaks::recover(&recovered.settings),
             purges: Purges::recover(&recovered.settings),
             global: GlobalState {
+                is_rewinding: false,
                 replica,
                 locks: Locks::recover(&recovered),
                 keeps_modes: config.keeps_modes,

@@ -48,6 +48,8 @@ pub(super) struct GlobalState {
     pub(super) enforces_locks: bool,
     /// Present if several people use this device through a file server.
     pub(super) editors: Option<Editors>,
+    /// Whether the local changes are those of a rewind, and not a user's saves.
+    pub(in crate::engine) is_rewinding: bool,
 }
 
 /// The words for the events that one input made necessary. An event of an import names thousands of files, so it is decoded once

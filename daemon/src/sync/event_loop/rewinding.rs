@@ -26,11 +26,15 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
                 .with_engine(|engine, now, view| engine.restore_held(id, (device, paths), now, view))?;
         }
         RewindAsk::Settle(reply) if event_loop.engine.is_paused() => drop(reply.send(Ok(None))),
-        RewindAsk::Settle(reply) => event_loop.wait_command(WaitCommand::Settle {
-            until_synced: true,
-            scan: false,
-            reply,
-        })?,
+        RewindAsk::Settle(reply) => {
+            // The wait must cover the scans that the rewind asked for, which no watcher has to report.
+            event_loop.begin_look();
+            event_loop.wait_command(WaitCommand::Settle {
+                until_synced: true,
+                scan: false,
+                reply,
+            })?;
+        }
     }
     Ok(())
 }

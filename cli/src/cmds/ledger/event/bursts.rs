@@ -22,7 +22,11 @@ pub(in crate::cmds::ledger) fn summarized(events: &[v1::Event]) -> (Vec<Vec<Stri
         let items = || burst.iter().flat_map(|event| &event.items);
         let changes: Vec<_> = items().filter_map(routine).collect();
         if changes.len() <= FEW || !burst.iter().all(is_complete) {
-            rows.extend(burst.iter().flat_map(|event| lines(event, false)));
+            rows.extend(
+                burst
+                    .iter()
+                    .flat_map(|event| lines(&without_repeats(event), false)),
+            );
             continue;
         }
         let notable = items()
@@ -40,6 +44,25 @@ pub(in crate::cmds::ledger) fn summarized(events: &[v1::Event]) -> (Vec<Vec<Stri
 
 const fn is_complete(event: &v1::Event) -> bool {
     !event.void && event.items.len() == event.items_total as usize
+}
+
+/// A move is recorded at both of its paths, and its old end names both. A rewind is named by its first event.
+fn without_repeats(event: &v1::Event) -> v1::Event {
+    let is_new_end = |item: &v1::EventItem| {
+        let Some(What::Put(put)) = &item.what else {
+            return false;
+        };
+        let is_old_end = |it: &v1::EventItem| matches!(&it.what, Some(What::Del(del)) if del.moved_to == put.path && it.void == item.void);
+        event.items.iter().any(is_old_end)
+    };
+    let mut shown = event.clone();
+    for _ in shown
+        .items
+        .extract_if(.., |item| is_new_end(item) || is_continuation(item))
+    {
+        shown.items_total -= 1;
+    }
+    shown
 }
 
 fn can_join(event: &v1::Event) -> bool {

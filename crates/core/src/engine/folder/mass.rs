@@ -97,8 +97,8 @@ pub(in crate::engine) struct MassChanges {
     waiting: BTreeMap<RelPath, ()>,
     /// Locally changed files that git can recreate.
     tracked: BTreeSet<RelPath>,
-    /// Set during a rewind: whether it has yet to publish its first event.
-    rewinding: Option<bool>,
+    /// Whether the current rewind has published an event.
+    pub(in crate::engine) has_rewound: bool,
     /// Deletions by this device that need no further answer, and when that expires.
     confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
     restoring: Option<Restoring>,

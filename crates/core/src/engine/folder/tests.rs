@@ -132,6 +132,7 @@ impl Layers {
         Self {
             folder,
             global: GlobalState {
+                is_rewinding: false,
                 replica,
                 locks: Locks::default(),
                 enforces_locks: true,

@@ -73,8 +73,8 @@ impl GlobalState {
         state: &PathState,
         store: Store<'_>,
     ) -> Vec<Dot> {
-        // On a file server, the earlier save may be another person's.
-        if self.editors.is_some() {
+        // On a file server, the earlier save may be another person's. A rewind continues no save.
+        if self.editors.is_some() || self.is_rewinding {
             return Vec::new();
         }
         // A database or a ref is changed from its state on disk, so a later save does not contain the one that lost.

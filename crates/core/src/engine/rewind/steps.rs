@@ -137,6 +137,10 @@ impl Planner<'_> {
             let (new, is_dir) = (old.rebased(from, to)?, is_dir(change.now.as_ref()));
             // Every path is asked about, so that the caller learns of all at once.
             let obstacles = [old, &new].map(|path| self.facts.obstacle(path, is_dir));
+            // The rename takes along what this device has there, and changes nothing in the ledger.
+            if old != from && obstacles == [const { Some(Reason::Ignored) }; 2] {
+                continue;
+            }
             is_movable &= change.left.is_none() && obstacles == [None, None];
             pairs.push((old.clone(), new));
         }

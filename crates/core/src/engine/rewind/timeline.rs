@@ -118,6 +118,12 @@ impl Moment {
         &self.0
     }
 
+    /// Returns whether no event precedes it.
+    #[must_use]
+    pub fn is_start(&self) -> bool {
+        self.0.values().all(|later| later.start == 0)
+    }
+
     /// Returns whether an item precedes it.
     #[must_use]
     pub fn includes(&self, dot: Dot) -> bool {

@@ -47,6 +47,8 @@ struct Event {
     is_taken: bool,
     is_withdrawal: bool,
     writes: BTreeMap<RelPath, Version>,
+    /// The paths of merges, if only some events are taken back. They contain the work of others, and so stay.
+    merged: BTreeSet<RelPath>,
     /// Old and new paths.
     moves: Vec<(RelPath, RelPath)>,
     dir_moves: Vec<DirMove>,
@@ -62,6 +64,7 @@ impl RewindRequest {
 impl Event {
     fn read(view: &dyn StateView, request: &RewindRequest, log: ShortId, seq: u64) -> Option<Self> {
         let event = view.event(log, seq)?.event.read_stored().ok()?;
+        let is_taken = request.takes(log, seq);
         let (mut writes, dir_moves) = (BTreeMap::new(), event.dir_moves());
         for (item, change) in (0..).zip(&event.body.items) {
             if let Item::Put(crate::ledger::Put { path, .. }) | Item::Del { path, .. } = change
@@ -73,7 +76,7 @@ impl Event {
                         item,
                     },
                 )
-                && !version.standing.fenced
+                && (!version.standing.fenced || (is_taken && version.entry.is_some()))
             {
                 writes.insert(path.clone(), version);
             }
@@ -87,11 +90,18 @@ impl Event {
                 // A conflict copy that became a file names a path too, but leaves it unchanged.
                 from => from.clone().filter(|from| writes.contains_key(from))?,
             };
-            (from != put.path && writes.contains_key(&put.path)).then(|| (from, put.path.clone()))
+            let is_written = writes.get(&put.path).is_some_and(|it| !it.standing.fenced);
+            (from != put.path && is_written).then(|| (from, put.path.clone()))
         });
+        let notes = event
+            .merge_notes()
+            .into_iter()
+            .filter(|_| request.events.is_some());
+        let merged = notes.map(|(_, note)| note.path);
         Some(Self {
             order: (event.header.hlc, event.id),
-            is_taken: request.takes(log, seq),
+            is_taken,
+            merged: merged.collect(),
             is_withdrawal: event.is_withdrawal(),
             moves: moves.collect(),
             writes,
@@ -151,6 +161,10 @@ impl Trace {
 
     fn take(&mut self, event: Event) {
         for (path, version) in event.writes {
+            if event.merged.contains(&path) {
+                self.keep_write(&path, &version);
+                continue;
+            }
             let touched = self.touched.entry(path.clone()).or_insert(Touched {
                 path,
                 first: event.order,
@@ -192,11 +206,15 @@ impl Trace {
                 None => drop(self.touched.insert(to, touched)),
             }
         }
-        for (path, version) in event.writes.into_iter().filter(|(_, it)| it.origins.is_empty()) {
-            if let Some(touched) = self.touched.get_mut(&path) {
-                let is_followed = touched.other.take().is_some_and(|(_, it)| it);
-                touched.other = Some((version.node().cloned(), is_followed));
-            }
+        for (path, version) in &event.writes {
+            self.keep_write(path, version);
+        }
+    }
+
+    fn keep_write(&mut self, path: &RelPath, version: &Version) {
+        if let Some(touched) = self.touched.get_mut(path).filter(|_| version.origins.is_empty()) {
+            let is_followed = touched.other.take().is_some_and(|(_, it)| it);
+            touched.other = Some((version.node().cloned(), is_followed));
         }
     }
 }

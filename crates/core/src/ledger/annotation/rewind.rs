@@ -2,6 +2,7 @@
 
 use super::Annotation;
 use crate::encoding::{Decoder, Encoder, ShapeError};
+use crate::ledger::{Item, VerifiedEvent};
 
 /// Tag 38 marks the first event, and 39 each further one.
 #[derive(Debug, Clone, Copy)]
@@ -15,6 +16,14 @@ impl<const IS_FIRST: bool> Annotation for Rewind<IS_FIRST> {
 
     fn read(_: &mut Decoder<'_>) -> Result<Self, ShapeError> {
         Ok(Self)
+    }
+}
+
+impl VerifiedEvent {
+    pub(crate) fn is_rewind(&self) -> bool {
+        let tags = [Rewind::<true>::TAG, Rewind::<false>::TAG];
+        tags.into_iter()
+            .any(|tag| self.body.items.contains(&Item::Unknown { tag }))
     }
 }
 

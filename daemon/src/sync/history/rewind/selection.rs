@@ -36,6 +36,11 @@ pub(super) fn changes(
     };
     request.since = timeline.before(time_ms);
     match command.selection {
+        // The files of the first scan are older than the ledger, so their absence says nothing about that time.
+        Selection::Since(_, None) if !command.keep_new && request.since.is_start() => {
+            let why = "The folder's history begins after that time, so a rewind would delete everything";
+            return Err(ControlError::NoVersion(why.to_owned()));
+        }
         Selection::Since(_, None) => {
             let former = command
                 .path
@@ -52,7 +57,7 @@ pub(super) fn changes(
             request.events = Some(logs.map(|(log, end)| (log, 0..end.seq + 1)).collect());
         }
         Selection::Burst(..) | Selection::LatestBurst(_) => {
-            request.events = Some(burst.clone().into_iter().collect())
+            request.events = Some(burst.clone().into_iter().collect());
         }
     }
     let last = burst.and_then(|(log, events)| view.event(log, events.end - 1));

@@ -296,7 +296,10 @@ impl Burst {
             is_displaced && self.add_traced(source, (path, before), &version, excuses)
         });
         let is_selected = self.selected.contains(path);
-        let is_revert = self.counts_all && !is_lossless && excuses.env.store.is_revert(path, &version);
+        let is_revert = self.counts_all
+            && !is_lossless
+            && !excuses.is_rewind
+            && excuses.env.store.is_revert(path, &version);
         if let Some(change) = self.changes.get_mut(path) {
             change.has_left &= version.entry.is_none() || version.node() != change.written.as_ref();
             let is_result = |base: &Version| change.led_to(base) && base.node() != Some(&change.before.node);

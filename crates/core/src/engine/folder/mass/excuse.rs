@@ -41,6 +41,8 @@ pub(super) struct Excuses<'a> {
     pub(super) env: Env<'a>,
     circumstances: Circumstances,
     is_cancellation: bool,
+    /// Whether the event returns to earlier contents on purpose.
+    pub(super) is_rewind: bool,
     /// The directories in which the event writes files. A deletion there may be half of a rewrite under a new name.
     written_in: BTreeSet<Option<RelPath>>,
     events: BTreeMap<u64, Option<EventWithMoves>>,
@@ -57,6 +59,7 @@ impl<'a> Excuses<'a> {
             env,
             circumstances: event.annotations().pop().unwrap_or_default(),
             is_cancellation: event.is_cancellation(),
+            is_rewind: event.is_rewind(),
             written_in: written_in.collect(),
             events: BTreeMap::new(),
             generated: BTreeMap::new(),
@@ -188,21 +191,13 @@ impl MassChanges {
             draft.annotate(&facts);
         }
         let is_change = |item: &Item| matches!(item, Item::Put(_) | Item::Del { .. });
-        if let Some(is_first) = self
-            .rewinding
-            .as_mut()
-            .filter(|_| draft.items.iter().any(is_change))
-        {
-            if std::mem::take(is_first) {
-                draft.annotate(&Rewind::<true>);
-            } else {
+        if global.is_rewinding && draft.items.iter().any(is_change) {
+            if std::mem::replace(&mut self.has_rewound, true) {
                 draft.annotate(&Rewind::<false>);
+            } else {
+                draft.annotate(&Rewind::<true>);
             }
         }
-    }
-
-    pub(in crate::engine) const fn set_rewinding(&mut self, is_rewinding: bool) {
-        self.rewinding = if is_rewinding { Some(true) } else { None };
     }
 
     /// Records whether git can recreate a file.
