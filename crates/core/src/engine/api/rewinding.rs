@@ -50,7 +50,7 @@ impl SyncEngine {
     /// While set, the local changes that are published are marked as one rewind.
     pub const fn set_rewinding(&mut self, is_rewinding: bool) {
         self.parts.global.is_rewinding = is_rewinding;
-        self.parts.folder.mass.has_rewound = false;
+        self.parts.folder.mass.begin_rewind();
     }
 
     /// Like [`Self::restore_changes`] for a device's held changes at these paths.

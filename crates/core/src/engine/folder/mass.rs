@@ -98,7 +98,7 @@ pub(in crate::engine) struct MassChanges {
     /// Locally changed files that git can recreate.
     tracked: BTreeSet<RelPath>,
     /// Whether the current rewind has published an event.
-    pub(in crate::engine) has_rewound: bool,
+    has_rewound: bool,
     /// Deletions by this device that need no further answer, and when that expires.
     confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
     restoring: Option<Restoring>,

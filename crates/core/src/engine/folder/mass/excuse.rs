@@ -200,6 +200,10 @@ impl MassChanges {
         }
     }
 
+    pub(in crate::engine) const fn begin_rewind(&mut self) {
+        self.has_rewound = false;
+    }
+
     /// Records whether git can recreate a file.
     pub(in crate::engine) fn note_tracked(&mut self, path: &RelPath, is_tracked: bool) {
         let tracked = &mut self.tracked;
