@@ -110,7 +110,7 @@ mod tests {
         );
         let own = warning(&snapshot, me, (300, 0), Some(7)).message;
         assert!(
-            own.starts_with("300 deletions from 01010101") && own.contains("undo 01010101@7"),
+            own.starts_with("300 deletions from 01010101") && own.contains("undo 0101010101010101@7"),
             "{own}"
         );
     }
