@@ -248,7 +248,11 @@ fn a_copy_that_a_power_cut_interrupts_is_made_again() -> Result<()> {
 fn small_changes_of_a_large_file_take_little_space() -> Result<()> {
     const SIZE: u64 = 16 << 20;
     let device = configured("host", "")?;
-    let mut saves = vec![save(&device, "disk.img", SIZE, 1)?];
+    // Moved into place, because a scan during the write would add a version.
+    fill_file(&device.path("../disk.img"), SIZE, 1)?;
+    let mut saves = vec![fs::read(device.path("../disk.img"))?];
+    fs::rename(device.path("../disk.img"), device.path("disk.img"))?;
+    scanned(&device)?;
     for number in 1..=8 {
         File::options()
             .write(true)

@@ -11,7 +11,11 @@ use super::wait_status;
 
 /// anna with 150 photos and two texts, and nas, which joins in this role.
 fn pair(role: &str) -> Result<(Device, Device)> {
-    let (anna, nas) = (Device::started("anna")?, Device::started("nas")?);
+    pair_with(Device::started("anna")?, role)
+}
+
+fn pair_with(anna: Device, role: &str) -> Result<(Device, Device)> {
+    let nas = Device::started("nas")?;
     fs::create_dir_all(anna.path("photos/empty"))?;
     fs::set_permissions(anna.path("photos"), fs::Permissions::from_mode(0o700))?;
     for number in 0..150 {
@@ -111,7 +115,10 @@ fn restore_fails_while_the_viewer_is_offline_and_then_fetches_from_it() -> Resul
 
 #[test]
 fn restore_lists_files_that_no_device_has() -> Result<()> {
-    let (mut anna, nas) = pair("editor")?;
+    let mut anna = Device::new("anna")?;
+    anna.configure("[versions]\nown_saves = '0'\n")?;
+    anna.start()?;
+    let (mut anna, nas) = pair_with(anna, "editor")?;
     nas.ctl_ok(["choose", "without", "photos"])?;
     fs::remove_dir_all(anna.path("photos"))?;
     wait_for_question(&mut anna)?;
