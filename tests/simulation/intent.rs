@@ -16,12 +16,7 @@ use crate::schedules::check_seeds;
 #[test]
 fn intent_schedules_hold_all_invariants() {
     let (mut successes, mut rotted) = (BTreeSet::new(), 0);
-    let draw = |seed| {
-        let plan = Plan::intent(seed);
-        assert_eq!(plan.to_string().parse().as_ref(), Ok(&plan));
-        plan
-    };
-    check_seeds("--intent", draw, |world| {
+    check_seeds("--intent", Plan::intent, |world| {
         let kinds = world.claims.successes.iter().filter(|(_, count)| **count > 0);
         successes.extend(kinds.map(|(kind, _)| *kind));
         rotted += world.claims.rotted;
@@ -34,7 +29,10 @@ fn intent_schedules_hold_all_invariants() {
 
 /// Runs a group in which device 1 edits a file; returns it with the file's path.
 fn after_an_edit(role: Role) -> (World, RelPath) {
-    let text = format!("{}do 0 0 populate 1\ndo 30000 1 edit 2", Plan::quiet(3));
+    let text = format!(
+        "{}0 0 write d/x =first 644\n30000 1 write d/x =edit 644",
+        Plan::quiet(3)
+    );
     let mut plan: Plan = text.parse().expect("a valid plan");
     plan.devices[1].role = role;
     // Neither a viewer in the group nor locks may excuse the loss of an editor's save.

@@ -1,6 +1,6 @@
 //! Checks stored plans and a fixed set of random schedules against the invariants. Each test reports all its failures.
 //!
-//! Plans are stored as `simulate --shrink SEED` prints them, because a change in the simulator changes the run that a seed
+//! Plans are stored as concrete steps, because a change in the generator changes the run that a seed
 //! produces. Those in `kept/` must pass. Those in `open/` are known failures, which `.ci/search` replays.
 
 use std::fs;
@@ -13,7 +13,7 @@ use p2p_sync_sim::{failure, invariants};
 
 /// The number of seeds of each kind, which take seconds. `.ci/search` runs fresh ones.
 const SEEDS: u64 = 50;
-/// One seed in this many runs twice, and must give the same trace.
+/// One seed in this many runs again, from the seed and from its concrete plan, and must give the same result.
 const TWICE_EVERY: u64 = 25;
 /// Starts a line of an open plan that names a seed with the same fault, as in `# seed: --intent 17`.
 const SEED_LINE: &str = "# seed:";
@@ -46,6 +46,12 @@ fn run_seed(plan: Plan, twice: bool) -> Result<World, String> {
     let world = invariants::run(plan.clone(), Sink::Hash)?;
     if invariants::run(plan, Sink::Hash)?.trace().hash() != world.trace().hash() {
         return Err("repeat: the second run differs from the first".to_owned());
+    }
+    let text = world.concrete_plan().to_string();
+    let replayed = invariants::run(text.parse()?, Sink::Drop)?;
+    let trees = |world: &World| Vec::from_iter(world.devices.iter().map(|device| device.disk.tree()));
+    if replayed.concrete_plan().to_string() != text || trees(&replayed) != trees(&world) {
+        return Err("repeat: the concrete plan runs differently from its seed".to_owned());
     }
     Ok(world)
 }

@@ -1,4 +1,8 @@
-//! Simulated users' file operations.
+//! Simulated users' file operations, and the record that they leave for the invariants.
+
+pub(crate) mod draw;
+mod steps;
+pub(crate) mod words;
 
 use std::fmt;
 
@@ -6,26 +10,10 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::disk::{Disk, Kind};
-use super::rng::Rng;
 use super::users::Users;
 
-/// Few paths, so that users get into each other's way; one below `.git`, whose copies lie elsewhere.
-const PATHS: [&str; 12] = [
-    "a",
-    "b.txt",
-    "c.tar.gz",
-    "d",
-    "d/x",
-    "d/y",
-    "d/e",
-    "d/e/z",
-    "f",
-    "f/a",
-    ".p",
-    "g/.git/HEAD",
-];
-const FILE_MODES: [u32; 4] = [0o644, 0o600, 0o755, 0o444];
-const DIR_MODES: [u32; 3] = [0o755, 0o700, 0o775];
+/// The mode of a new file, unless its step names one.
+const FILE_MODE: u32 = 0o644;
 /// The mark in the name of a conflict copy.
 const COPY_MARK: &[u8] = b" (conflict ";
 /// Two saves that are no further apart are one while others write the file, too; reports may come late.
@@ -71,50 +59,19 @@ pub struct Hand<'a> {
     pub shouts: bool,
     /// Whether he makes links: where a disk has none, its device would ask for them for ever.
     pub makes_links: bool,
+    /// The path of the install that the user interferes with.
+    pub target: Option<RelPath>,
 }
 
 impl Hand<'_> {
-    /// Puts files into the folder before the daemon is started for the first time; half of them are the same on
-    /// all devices.
-    pub fn move_in(&mut self, files: u64, rng: &mut Rng) {
-        for _ in 0..files {
-            let path = some_path(rng);
-            let bytes = if rng.percent(50) {
-                format!("house {path}").into_bytes()
-            } else {
-                self.fresh(rng)
-            };
-            self.write_file(&path, bytes, rng);
-        }
-    }
-
-    /// Does one thing; `None` if what came to mind cannot be done.
-    pub fn act(&mut self, rng: &mut Rng) -> Option<Action> {
-        match rng.below(100) {
-            0..24 => self.create_or_save(rng),
-            24..36 => self.append(rng),
-            36..44 => self.delete(rng),
-            44..48 => self.delete_dir(rng),
-            48..60 => self.rename(rng),
-            60..65 => self.make_dir(rng),
-            65..71 => self.chmod(rng),
-            71..75 => self.link(rng),
-            75..80 => self.restore(rng),
-            80..84 => self.swap_kind(rng),
-            84..88 => self.touch(rng),
-            _ => self.handle_copy(rng),
-        }
-    }
-
-    /// Does one thing at a path where an install is under way; `open` is the inode of a file that a program
-    /// opened there before.
-    pub fn meddle(&mut self, path: &RelPath, open: Option<u64>, rng: &mut Rng) -> Option<Action> {
-        let mtime = self.disk.lstat(path).map(|inode| inode.mtime_ns);
-        if (path.is_own() || is_copy(path)) && mtime.is_none() {
+    /// Prepares to change the path of an install; returns whether a user could.
+    pub(crate) fn aim_at(&mut self, path: &RelPath) -> bool {
+        let is_free = self.disk.lstat(path).is_none();
+        if (path.is_own() || is_copy(path)) && is_free {
             // Nobody makes files in the daemon's own directory, or with the name of a copy that he has not seen yet.
-            return None;
+            return false;
         }
-        if mtime.is_none() && !self.disk.habits().renames_with_care {
+        if is_free && !self.disk.habits().renames_with_care {
             // The install has just taken the old file away. What comes to the empty path counts as put in its place.
             for inode in self.disk.taken_away() {
                 if let Kind::File(bytes) = &inode.kind {
@@ -122,53 +79,17 @@ impl Hand<'_> {
                 }
             }
         }
-        match rng.below(12) {
-            0..3 => {
-                let bytes = self.fresh(rng);
-                self.write_file(path, bytes, rng)
-            }
-            3 => self.extend(path, rng),
-            4 | 5 => self.remove(path),
-            6 => self.move_to(path, &some_path(rng)),
-            7 => {
-                let from = self.some_entry(rng)?;
-                self.move_to(&from, path)
-            }
-            8 => {
-                let mode = match self.disk.lstat(path)?.kind {
-                    Kind::Dir => DIR_MODES[1],
-                    Kind::File(_) => FILE_MODES[rng.index(2)],
-                    Kind::Link(_) => return None,
-                };
-                self.disk.set_meta(path, mode, mtime?);
-                done(format!("chmod {path}"), vec![path.clone()])
-            }
-            9 => {
-                let mode = self.disk.lstat(path).filter(|inode| !inode.is_dir())?.mode;
-                self.disk.set_meta(path, mode, self.now_ns);
-                done(format!("touch {path}"), vec![path.clone()])
-            }
-            10 => {
-                self.remove(path);
-                if !self.make_parents(path) {
-                    return None;
-                }
-                self.disk.create(path, Kind::Dir, 0o755, 0);
-                let bytes = self.fresh(rng);
-                self.write_file(&path.join(b"in").ok()?, bytes, rng)
-            }
-            _ => self.write_open(path, open?, rng),
-        }
+        self.target = Some(path.clone());
+        true
     }
 
-    /// A program goes on writing to a file that was taken away from a path under it.
-    fn write_open(&mut self, path: &RelPath, open: u64, rng: &mut Rng) -> Option<Action> {
-        let Kind::File(mut bytes) = self.disk.inode(open)?.kind else {
+    /// A program goes on writing to the file that the daemon has just taken away from a path.
+    fn append_open(&mut self, path: &RelPath, more: &[u8]) -> Option<Action> {
+        let open = self.disk.taken()?;
+        let Kind::File(old) = self.disk.inode(open)?.kind else {
             return None;
         };
-        let old = bytes.clone();
-        bytes.extend(b" + ");
-        bytes.extend(self.fresh(rng));
+        let bytes = [&old, &b" + "[..], more].concat();
         self.users.give_up(&old);
         self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if path.is_own() {
@@ -180,32 +101,18 @@ impl Hand<'_> {
         done(what, Vec::new())
     }
 
-    /// Begins to copy a file: half of it is there. Returns what the whole will be, with its inode.
-    pub fn begin_copy(&mut self, rng: &mut Rng) -> Option<(Action, Copying)> {
-        let path = some_path(rng);
-        if self.disk.lstat(&path).is_some() || !self.make_parents(&path) {
+    /// Writes the first half of a new file.
+    pub(crate) fn begin_copy(&mut self, path: &RelPath, whole: Vec<u8>) -> Option<(Action, Copying)> {
+        if self.disk.lstat(path).is_some() || !self.make_parents(path) {
             return None;
         }
-        let whole = self.fresh(rng);
         let half = whole[..whole.len() / 2].to_vec();
         self.users.give_up(&half);
-        self.disk
-            .create(&path, Kind::File(half), FILE_MODES[0], self.now_ns);
-        let ino = self.disk.lstat(&path)?.ino;
+        self.disk.create(path, Kind::File(half), FILE_MODE, self.now_ns);
+        let ino = self.disk.lstat(path)?.ino;
         let what = format!("begin to copy {path}");
-        let path = self.disk.spelled(&path);
-        let copying = Copying {
-            path: path.clone(),
-            ino,
-            whole,
-        };
-        Some((
-            Action {
-                what,
-                paths: vec![path],
-            },
-            copying,
-        ))
+        let path = self.disk.spelled(path);
+        Some((done(what, vec![path.clone()])?, Copying { path, ino, whole }))
     }
 
     /// Writes the rest of a copy, if nobody has moved or replaced it.
@@ -224,161 +131,63 @@ impl Hand<'_> {
         done(format!("end the copy of {path}"), vec![path])
     }
 
-    fn some_name(&self, rng: &mut Rng) -> RelPath {
-        let path = some_path(rng);
-        if !self.shouts || rng.percent(80) {
-            return path;
-        }
-        path.with_file_name(&path.file_name().to_ascii_uppercase())
-            .unwrap_or(path)
-    }
-
-    fn create_or_save(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = self.some_name(rng);
-        let bytes = match rng.below(5) {
-            0 => format!("house {path}").into_bytes(),
-            1 if rng.percent(20) => Vec::new(),
-            _ => self.fresh(rng),
-        };
-        self.write_file(&path, bytes, rng)
-    }
-
-    fn append(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = self.some_file(rng)?;
-        self.extend(&path, rng)
-    }
-
-    fn extend(&mut self, path: &RelPath, rng: &mut Rng) -> Option<Action> {
-        let mut bytes = self.bytes(path)?;
-        if bytes.len() < 200 {
-            bytes.extend_from_slice(b" +");
-        }
-        bytes.extend_from_slice(&self.fresh(rng));
-        self.write_file(path, bytes, rng)
-    }
-
-    fn delete(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = self.some_entry(rng)?;
-        self.remove(&path)
-    }
-
-    fn delete_dir(&mut self, rng: &mut Rng) -> Option<Action> {
-        let dirs = self.paths(|kind| *kind == Kind::Dir);
-        let path = rng.pick(&dirs)?.clone();
-        self.remove(&path)
-    }
-
-    fn rename(&mut self, rng: &mut Rng) -> Option<Action> {
-        let from = self.some_entry(rng)?;
-        let to = self.some_name(rng);
-        self.move_to(&from, &to)
-    }
-
-    fn make_dir(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = some_path(rng);
-        if self.disk.lstat(&path).is_some() || !self.make_parents(&path) {
+    fn make_dir(&mut self, path: &RelPath, mode: u32, is_dated: bool) -> Option<Action> {
+        if self.disk.lstat(path).is_some() || !self.make_parents(path) {
             return None;
         }
-        let mode = DIR_MODES[rng.index(DIR_MODES.len())];
-        // Some have a date, as if they were copied with it.
-        let date = if self.now_ns / 1_000_000 % 2 == 0 {
-            0
-        } else {
-            self.now_ns / 2
-        };
-        self.disk.create(&path, Kind::Dir, mode, date);
-        done(format!("mkdir {path}"), vec![path])
+        let date = if is_dated { self.now_ns / 2 } else { 0 };
+        self.disk.create(path, Kind::Dir, mode, date);
+        done(format!("mkdir {path}"), vec![path.clone()])
     }
 
-    fn chmod(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = self.some_entry(rng)?;
-        let inode = self.disk.lstat(&path)?;
-        let mtime = inode.mtime_ns;
-        let mode = match inode.kind {
-            Kind::File(_) => FILE_MODES[rng.index(FILE_MODES.len())],
-            Kind::Dir => DIR_MODES[rng.index(DIR_MODES.len())],
-            Kind::Link(_) => return None,
-        };
-        self.disk.set_meta(&path, mode, mtime);
-        done(format!("chmod {mode:o} {path}"), vec![path])
+    fn chmod(&mut self, path: &RelPath, mode: u32) -> Option<Action> {
+        let inode = self
+            .disk
+            .lstat(path)
+            .filter(|it| !matches!(it.kind, Kind::Link(_)))?;
+        self.disk.set_meta(path, mode, inode.mtime_ns);
+        done(format!("chmod {mode:o} {path}"), vec![path.clone()])
     }
 
-    fn touch(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = self.some_file(rng)?;
-        let mode = self.disk.lstat(&path)?.mode;
-        self.disk.set_meta(&path, mode, self.now_ns);
-        done(format!("touch {path}"), vec![path])
+    fn touch(&mut self, path: &RelPath) -> Option<Action> {
+        let mode = self.disk.lstat(path).filter(|inode| !inode.is_dir())?.mode;
+        self.disk.set_meta(path, mode, self.now_ns);
+        done(format!("touch {path}"), vec![path.clone()])
     }
 
-    fn link(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = some_path(rng);
-        if !self.makes_links || !self.clear_for_file(&path) {
+    fn link(&mut self, path: &RelPath, target: Vec<u8>) -> Option<Action> {
+        if !self.makes_links || !self.clear_for_file(path) {
             return None;
         }
-        let target = [&b"a"[..], b"../x", b"/etc/hosts"][rng.index(3)];
-        self.disk
-            .create(&path, Kind::Link(target.to_vec()), 0o777, self.now_ns);
-        done(format!("ln -s {path}"), vec![path])
+        self.disk.create(path, Kind::Link(target), 0o777, self.now_ns);
+        done(format!("ln -s {path}"), vec![path.clone()])
     }
 
-    fn restore(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = some_path(rng);
-        let bytes = rng.pick(&self.users.written)?.clone();
-        self.write_file(&path, bytes, rng)
-    }
-
-    /// Replaces a file by a directory or a directory by a file.
-    fn swap_kind(&mut self, rng: &mut Rng) -> Option<Action> {
-        let path = self.some_entry(rng)?;
-        let was_dir = self.disk.lstat(&path)?.kind == Kind::Dir;
-        self.remove(&path);
-        if was_dir {
-            let bytes = self.fresh(rng);
-            return self.write_file(&path, bytes, rng);
-        }
-        self.disk.create(&path, Kind::Dir, 0o755, 0);
-        done(format!("replace file {path} by a directory"), vec![path])
-    }
-
-    fn handle_copy(&mut self, rng: &mut Rng) -> Option<Action> {
-        let copies: Vec<RelPath> = self
-            .paths(|kind| *kind != Kind::Dir)
-            .into_iter()
-            .filter(is_copy)
-            .collect();
-        let copy = rng.pick(&copies)?.clone();
-        match rng.below(4) {
-            0 => self.extend(&copy, rng),
-            1 => self.move_to(&copy, &some_path(rng)),
-            _ => self.remove(&copy),
-        }
-    }
-
-    /// Writes a file in place or, half of the time, into a new inode.
-    pub(super) fn write_file(&mut self, path: &RelPath, bytes: Vec<u8>, rng: &mut Rng) -> Option<Action> {
-        if !self.make_parents(path) {
+    /// Writes a file into a new inode with a mode, or else in place.
+    fn write_file(
+        &mut self,
+        path: &RelPath,
+        bytes: Vec<u8>,
+        mode: Option<u32>,
+        syncs: bool,
+    ) -> Option<Action> {
+        if self.disk.lstat(path).is_some_and(|inode| inode.is_dir()) || !self.make_parents(path) {
             return None;
         }
         let what = format!("write {path} = {:?}", String::from_utf8_lossy(&bytes));
+        let old = self.bytes(path);
         self.note_save(path, &bytes);
-        match self.disk.lstat(path).map(|inode| inode.kind.clone()) {
-            Some(Kind::Dir) => return None,
-            Some(Kind::File(old)) => {
-                self.users.remember(&bytes, self.device, self.disk.spelled(path));
-                if old != bytes {
-                    self.users.give_up(&old);
-                }
-                if rng.percent(50) {
-                    self.disk.write(path, bytes, self.now_ns);
-                    self.maybe_sync(path, rng);
-                    return done(what, vec![path.clone()]);
-                }
-            }
-            Some(Kind::Link(_)) | None => self.users.remember(&bytes, self.device, self.disk.spelled(path)),
+        self.users.remember(&bytes, self.device, self.disk.spelled(path));
+        if let Some(old) = old.as_ref().filter(|old| **old != bytes) {
+            self.users.give_up(old);
         }
-        self.disk
-            .create(path, Kind::File(bytes), FILE_MODES[rng.index(2)], self.now_ns);
-        self.maybe_sync(path, rng);
+        match (mode, old) {
+            (None, Some(_)) => self.disk.write(path, bytes, self.now_ns),
+            _ => (self.disk).create(path, Kind::File(bytes), mode.unwrap_or(FILE_MODE), self.now_ns),
+        }
+        if syncs {
+            self.disk.sync(path);
+        }
         done(what, vec![path.clone()])
     }
 
@@ -391,12 +200,6 @@ impl Hand<'_> {
             && self.now_ns - at_ns <= MOMENT_NS
         {
             self.users.saved_again.insert(content);
-        }
-    }
-
-    fn maybe_sync(&mut self, path: &RelPath, rng: &mut Rng) {
-        if rng.percent(self.syncs) {
-            self.disk.sync(path);
         }
     }
 
@@ -485,12 +288,17 @@ impl Hand<'_> {
         done("rm -r *".to_owned(), top)
     }
 
+    /// Returns whether something other than a directory is above a path.
+    fn is_blocked(&self, path: &RelPath) -> bool {
+        let mut above = path.ancestors().filter_map(|dir| self.disk.lstat(&dir));
+        above.any(|inode| inode.kind != Kind::Dir)
+    }
+
     fn make_parents(&mut self, path: &RelPath) -> bool {
-        let above: Vec<RelPath> = path.ancestors().collect();
-        let blocked = |dir: &RelPath| self.disk.lstat(dir).is_some_and(|inode| inode.kind != Kind::Dir);
-        if above.iter().any(blocked) {
+        if self.is_blocked(path) {
             return false;
         }
+        let above: Vec<RelPath> = path.ancestors().collect();
         for dir in above.iter().rev() {
             if self.disk.lstat(dir).is_none() {
                 self.disk.create(dir, Kind::Dir, 0o755, 0);
@@ -506,15 +314,6 @@ impl Hand<'_> {
         }
     }
 
-    fn some_file(&self, rng: &mut Rng) -> Option<RelPath> {
-        let files = self.paths(|kind| matches!(kind, Kind::File(_)));
-        rng.pick(&files).cloned()
-    }
-
-    fn some_entry(&self, rng: &mut Rng) -> Option<RelPath> {
-        rng.pick(&self.paths(|_| true)).cloned()
-    }
-
     /// Returns the paths that users touch; the daemon's own directory is not theirs, but for conflict copies in it.
     pub(super) fn paths(&self, wanted: impl Fn(&Kind) -> bool) -> Vec<RelPath> {
         let ours = |path: &RelPath| !path.is_own() || is_copy(path);
@@ -523,10 +322,6 @@ impl Hand<'_> {
             .iter()
             .filter(|(path, inode)| ours(path) && wanted(&inode.kind));
         all.map(|(path, _)| path.clone()).collect()
-    }
-
-    pub(super) fn fresh(&self, rng: &mut Rng) -> Vec<u8> {
-        format!("{}.{:06x}", self.device, rng.below(1 << 24)).into_bytes()
     }
 }
 
@@ -551,11 +346,6 @@ fn shown_name(path: &RelPath) -> RelPath {
         .position(|byte| *byte == b')')
         .and_then(|end| mark.get(end + 1..));
     RelPath::parse([before, after.unwrap_or_default()].concat()).unwrap_or_else(|_| path.clone())
-}
-
-pub(super) fn some_path(rng: &mut Rng) -> RelPath {
-    let name = PATHS[rng.index(PATHS.len())];
-    RelPath::parse(name).expect("the paths above are well-formed")
 }
 
 #[allow(

@@ -104,6 +104,8 @@ pub struct Device {
     pub twin: Option<Machine>,
     /// Its share of chance.
     pub dice: Rng,
+    /// The draws that `dice` had made when its initial files were created.
+    pub(crate) skipped: u64,
     /// What its boot clock shows at the start of the run, milliseconds; less than nothing after a restart of the machine.
     boot_offset_ms: i64,
 }
@@ -131,8 +133,8 @@ pub struct Ambush {
 pub enum AmbushKind {
     /// A user changes the path.
     Meddle {
-        /// From which it is drawn.
-        seed: u64,
+        /// The happening's index in the plan.
+        index: usize,
     },
     /// The daemon dies.
     Die {
@@ -197,6 +199,7 @@ impl Device {
             backup: None,
             twin: None,
             dice: Rng::new(rng.bits()),
+            skipped: 0,
             boot_offset_ms: i64::try_from(rng.below(1_000_000)).unwrap_or(0),
         }
     }

@@ -44,6 +44,7 @@ mod sound_ledger;
 mod strangers;
 mod users_bytes;
 
+use crate::failure;
 use crate::oracle::Oracle;
 use crate::plan::Plan;
 use crate::trace::Sink;
@@ -89,17 +90,30 @@ pub fn observers() -> Vec<Box<dyn Observer>> {
 /// The first property that does not hold, in words that begin with its name.
 pub fn run(plan: Plan, sink: Sink) -> Result<World, String> {
     let mut world = World::with_plan(plan, sink, observers());
+    check(&mut world)?;
+    Ok(world)
+}
+
+/// Runs a plan, and returns it with concrete steps, up to its first failure.
+#[must_use]
+pub fn make_concrete(plan: Plan) -> Plan {
+    let mut world = World::with_plan(plan, Sink::Drop, observers());
+    let _outcome = failure::catch(|| world.run());
+    world.concrete_plan()
+}
+
+fn check(world: &mut World) -> Result<(), String> {
     world.run()?;
     for (name, check) in AT_REST {
-        check(&world).map_err(|reason| format!("{name}: {reason}"))?;
+        check(world).map_err(|reason| format!("{name}: {reason}"))?;
     }
     let oracle =
         Oracle::read(world.devices[0].store.durable()).map_err(|reason| format!("rules: {reason}"))?;
     for (name, check) in BY_RULES {
-        check(&world, &oracle).map_err(|reason| format!("{name}: {reason}"))?;
+        check(world, &oracle).map_err(|reason| format!("{name}: {reason}"))?;
     }
-    silence::check(&mut world).map_err(|reason| format!("silence: {reason}"))?;
-    idempotent::check(&mut world).map_err(|reason| format!("idempotent: {reason}"))?;
-    restart::check(&mut world).map_err(|reason| format!("restart: {reason}"))?;
-    Ok(world)
+    silence::check(world).map_err(|reason| format!("silence: {reason}"))?;
+    idempotent::check(world).map_err(|reason| format!("idempotent: {reason}"))?;
+    restart::check(world).map_err(|reason| format!("restart: {reason}"))?;
+    Ok(())
 }

@@ -2,7 +2,8 @@
 //!
 //! A plan can be generated from a seed (`plan/draw.rs`), saved and loaded (`plan/text.rs`), and shrunk
 //! (`plan/shrink.rs`). Each [`Happening`] depends only on its own parameters, so removing one affects the
-//! others as little as possible. All other randomness (message delay and loss) comes from the plan's seed,
+//! others as little as possible. A generated plan has seeds for what users do, which are resolved against the disk of that
+//! moment; a stored one has the resulting steps (`World::concrete_plan`). All other randomness (message delay and loss) comes from the plan's seed,
 //! with a separate stream for each device and each pair of devices.
 
 mod draw;
@@ -71,8 +72,10 @@ pub struct DevicePlan {
     pub join_ms: Option<u64>,
     /// What the ticket gives.
     pub role: Role,
-    /// Files in its folder before it starts.
+    /// The number of files that are drawn for its folder before it starts.
     pub files: u64,
+    /// The random numbers that it skips, because drawing the files of a [`Happening::Initial`] once took them.
+    pub skip: u64,
     /// How far its clock is off, milliseconds.
     pub skew_ms: i64,
     /// What its disk does otherwise than others.
@@ -80,9 +83,25 @@ pub struct DevicePlan {
 }
 
 /// One thing that happens. Times are milliseconds since the start of the run; devices are named by their places.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Happening {
-    /// A user does something.
+    /// A user writes a file before the daemon's first start.
+    Initial {
+        /// The device whose user acts.
+        device: usize,
+        /// The step.
+        step: String,
+    },
+    /// A user takes a step (`tests/simulation/README.md`).
+    Step {
+        /// Milliseconds after the start.
+        at: u64,
+        /// The device whose user acts.
+        device: usize,
+        /// The step.
+        step: String,
+    },
+    /// A user changes files.
     User {
         /// Milliseconds after the start.
         at: u64,
@@ -110,8 +129,8 @@ pub enum Happening {
         device: usize,
         /// How many steps of installs he lets pass before.
         steps: u64,
-        /// The seed of what he does.
-        seed: u64,
+        /// What he does.
+        what: Meddling,
     },
     /// A cable is cut.
     Cut {
@@ -236,12 +255,47 @@ pub enum Happening {
     },
 }
 
+/// The change of a [`Happening::Meddle`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Meddling {
+    /// It is drawn from this seed.
+    Seed(u64),
+    /// A step, in which `@` is the path of the install.
+    Step(String),
+}
+
 impl Happening {
+    /// Returns whether it is a user's step, or is drawn into steps.
+    pub(crate) const fn is_by_user(&self) -> bool {
+        matches!(
+            self,
+            Self::Initial { .. }
+                | Self::Step { .. }
+                | Self::User { .. }
+                | Self::Do { .. }
+                | Self::Admin { .. }
+                | Self::Lock { .. }
+                | Self::Rule { .. }
+                | Self::Meddle { .. }
+        )
+    }
+
+    /// Returns the name of its action, or the first word of its step.
+    fn verb(&self) -> Option<&str> {
+        match self {
+            Self::Do { action, .. } => Some(action),
+            Self::Step { step, .. } => step.split_whitespace().next(),
+            _ => None,
+        }
+    }
+
     /// Returns when it happens, or begins.
     #[must_use]
     pub const fn at(&self) -> u64 {
         match self {
-            Self::User { at, .. }
+            Self::Initial { .. } => 0,
+            Self::Step { at, .. }
+            | Self::User { at, .. }
             | Self::Do { at, .. }
             | Self::Admin { at, .. }
             | Self::Lock { at, .. }
@@ -264,7 +318,9 @@ impl Happening {
     #[must_use]
     pub fn devices(&self) -> BTreeSet<usize> {
         match *self {
-            Self::User { device, .. }
+            Self::Initial { device, .. }
+            | Self::Step { device, .. }
+            | Self::User { device, .. }
             | Self::Do { device, .. }
             | Self::Admin { device, .. }
             | Self::Lock { device, .. }
@@ -296,14 +352,19 @@ impl Plan {
     pub fn changes_roles(&self) -> bool {
         let mut all = self.happenings.iter();
         let viewers = self.devices.iter().any(|device| !device.role.may_write());
-        viewers || all.any(|happening| matches!(happening, Happening::Admin { .. }))
+        viewers
+            || self.has_action("role")
+            || self.has_action("remove")
+            || all.any(|happening| matches!(happening, Happening::Admin { .. }))
     }
 
     /// Says whether owners say in it where locks are required, or who grants them.
     #[must_use]
     pub fn has_rules(&self) -> bool {
         let mut all = self.happenings.iter();
-        all.any(|one| matches!(one, Happening::Rule { .. }))
+        self.has_action("policy")
+            || self.has_action("voters")
+            || all.any(|one| matches!(one, Happening::Rule { .. }))
     }
 
     /// Says whether files are locked in it.
@@ -312,7 +373,8 @@ impl Plan {
         let mut all = self.happenings.iter();
         self.automatic_locks
             || self.has_action("lock")
-            || all.any(|one| matches!(one, Happening::Lock { .. } | Happening::Rule { .. }))
+            || self.has_rules()
+            || all.any(|one| matches!(one, Happening::Lock { .. }))
     }
 
     /// Says whether a device loses its state in it.
@@ -330,6 +392,7 @@ impl Plan {
             join_ms: (index > 0).then_some(1_000),
             role: Role::Editor,
             files: 0,
+            skip: 0,
             skew_ms: 0,
             disk: Habits::default(),
         };

@@ -5,6 +5,9 @@
 pub struct Rng(u64);
 
 impl Rng {
+    /// The constant by which each draw advances the state.
+    const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
+
     /// Starts from a seed; neighbouring seeds give unrelated numbers.
     #[must_use]
     pub const fn new(seed: u64) -> Self {
@@ -13,11 +16,22 @@ impl Rng {
 
     /// Returns the next 64 bits.
     pub const fn bits(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        self.0 = self.0.wrapping_add(Self::GAMMA);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         z ^ (z >> 31)
+    }
+
+    /// Advances as if by this many draws.
+    pub(crate) const fn skip(&mut self, draws: u64) {
+        self.0 = self.0.wrapping_add(Self::GAMMA.wrapping_mul(draws));
+    }
+
+    /// Returns the number of draws since this generator was copied from `earlier`.
+    pub(crate) fn draws_since(&self, earlier: &Self) -> u64 {
+        let states = std::iter::successors(Some(earlier.0), |state| Some(state.wrapping_add(Self::GAMMA)));
+        states.take_while(|state| *state != self.0).count() as u64
     }
 
     /// Returns a number in `0..bound`; 0 for a bound of 0.

@@ -2,6 +2,7 @@
 //!
 //! If `TRACE_HASHES` names a file, every run is hashed and appends a line to it, so that two builds can be compared.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::fs::File;
 use std::io::Write as _;
@@ -15,6 +16,8 @@ pub struct Trace {
     seed: u64,
     /// The file that `TRACE_HASHES` names.
     hashes: Option<File>,
+    /// What is printed instead of an identifier's `Debug` form.
+    names: BTreeMap<String, String>,
 }
 
 /// What becomes of the lines.
@@ -38,23 +41,57 @@ impl Trace {
             lines: 0,
             sink,
             seed,
+            names: BTreeMap::new(),
             hashes: std::env::var_os("TRACE_HASHES")
                 .map(|path| open(path).expect("TRACE_HASHES is writable")),
         }
     }
 
     /// Adds a line.
-    #[allow(clippy::print_stdout, reason = "a printed trace is what was asked for")]
     pub fn line(&mut self, line: fmt::Arguments<'_>) {
         self.lines += 1;
         if self.sink == Sink::Drop && self.hashes.is_none() {
             return;
         }
-        if self.sink == Sink::Print {
-            println!("{line}");
-        }
+        self.print(line);
         // Writing to a hash never fails.
         let _ = Fnv(&mut self.hash).write_fmt(line);
+    }
+
+    /// Prints a line that only explains others, and so is not hashed.
+    #[allow(clippy::print_stdout, reason = "a printed trace is what was asked for")]
+    pub(crate) fn print(&self, line: fmt::Arguments<'_>) {
+        if self.is_printed() {
+            println!("{}", self.readable(line.to_string()));
+        }
+    }
+
+    /// Returns whether lines are printed.
+    pub(crate) fn is_printed(&self) -> bool {
+        self.sink == Sink::Print
+    }
+
+    /// Has an identifier printed by a name.
+    pub(crate) fn name(&mut self, id: &dyn fmt::Debug, name: String) {
+        self.names.insert(format!("{id:?}"), name);
+    }
+
+    /// Replaces identifiers by their names, and lists of bytes by strings.
+    fn readable(&self, line: String) -> String {
+        let line = (self.names.iter()).fold(line, |line, (id, name)| line.replace(id, name));
+        let mut parts = line.split('[');
+        let first = parts.next().unwrap_or_default().to_owned();
+        let as_string = |part: &str| {
+            let (list, rest) = part.split_once(']')?;
+            let bytes: Vec<u8> = list
+                .split(", ")
+                .map(|it| it.parse().ok())
+                .collect::<Option<_>>()?;
+            (bytes.len() > 3).then(|| format!("b\"{}\"{rest}", bytes.escape_ascii()))
+        };
+        parts.fold(first, |line, part| {
+            line + &as_string(part).unwrap_or_else(|| format!("[{part}"))
+        })
     }
 
     /// Returns the hash of all lines so far.
@@ -91,5 +128,18 @@ impl Write for Fnv<'_> {
             *self.0 = (*self.0 ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn printed_lines_have_names_and_strings() {
+        let mut trace = Trace::new(Sink::Print, 0);
+        trace.name(&Some(7), "seven".to_owned());
+        let line = "[Some(7), [100, 47, 120, 0]] [1, 2]".to_owned();
+        assert_eq!(trace.readable(line), r#"[seven, b"d/x\x00"] [1, 2]"#);
     }
 }

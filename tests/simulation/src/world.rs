@@ -32,7 +32,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::actions::Copying;
 use super::device::{Ambush, AmbushKind, Device};
-use super::plan::{Draw, Plan};
+use super::plan::{Draw, Happening, Plan};
 use super::rng::Rng;
 use super::trace::{Sink, Trace};
 use super::users::Users;
@@ -83,6 +83,7 @@ enum Fault {
 enum Event {
     Start(usize),
     Fault(Fault),
+    Step(usize, String),
     User(usize, u64),
     Do(usize, &'static str, u64),
     EndCopy(usize, Copying),
@@ -176,6 +177,10 @@ pub struct World {
     pub scrub_interval: Option<std::time::Duration>,
     /// Whether users answer questions about held deletions and mass changes by themselves.
     pub answers_holds: bool,
+    /// The plan as it was before the healing changed its rates.
+    given: Plan,
+    /// The users' steps so far.
+    taken: Vec<Happening>,
     rng: Rng,
     trace: Trace,
     time_ms: u64,
@@ -215,6 +220,9 @@ impl World {
     }
 
     /// Sets the scene of a plan.
+    ///
+    /// # Panics
+    /// If the step of an initial file is malformed.
     #[must_use]
     pub fn with_plan(plan: Plan, sink: Sink, observers: Vec<Box<dyn Observer>>) -> Self {
         let mut rng = Rng::new(plan.seed ^ DICE);
@@ -246,6 +254,8 @@ impl World {
             invite_asked: BTreeMap::new(),
             healed: false,
             observers,
+            given: plan.clone(),
+            taken: Vec::new(),
             plan,
             rng,
         };
@@ -324,6 +334,19 @@ impl World {
         Ok(())
     }
 
+    /// Returns a plan that repeats this run so far, with the steps that were drawn instead of their seeds.
+    #[must_use]
+    pub fn concrete_plan(&self) -> Plan {
+        let mut plan = self.given.clone();
+        plan.happenings.retain(|one| !one.is_by_user());
+        plan.happenings.splice(..0, self.taken.iter().cloned());
+        plan.happenings.sort_by_key(Happening::at);
+        for (planned, device) in plan.devices.iter_mut().zip(&self.devices) {
+            (planned.files, planned.skip) = (0, device.skipped);
+        }
+        plan
+    }
+
     /// Returns the trace.
     #[must_use]
     pub const fn trace(&self) -> &Trace {
@@ -366,19 +389,14 @@ impl World {
     fn schedule(&mut self) {
         for index in 0..self.devices.len() {
             let plan = self.plan.devices[index].clone();
-            let files = plan.files;
-            let mut rng = self.devices[index].dice.clone();
-            self.with_hand(index, |hand| hand.move_in(files, &mut rng));
-            self.devices[index].dice = rng;
-            let all: Vec<RelPath> = self.devices[index].disk.tree().keys().cloned().collect();
-            self.devices[index].note_user(&all);
+            self.create_initial_files(index).expect("valid initial files");
             self.at(plan.start_ms, Event::Start(index));
             if let Some(join_ms) = plan.join_ms {
                 self.at(join_ms, Event::Pair(index));
             }
         }
-        for happening in self.plan.happenings.clone() {
-            self.expect(happening);
+        for (index, happening) in self.plan.happenings.clone().into_iter().enumerate() {
+            self.expect(index, happening);
         }
         if self.plan.stranger {
             for _ in 0..10 {
@@ -447,10 +465,8 @@ impl World {
         match event {
             Event::Start(device) => self.start(device),
             Event::Fault(fault) => self.fault(fault),
-            Event::User(device, seed) => {
-                self.act(device, seed);
-                Ok(())
-            }
+            Event::Step(device, step) => self.take(device, step),
+            Event::User(device, seed) => self.act(device, seed),
             Event::EndCopy(device, copying) => {
                 self.end_copy(device, copying);
                 Ok(())

@@ -32,7 +32,7 @@ pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
         let is_exempt = users.undone.contains(&content)
             || users.unsynced.contains(&content)
             || world.plan.restores()
-            || (users.crossed(&content) && !world.plan.has_action("populate"))
+            || users.crossed(&content)
             // Undoing a merge saves the same bytes again under another name.
             || (users.last_saves.outstanding())
                 .any(|same| same.bytes == save.bytes && is_refused(same, world, oracle))

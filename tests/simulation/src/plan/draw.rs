@@ -2,7 +2,7 @@
 
 use p2p_sync_core::access::Role;
 
-use super::{DevicePlan, Happening, MINUTE_MS, Plan};
+use super::{DevicePlan, Happening, MINUTE_MS, Meddling, Plan};
 use crate::disk::Habits;
 use crate::rng::Rng;
 
@@ -226,7 +226,7 @@ fn draw_meddling(plan: &mut Plan, rng: &mut Rng) {
             at: rng.below(plan.span_ms),
             device: rng.index(plan.devices.len()),
             steps: rng.below(STEPS_MAX),
-            seed: rng.bits(),
+            what: Meddling::Seed(rng.bits()),
         });
     }
 }
@@ -304,6 +304,7 @@ impl DevicePlan {
             join_ms: (index > 0 && !trust_lan).then_some(join_ms),
             role: [Role::Editor, Role::Editor, Role::Admin][rng.index(3)],
             files: if rng.percent(50) { rng.below(6) } else { 0 },
+            skip: 0,
             skew_ms: i64::try_from(rng.below(10_000)).unwrap_or(0) - 5_000,
             disk: Habits::default(),
         }

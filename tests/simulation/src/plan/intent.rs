@@ -67,24 +67,21 @@ impl Plan {
         !self.changes_roles() && (0..self.devices.len()).any(is_mover)
     }
 
-    /// Returns whether the plan contains the named action.
+    /// Returns whether the plan contains the named action, or a step that begins with this word.
     #[must_use]
     pub fn has_action(&self, name: &str) -> bool {
-        let mut all = self.happenings.iter();
-        all.any(|one| matches!(one, Happening::Do { action, .. } if *action == name))
+        self.happenings.iter().any(|one| one.verb() == Some(name))
     }
 }
 
 fn suits_one_mover(happening: &Happening, mover: usize) -> bool {
-    match *happening {
-        Happening::Do {
-            action: "rename-dir",
-            device,
-            ..
-        } => device == mover,
-        Happening::Do { action, .. } => [POPULATE, "edit", "create"].contains(&action),
-        Happening::Cut { .. } | Happening::Crash { power: false, .. } => true,
-        _ => false,
+    match happening.verb() {
+        Some("rename-dir" | "mvdir") => happening.devices().contains(&mover),
+        Some(verb) => [POPULATE, "edit", "create", "write"].contains(&verb),
+        None => matches!(
+            happening,
+            Happening::Cut { .. } | Happening::Crash { power: false, .. }
+        ),
     }
 }
 

@@ -58,7 +58,7 @@ impl<F: FnMut(&Plan) -> bool> Search<F> {
     fn calm(&mut self) -> bool {
         let mut calmed = self.drop_last_device();
         for device in 0..self.plan.devices.len() {
-            calmed |= self.change(|plan| plan.devices[device].files = 0);
+            calmed |= self.change(|plan| plan.devices[device].skip = 0);
             calmed |= self.change(|plan| plan.devices[device].skew_ms = 0);
             calmed |= self.change(|plan| plan.devices[device].disk = super::Habits::default());
             calmed |= self.change(|plan| plan.devices[device].start_ms = 0);
@@ -114,8 +114,8 @@ mod tests {
                 by: -5,
             },
         ];
-        plan.happenings.insert(2, needed[0]);
-        plan.happenings.push(needed[1]);
+        plan.happenings.insert(2, needed[0].clone());
+        plan.happenings.push(needed[1].clone());
         plan.loss = 9;
         let fails = |plan: &Plan| plan.loss > 0 && needed.iter().all(|one| plan.happenings.contains(one));
         let small = shrink(plan, fails);

@@ -1,5 +1,4 @@
-//! The text format of plans: lines of `device …` and `set <name> <number>`, and one line per happening. Lines
-//! that start with `#` are comments.
+//! The text format of concrete plans (`tests/simulation/README.md`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,9 +6,8 @@ use std::str::{FromStr, SplitWhitespace};
 
 use p2p_sync_core::access::Role;
 
-use super::{DevicePlan, Happening, Plan};
+use super::{DevicePlan, Happening, Meddling, Plan};
 use crate::disk::Habits;
-use crate::world::intent::ACTIONS;
 
 const ROLES: [(Role, &str); 3] = [
     (Role::Editor, "editor"),
@@ -20,11 +18,15 @@ const ROLES: [(Role, &str); 3] = [
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut copy = self.clone();
+        let mut quiet = Self::quiet(0);
+        let defaults = settings(&mut quiet);
         for (name, value) in settings(&mut copy) {
-            writeln!(f, "set {name} {value}")?;
+            if name == "seed" || defaults[name] != value {
+                writeln!(f, "set {name} {value}")?;
+            }
         }
-        for (name, value) in switches(&mut copy) {
-            writeln!(f, "set {name} {}", u64::from(*value))?;
+        for (name, _) in switches(&mut copy).into_iter().filter(|(_, is_on)| **is_on) {
+            writeln!(f, "set {name} 1")?;
         }
         for device in &self.devices {
             writeln!(f, "{device}")?;
@@ -68,6 +70,7 @@ impl fmt::Display for DevicePlan {
             join_ms,
             role,
             files,
+            skip,
             skew_ms,
             disk,
         } = self;
@@ -79,7 +82,15 @@ impl fmt::Display for DevicePlan {
             Some(join) => write!(f, "device start {start_ms} join {join} {role}")?,
             None => write!(f, "device start {start_ms} alone {role}")?,
         }
-        write!(f, " files {files} skew {skew_ms}")?;
+        for (name, value) in [
+            ("files", i128::from(*files)),
+            ("skip", (*skip).into()),
+            ("skew", (*skew_ms).into()),
+        ] {
+            if value != 0 {
+                write!(f, " {name} {value}")?;
+            }
+        }
         match disk.name() {
             "linux" => Ok(()),
             other => write!(f, " disk {other}"),
@@ -90,22 +101,20 @@ impl fmt::Display for DevicePlan {
 impl fmt::Display for Happening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::User { at, device, seed } => write!(f, "user {at} {device} {seed}"),
-            Self::Do {
-                at,
-                device,
-                action,
-                seed,
-            } => write!(f, "do {at} {device} {action} {seed}"),
-            Self::Admin { at, device, seed } => write!(f, "admin {at} {device} {seed}"),
-            Self::Lock { at, device, seed } => write!(f, "lock {at} {device} {seed}"),
-            Self::Rule { at, device, seed } => write!(f, "rule {at} {device} {seed}"),
+            Self::Initial { device, step } => write!(f, "initial {device} {step}"),
+            Self::Step { at, device, step } => write!(f, "{at} {device} {step}"),
             Self::Meddle {
                 at,
                 device,
                 steps,
-                seed,
-            } => write!(f, "meddle {at} {device} {steps} {seed}"),
+                what: Meddling::Step(step),
+            } => write!(f, "meddle {at} {device} {steps} {step}"),
+            Self::User { .. }
+            | Self::Do { .. }
+            | Self::Admin { .. }
+            | Self::Lock { .. }
+            | Self::Rule { .. }
+            | Self::Meddle { .. } => write!(f, "drawn {self:?}"),
             Self::Cut { at, until, a, b } => write!(f, "cut {at} {until} {a} {b}"),
             Self::OneWay { at, until, from, to } => write!(f, "oneway {at} {until} {from} {to}"),
             Self::Slow {
@@ -163,7 +172,15 @@ fn read_line(plan: &mut Plan, line: &str) -> Result<(), String> {
     match words.word()? {
         "set" => set(plan, words.word()?, words.next()?)?,
         "device" => plan.devices.push(read_device(&mut words)?),
-        "do" => plan.happenings.push(read_action(&mut words)?),
+        "initial" => plan.happenings.push(Happening::Initial {
+            device: words.next()?,
+            step: words.rest()?,
+        }),
+        at if let Ok(at) = at.parse() => plan.happenings.push(Happening::Step {
+            at,
+            device: words.next()?,
+            step: words.rest()?,
+        }),
         kind => plan.happenings.push(read_happening(kind, &mut words)?),
     }
     match words.0.next() {
@@ -194,53 +211,34 @@ fn read_device(words: &mut Words<'_, '_>) -> Result<DevicePlan, String> {
     let role = words.word()?;
     let role = ROLES.iter().find(|(_, name)| *name == role);
     let (role, _) = role.ok_or("no such role")?;
-    words.expect("files")?;
-    let files = words.next()?;
-    words.expect("skew")?;
-    let skew_ms = words.next()?;
-    let disk = match words.0.next() {
-        Some("disk") => Habits::of(words.word()?).ok_or("no such disk")?,
-        Some(other) => return Err(format!("{other:?} is not \"disk\"")),
-        None => Habits::default(),
-    };
-    Ok(DevicePlan {
+    let mut device = DevicePlan {
         start_ms,
         join_ms,
         role: *role,
-        files,
-        skew_ms,
-        disk,
-    })
+        files: 0,
+        skip: 0,
+        skew_ms: 0,
+        disk: Habits::default(),
+    };
+    while let Some(name) = words.0.next() {
+        match name {
+            "skip" => device.skip = words.next()?,
+            "skew" => device.skew_ms = words.next()?,
+            "disk" => device.disk = Habits::of(words.word()?).ok_or("no such disk")?,
+            other => return Err(format!("{other:?} is not a property of a device")),
+        }
+    }
+    Ok(device)
 }
 
 fn read_happening(kind: &str, words: &mut Words<'_, '_>) -> Result<Happening, String> {
     let at = words.next()?;
     Ok(match kind {
-        "user" => Happening::User {
-            at,
-            device: words.next()?,
-            seed: words.next()?,
-        },
-        "admin" => Happening::Admin {
-            at,
-            device: words.next()?,
-            seed: words.next()?,
-        },
-        "lock" => Happening::Lock {
-            at,
-            device: words.next()?,
-            seed: words.next()?,
-        },
-        "rule" => Happening::Rule {
-            at,
-            device: words.next()?,
-            seed: words.next()?,
-        },
         "meddle" => Happening::Meddle {
             at,
             device: words.next()?,
             steps: words.next()?,
-            seed: words.next()?,
+            what: Meddling::Step(words.rest()?),
         },
         "cut" => Happening::Cut {
             at,
@@ -277,20 +275,6 @@ fn read_happening(kind: &str, words: &mut Words<'_, '_>) -> Result<Happening, St
     })
 }
 
-fn read_action(words: &mut Words<'_, '_>) -> Result<Happening, String> {
-    let (at, device, name, seed) = (words.next()?, words.next()?, words.word()?, words.next()?);
-    let (action, ..) = ACTIONS
-        .iter()
-        .find(|(known, ..)| *known == name)
-        .ok_or("no such action")?;
-    Ok(Happening::Do {
-        at,
-        device,
-        action,
-        seed,
-    })
-}
-
 fn read_simple(kind: &str, at: u64, device: usize) -> Result<Happening, String> {
     match kind {
         "empty" => Ok(Happening::Empty { at, device }),
@@ -315,6 +299,11 @@ impl<'t> Words<'_, 't> {
         word.parse().map_err(|_| format!("{word:?} is no number"))
     }
 
+    fn rest(&mut self) -> Result<String, String> {
+        let first = self.word()?.to_owned();
+        Ok(self.0.fold(first, |rest, word| rest + " " + word))
+    }
+
     fn expect(&mut self, word: &str) -> Result<(), String> {
         let found = self.word()?;
         if found == word {
@@ -327,29 +316,13 @@ impl<'t> Words<'_, 't> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Draw;
     use super::*;
-
-    #[test]
-    fn a_plan_that_was_written_down_is_the_same_when_it_is_read() {
-        for seed in 0..50 {
-            let plan = Draw {
-                restores: true,
-                roles: true,
-                twins: true,
-                locks: true,
-                disks: true,
-            }
-            .plan(seed);
-            let text = format!("# why it is kept\n\n{plan}");
-            assert_eq!(text.parse(), Ok(plan));
-        }
-    }
 
     #[test]
     fn nonsense_is_refused() {
         for text in [
-            "user 1 0",
+            "1 0",
+            "device start 0 alone editor files 2",
             "set x 1",
             "crash 1 2 3 4",
             "device start x",

@@ -13,6 +13,7 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, REST_MS, World};
+use crate::actions::words::escape;
 use crate::device::Device;
 use crate::disk::Kind;
 use crate::rng::Rng;
@@ -132,45 +133,61 @@ impl World {
     }
 
     pub(super) fn wait_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        self.rot_elsewhere(device, rng);
-        self.wait_for_others(device)
+        self.rot_elsewhere(device, rng)?;
+        self.take(device, "wait-for-others".to_owned())
     }
 
     pub(super) fn leave_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        self.rot_elsewhere(device, rng);
-        self.leave(device, (device == 0).then_some(1))
+        self.rot_elsewhere(device, rng)?;
+        self.take(device, "leave".to_owned())
     }
 
     /// In a schedule with bit rot, often damages a file on another device, which is about to be asked for it.
-    pub(super) fn rot_elsewhere(&mut self, device: usize, rng: &mut Rng) {
-        if self.plan.has_action("rot") && rng.percent(50) {
-            let other = (device + 1 + rng.index(self.devices.len() - 1)) % self.devices.len();
-            self.rot_some(other, rng);
+    pub(super) fn rot_elsewhere(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        if !self.plan.has_action("rot") || !rng.percent(50) {
+            return Ok(());
         }
+        let other = (device + 1 + rng.index(self.devices.len() - 1)) % self.devices.len();
+        self.rot_some(other, rng)
     }
 
-    /// Damages a file that another device has intact, so that it can be repaired.
-    pub(super) fn rot_some(&mut self, device: usize, rng: &mut Rng) {
+    pub(super) fn rot_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
+        let path = rng
+            .pick(&self.repairable(device))
+            .map(|path| escape(path.as_bytes()));
+        path.map_or(Ok(()), |path| self.take(device, format!("rot {path}")))
+    }
+
+    /// Returns the synced files that another device has intact.
+    fn repairable(&self, device: usize) -> Vec<RelPath> {
         let others = self.devices.iter().filter(|other| other.index != device);
         let spare: BTreeSet<_> = others.flat_map(kept_files).collect();
-        let mut files: Vec<_> = synced_files(&self.devices[device]).into_iter().collect();
-        files.retain(|file| spare.contains(file));
-        if let Some((path, _)) = rng.pick(&files) {
-            self.trace
-                .line(format_args!("{:>8} {device} rots: {path}", self.time_ms));
-            let disk = &self.devices[device].disk;
-            let intact = disk.lstat(path);
-            disk.rot(path);
-            if let Some((intact, rotten)) = intact.zip(disk.lstat(path)) {
-                self.devices[device]
-                    .rotten
-                    .insert(rotten.entry().node, intact.entry().node);
-                if let (Kind::File(intact), Kind::File(rotten)) = (intact.kind, rotten.kind) {
-                    self.users.rotten.insert(rotten, intact);
-                }
-            }
-            self.claims.rotted += 1;
+        let files = synced_files(&self.devices[device]).into_iter();
+        files
+            .filter(|file| spare.contains(file))
+            .map(|(path, _)| path)
+            .collect()
+    }
+
+    /// Damages a file, if it can be repaired.
+    pub(super) fn rot(&mut self, device: usize, path: &RelPath) {
+        if !self.repairable(device).contains(path) {
+            return;
         }
+        self.trace
+            .line(format_args!("{:>8} {device} rots: {path}", self.time_ms));
+        let disk = &self.devices[device].disk;
+        let intact = disk.lstat(path);
+        disk.rot(path);
+        if let Some((intact, rotten)) = intact.zip(disk.lstat(path)) {
+            self.devices[device]
+                .rotten
+                .insert(rotten.entry().node, intact.entry().node);
+            if let (Kind::File(intact), Kind::File(rotten)) = (intact.kind, rotten.kind) {
+                self.users.rotten.insert(rotten, intact);
+            }
+        }
+        self.claims.rotted += 1;
     }
 
     /// Records the rotten files that a user has moved from a synced path to an ignored one. That deletes the intact version

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{Command, CommandId, FetchJob, FoundBy, Input, Output, Request, Response, Vouch};
+use p2p_sync_core::engine::{
+    Command, CommandId, FetchJob, FoundBy, Input, Output, Request, Response, Vouch, Write,
+};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_folder::ignore_rules::Rules;
@@ -33,6 +36,7 @@ impl World {
             }
         };
         self.wakes.remove(&device);
+        self.name_in_trace();
         self.enable_merges(device);
         self.enable_scrubs(device)?;
         self.trace
@@ -89,6 +93,7 @@ impl World {
             };
             self.trace
                 .line(format_args!("{:>8} {device} > {output:?}", self.time_ms));
+            self.trace_items(device, &output);
             let moment = Moment {
                 device: &self.devices[device],
                 output: &output,
@@ -99,6 +104,41 @@ impl World {
             self.perform(device, output)?;
         }
         Err(format!("Device {device} gives outputs without end"))
+    }
+
+    /// Prints the items of the events that a device has just made.
+    fn trace_items(&self, device: usize, output: &Output) {
+        let (Output::Persist(batch), true) = (output, self.trace.is_printed()) else {
+            return;
+        };
+        for write in &batch.writes {
+            if let Write::Event(stored) = write
+                && stored.author == self.devices[device].id
+                && let Ok(event) = stored.event.read_stored()
+            {
+                for (index, item) in event.body.items.iter().enumerate() {
+                    let (time, seq) = (self.time_ms, stored.seq);
+                    self.trace
+                        .print(format_args!("{time:>8} {device} item {seq}.{index}: {item:?}"));
+                }
+            }
+        }
+    }
+
+    /// Has devices printed by their numbers, and contents by their text.
+    pub(super) fn name_in_trace(&mut self) {
+        if !self.trace.is_printed() {
+            return;
+        }
+        for device in &self.devices {
+            let name = format!("dev{}", device.index);
+            self.trace.name(&device.id, name.clone());
+            self.trace.name(&device.id.short(), name);
+        }
+        for bytes in self.users.written.iter().filter(|bytes| !bytes.contains(&b'\n')) {
+            self.trace
+                .name(&ContentHash::of(bytes), format!("\"{}\"", bytes.escape_ascii()));
+        }
     }
 
     fn set_alarm(&mut self, device: usize) {

@@ -5,6 +5,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::InstallToken;
 
 use super::{Ambush, AmbushKind, Event, Work, World};
+use crate::plan::{Happening, Meddling};
 use crate::rng::Rng;
 use crate::services::{InstallDone, InstallTask};
 
@@ -138,7 +139,7 @@ impl World {
         });
         for Ambush { what, .. } in due {
             match what {
-                AmbushKind::Meddle { seed } => self.meddle(device, seed),
+                AmbushKind::Meddle { index } => self.meddle(device, index)?,
                 AmbushKind::Die { until, power } => {
                     let here = &mut self.devices[device];
                     let calls = here.dice.below(LAST_CALLS);
@@ -156,18 +157,34 @@ impl World {
     }
 
     /// A user does something at the path at which the daemon is about to act.
-    fn meddle(&mut self, device: usize, seed: u64) {
-        let here = &self.devices[device];
-        let path = here.services.as_ref().and_then(|services| services.at());
-        let Some(path) = path.or_else(|| RelPath::parse("a").ok()) else {
-            return;
+    fn meddle(&mut self, device: usize, index: usize) -> Result<(), String> {
+        let services = self.devices[device].services.as_ref();
+        let path = services.and_then(|services| services.at());
+        let (Some(path), Happening::Meddle { at, steps, what, .. }) = (
+            path.or_else(|| RelPath::parse("a").ok()),
+            self.plan.happenings[index].clone(),
+        ) else {
+            return Ok(());
         };
-        let open = here.disk.taken();
-        let action = self.with_hand(device, |hand| hand.meddle(&path, open, &mut Rng::new(seed)));
-        if let Some(action) = action {
+        let done = self.with_hand(device, |hand| {
+            let step = hand.aim_at(&path).then(|| match what {
+                Meddling::Seed(seed) => hand.draw_meddling(&path, &mut Rng::new(seed)),
+                Meddling::Step(step) => Some(step),
+            })??;
+            Some((hand.perform(&step.split_whitespace().collect::<Vec<_>>()), step))
+        });
+        let Some((action, step)) = done else { return Ok(()) };
+        self.taken.push(Happening::Meddle {
+            at,
+            device,
+            steps,
+            what: Meddling::Step(step),
+        });
+        if let Some(action) = action? {
             self.acted(device, &action);
             // He may have written to a file that is looked after.
             self.later(device, 2 * LOOK_AFTER_MS[0], Work::LookAfter);
         }
+        Ok(())
     }
 }

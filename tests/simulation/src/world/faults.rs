@@ -14,9 +14,11 @@ const STOP_MS: u64 = 500;
 
 impl World {
     /// Takes into the queue what the plan names.
-    pub(super) fn expect(&mut self, happening: Happening) {
+    pub(super) fn expect(&mut self, index: usize, happening: Happening) {
         let mut fault = |at, fault| self.at(at, Event::Fault(fault));
         match happening {
+            Happening::Initial { .. } => {}
+            Happening::Step { at, device, step } => self.at(at, Event::Step(device, step)),
             Happening::User { at, device, seed } => self.at(at, Event::User(device, seed)),
             Happening::Do {
                 at,
@@ -28,12 +30,9 @@ impl World {
             Happening::Lock { at, device, seed } => self.at(at, Event::Lock(device, seed)),
             Happening::Rule { at, device, seed } => self.at(at, Event::Rule(device, seed)),
             Happening::Meddle {
-                at,
-                device,
-                steps,
-                seed,
+                at, device, steps, ..
             } => {
-                let what = AmbushKind::Meddle { seed };
+                let what = AmbushKind::Meddle { index };
                 let ambush = Ambush { steps, what };
                 fault(at, Fault::Ambush { device, ambush });
             }

@@ -34,12 +34,9 @@ impl World {
         files.retain(|file| !file.is_own() && dir.as_ref().is_none_or(|dir| file.is_below(dir)));
         let percent_deleted = 50 * rng.below(3);
         files.iter().try_for_each(|file| {
-            self.by_hand(device, rng, |hand, rng| {
-                if rng.below(100) < percent_deleted {
-                    return hand.remove(file);
-                }
-                let bytes = hand.fresh(rng);
-                hand.write_file(file, bytes, rng)
+            self.take_drawn(device, |hand| match rng.below(100) < percent_deleted {
+                true => Some(hand.rm(file)),
+                false => hand.draw_save(file, rng),
             })
         })
     }

@@ -11,6 +11,7 @@ use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 
 use super::{REST_MS, World};
 use crate::actions::is_copy;
+use crate::actions::words::{escape, path, unescape};
 use crate::disk::Kind;
 use crate::rng::Rng;
 use crate::services::ScanTask;
@@ -44,34 +45,29 @@ impl World {
         } else {
             String::from_utf8_lossy(path.file_name()).into_owned()
         };
-        self.edit_patterns(device, |patterns| patterns.own.push(pattern))
+        self.take_patterns(device, "ignore", |own| own.push(pattern))
     }
 
     pub(super) fn unignore_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        self.edit_patterns(device, |patterns| {
-            patterns
-                .own
-                .retain(|pattern| pattern.contains(SECRET) || rng.percent(30));
+        self.take_patterns(device, "ignore", |own| {
+            own.retain(|pattern| pattern.contains(SECRET) || rng.percent(30));
         })
     }
 
-    /// Adds an anchored pattern for a new file in a synced directory, and saves the file.
     pub(super) fn save_secret(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         let mut dirs = self.with_hand(device, |hand| hand.paths(|kind| *kind == Kind::Dir));
-        let here = &self.devices[device];
-        dirs.retain(|dir| {
-            here.store.durable().installed.get(dir).map(|row| row.fingerprint) == here.disk.fingerprint(dir)
-        });
+        dirs.retain(|dir| self.is_synced_dir(device, dir));
         let name = format!("{SECRET}{}", rng.bits());
-        let Some(path) = rng.pick(&dirs).and_then(|dir| dir.join(name.as_bytes()).ok()) else {
-            return Ok(());
-        };
-        self.edit_patterns(device, |patterns| patterns.own.push(format!("/{path}")))?;
-        self.secrets.push(name.into_bytes());
-        self.by_hand(device, rng, |hand, rng| {
-            let bytes = hand.fresh(rng);
-            hand.write_file(&path, bytes, rng)
+        self.take_drawn(device, |hand| {
+            let path = rng.pick(&dirs)?.join(name.as_bytes()).ok()?;
+            Some(format!("secret {}", hand.draw_save(&path, rng)?))
         })
+    }
+
+    fn is_synced_dir(&self, device: usize, dir: &RelPath) -> bool {
+        let here = &self.devices[device];
+        let row = here.store.durable().installed.get(dir);
+        row.is_some_and(|row| Some(row.fingerprint) == here.disk.fingerprint(dir))
     }
 
     /// Adds a rule of the group for a new file or directory, by name or by path, and saves a file there.
@@ -86,17 +82,59 @@ impl World {
         } else {
             name
         };
-        self.edit_patterns(device, |patterns| patterns.group.push(pattern))?;
+        self.take_patterns(device, "group-ignore", |group| group.push(pattern))?;
         let path = entry.join(b"x").ok().filter(|_| rng.percent(40)).unwrap_or(entry);
-        self.by_hand(device, rng, |hand, rng| {
-            let bytes = hand.fresh(rng);
-            hand.write_file(&path, bytes, rng)
-        })
+        self.take_drawn(device, |hand| hand.draw_save(&path, rng))
     }
 
     /// Ends rules of the group without this device's consent, as git or another member does.
     pub(super) fn lose_group_rules(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        self.edit_patterns(device, |patterns| patterns.group.retain(|_| rng.percent(30)))
+        self.take_patterns(device, "group-ignore", |group| group.retain(|_| rng.percent(30)))
+    }
+
+    /// Takes the step that sets the device's own patterns, or the group's.
+    fn take_patterns(
+        &mut self,
+        device: usize,
+        verb: &str,
+        edit: impl FnOnce(&mut Vec<String>),
+    ) -> Result<(), String> {
+        let Patterns { own, group } = self.patterns.get(&device).cloned().unwrap_or_default();
+        let mut patterns = if verb == "ignore" { own } else { group };
+        edit(&mut patterns);
+        let words = patterns.iter().map(|pattern| escape(pattern.as_bytes()));
+        self.take(
+            device,
+            words.fold(verb.to_owned(), |step, word| step + " " + &word),
+        )
+    }
+
+    pub(super) fn ignore_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {
+        if let ["secret", "write", at, ..] = *words {
+            let secret = path(at)?;
+            if !secret
+                .parent()
+                .is_some_and(|dir| self.is_synced_dir(device, &dir))
+            {
+                return Ok(());
+            }
+            self.edit_patterns(device, |patterns| patterns.own.push(format!("/{secret}")))?;
+            self.secrets.push(secret.file_name().to_vec());
+            return self.change_by_hand(device, &words[1..]);
+        }
+        let read = |word: &&str| Ok(String::from_utf8_lossy(&unescape(word)?).into_owned());
+        let mut given = words[1..].iter().map(read).collect::<Result<Vec<_>, String>>()?;
+        match words[0] {
+            "ignore" => self.edit_patterns(device, |patterns| {
+                // A secret keeps its pattern to the end.
+                patterns
+                    .own
+                    .retain(|it| it.contains(SECRET) && !given.contains(it));
+                patterns.own.append(&mut given);
+            }),
+            "group-ignore" => self.edit_patterns(device, |patterns| patterns.group = given),
+            _ => Err(format!("Unknown step {words:?}")),
+        }
     }
 
     fn edit_patterns(&mut self, device: usize, edit: impl FnOnce(&mut Patterns)) -> Result<(), String> {

@@ -2,38 +2,40 @@
 //!
 //! Every save has unique bytes, so each can be traced to the end of the run.
 
-use std::time::Duration;
-
-use p2p_sync_core::engine::LockCommand;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::World;
-use crate::actions::{Action, Hand, is_copy};
+use super::locks::resource_word;
+use crate::actions::{Hand, is_copy};
 use crate::disk::Kind;
 use crate::rng::Rng;
 
-/// Performs an action on a device, whose daemon may be stopped.
+/// Draws and takes the steps of an action on a device, whose daemon may be stopped.
 type Perform = fn(&mut World, usize, &mut Rng) -> Result<(), String>;
 
-/// The actions: the name in a plan, the relative frequency, and the implementation.
+/// The actions: the name, the relative frequency, and the implementation.
 pub(crate) const ACTIONS: &[(&str, u64, Perform)] = &[
     (POPULATE, 0, World::populate),
-    ("edit", 30, |world, device, rng| world.by_hand(device, rng, edit)),
+    ("edit", 30, |world, device, rng| {
+        world.take_drawn(device, |hand| edit(hand, rng))
+    }),
     ("create", 12, |world, device, rng| {
-        world.by_hand(device, rng, create)
+        world.take_drawn(device, |hand| create(hand, rng))
     }),
     ("delete", 4, |world, device, rng| {
-        world.by_hand(device, rng, delete)
+        world.take_drawn(device, |hand| delete(hand, rng))
     }),
     ("rename-file", 6, |world, device, rng| {
-        world.by_hand(device, rng, rename_file)
+        world.take_drawn(device, |hand| rename_file(hand, rng))
     }),
     ("rename-dir", 16, |world, device, rng| {
-        world.by_hand(device, rng, rename_dir)
+        world.take_drawn(device, |hand| rename_dir(hand, rng))
     }),
     ("mass-change", 5, World::mass_change),
-    (super::merging::POPULATE_TEXTS, 0, World::populate_texts),
+    (super::merging::POPULATE_TEXTS, 0, |world, device, _| {
+        world.take(device, super::merging::POPULATE_TEXTS.to_owned())
+    }),
     ("edit-text", 20, World::edit_text),
     ("unmerge", 4, World::unmerge_some),
     ("lock", 8, World::lock_existing),
@@ -43,10 +45,7 @@ pub(crate) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("put-excluded", 6, World::put_into_excluded),
     ("wait-for-others", 4, World::wait_some),
     ("leave", 2, World::leave_some),
-    ("rot", 2, |world, device, rng| {
-        world.rot_some(device, rng);
-        Ok(())
-    }),
+    ("rot", 2, World::rot_some),
     ("ignore", 4, World::ignore_some),
     ("unignore", 2, World::unignore_some),
     ("save-secret", 4, World::save_secret),
@@ -66,49 +65,24 @@ impl World {
     pub(super) fn perform_action(&mut self, device: usize, action: &str, seed: u64) -> Result<(), String> {
         let known = ACTIONS.iter().find(|(name, ..)| *name == action);
         let (.., perform) = known.ok_or_else(|| format!("Unknown action {action}"))?;
-        self.watch_private_saves(device, |world| perform(world, device, &mut Rng::new(seed)))?;
-        self.observe_copies();
-        Ok(())
-    }
-
-    /// Lets a user change files, and the watcher report it.
-    #[allow(clippy::unnecessary_wraps, reason = "it is the result of an action")]
-    pub(super) fn by_hand(
-        &mut self,
-        device: usize,
-        rng: &mut Rng,
-        change: impl FnOnce(&mut Hand<'_>, &mut Rng) -> Option<Action>,
-    ) -> Result<(), String> {
-        if let Some(action) = self.with_hand(device, |hand| change(hand, rng)) {
-            self.acted(device, &action);
-        }
-        Ok(())
+        perform(self, device, &mut Rng::new(seed))
     }
 
     fn populate(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         FILES.iter().try_for_each(|name| {
-            self.by_hand(device, rng, |hand, rng| {
-                save(hand, &RelPath::parse(*name).ok()?, rng)
-            })
+            self.take_drawn(device, |hand| hand.draw_save(&RelPath::parse(*name).ok()?, rng))
         })
     }
 
     fn lock_existing(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        let resource = self.with_hand(device, |hand| {
-            if rng.percent(25) {
-                Resource::subtree(some_dir(hand, rng)?).ok()
+        self.take_drawn(device, |hand| {
+            let resource = if rng.percent(25) {
+                Resource::subtree(hand.some_dir(rng)?)
             } else {
-                Resource::file(some_document(hand, rng)?).ok()
-            }
-        });
-        let Some(resource) = resource else { return Ok(()) };
-        let command = LockCommand::Acquire {
-            resource,
-            until_ms: None,
-            note: String::new(),
-            wait: Duration::ZERO,
-        };
-        self.lock_command(device, command)
+                Resource::file(some_document(hand, rng)?)
+            };
+            Some(format!("lock {}", resource_word(&resource.ok()?)))
+        })
     }
 
     fn unlock_own(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
@@ -117,62 +91,47 @@ impl World {
             .engine
             .iter()
             .flat_map(|engine| engine.own_locked(here.store.durable()));
-        match rng.pick(&held.collect::<Vec<_>>()).cloned() {
-            Some(resource) => self.lock_command(device, LockCommand::Release { resource }),
+        match rng.pick(&held.collect::<Vec<_>>()) {
+            Some(resource) => self.take(device, format!("unlock {}", resource_word(resource))),
             None => Ok(()),
         }
     }
 }
 
-fn edit(hand: &mut Hand<'_>, rng: &mut Rng) -> Option<Action> {
-    let path = some_document(hand, rng)?;
-    save(hand, &path, rng)
+fn edit(hand: &Hand<'_>, rng: &mut Rng) -> Option<String> {
+    hand.draw_save(&some_document(hand, rng)?, rng)
 }
 
-fn create(hand: &mut Hand<'_>, rng: &mut Rng) -> Option<Action> {
-    let path = some_name(some_dir(hand, rng), &FILE_NAMES, rng)?;
-    save(hand, &path, rng)
+fn create(hand: &Hand<'_>, rng: &mut Rng) -> Option<String> {
+    hand.draw_save(&some_name(hand.some_dir(rng), &FILE_NAMES, rng)?, rng)
 }
 
 /// Deletes a file, a conflict copy or a directory.
-fn delete(hand: &mut Hand<'_>, rng: &mut Rng) -> Option<Action> {
-    let path = rng.pick(&hand.paths(|_| true))?.clone();
-    hand.remove(&path)
+fn delete(hand: &Hand<'_>, rng: &mut Rng) -> Option<String> {
+    Some(hand.rm(&hand.some_entry(rng)?))
 }
 
-fn rename_file(hand: &mut Hand<'_>, rng: &mut Rng) -> Option<Action> {
+fn rename_file(hand: &Hand<'_>, rng: &mut Rng) -> Option<String> {
     let from = some_document(hand, rng)?;
-    let to = some_name(some_dir(hand, rng), &FILE_NAMES, rng)?;
-    hand.move_to(&from, &to)
+    Some(hand.mv(&from, &some_name(hand.some_dir(rng), &FILE_NAMES, rng)?))
 }
 
 /// Renames a directory in place, or moves it into another one or to the top.
-fn rename_dir(hand: &mut Hand<'_>, rng: &mut Rng) -> Option<Action> {
-    let from = some_dir(hand, rng)?;
+fn rename_dir(hand: &Hand<'_>, rng: &mut Rng) -> Option<String> {
+    let from = hand.some_dir(rng)?;
     let parent = match rng.below(5) {
-        0 => some_dir(hand, rng),
+        0 => hand.some_dir(rng),
         1 => None,
         _ => from.ancestors().next(),
     };
     let to = some_name(parent, &DIR_NAMES, rng)?;
-    let action = hand.move_to(&from, &to)?;
-    hand.users.last_saves.dir_renames.push((from, to));
-    Some(action)
-}
-
-fn save(hand: &mut Hand<'_>, path: &RelPath, rng: &mut Rng) -> Option<Action> {
-    let bytes = hand.fresh(rng);
-    hand.write_file(path, bytes, rng)
+    Some(format!("mvdir {} {}", hand.word(&from), hand.word(&to)))
 }
 
 fn some_document(hand: &Hand<'_>, rng: &mut Rng) -> Option<RelPath> {
     let mut files = hand.paths(|kind| matches!(kind, Kind::File(_)));
     files.retain(|path| !is_copy(path));
     rng.pick(&files).cloned()
-}
-
-fn some_dir(hand: &Hand<'_>, rng: &mut Rng) -> Option<RelPath> {
-    rng.pick(&hand.paths(|kind| *kind == Kind::Dir)).cloned()
 }
 
 /// Returns a path in a directory: one of the common names or, more often, a new one.

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use p2p_sync_core::engine::{Command, LockCommand, LockReply};
-use p2p_sync_core::ids::{DeviceId, Dot};
+use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::lock::{Resource, Token};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::World;
-use crate::actions::some_path;
+use crate::actions::draw::some_path;
+use crate::actions::words::{escape, flag, number, option, path, unescape};
 use crate::plan::Happening;
 use crate::rng::Rng;
 
@@ -40,7 +41,6 @@ impl World {
             return Ok(());
         }
         let rng = &mut Rng::new(seed);
-        let wall_ms = self.devices[device].now(self.time_ms).wall_ms;
         // Where clocks jump, that time can come when all is at rest.
         let mut all = self.plan.happenings.iter();
         let jumps = all.any(|one| matches!(one, Happening::Jump { .. }));
@@ -50,33 +50,24 @@ impl World {
                 .flat_map(|lock| lock.resources.clone())
                 .collect::<Vec<_>>()
         };
-        let command = match rng.below(10) {
-            0..6 => Some(LockCommand::Acquire {
-                resource: some_resource(rng),
-                until_ms: rng
-                    .percent(20)
-                    .then(|| wall_ms + rng.below(FOR_MAX_MS))
-                    .filter(|_| !jumps),
-                note: String::new(),
-                wait: Duration::from_millis(if rng.percent(50) {
-                    rng.below(WAIT_MAX_MS)
-                } else {
-                    0
-                }),
-            }),
+        let step = match rng.below(10) {
+            0..6 => {
+                let resource = resource_word(&some_resource(rng));
+                let lasts = rng.percent(20).then(|| format!(" for {}", rng.below(FOR_MAX_MS)));
+                let wait = rng
+                    .percent(50)
+                    .then(|| format!(" wait {}", rng.below(WAIT_MAX_MS)));
+                let options = lasts.filter(|_| !jumps).into_iter().chain(wait);
+                Some(format!("lock {resource}{}", options.collect::<String>()))
+            }
             6..9 => rng
                 .pick(&held(true))
-                .cloned()
-                .map(|resource| LockCommand::Release { resource }),
+                .map(|it| format!("unlock {}", resource_word(it))),
             _ => rng
                 .pick(&held(false))
-                .cloned()
-                .map(|resource| LockCommand::Break {
-                    resource,
-                    reason: String::new(),
-                }),
+                .map(|it| format!("break {}", resource_word(it))),
         };
-        command.map_or(Ok(()), |command| self.lock_command(device, command))
+        step.map_or(Ok(()), |step| self.take(device, step))
     }
 
     /// An owner chooses who grants locks, or says where they are required.
@@ -85,22 +76,56 @@ impl World {
             return Ok(());
         }
         let rng = &mut Rng::new(seed);
-        let command = if rng.percent(50) {
-            let mut voters: Vec<DeviceId> = self.devices.iter().map(|device| device.id).collect();
+        let step = if rng.percent(50) {
+            let mut voters: Vec<String> = (0..self.devices.len()).map(|it| it.to_string()).collect();
             while voters.len() > 3 || (voters.len() > 1 && rng.percent(30)) {
                 voters.remove(rng.index(voters.len()));
             }
             voters.truncate(if voters.len() == 2 { 1 } else { 3 });
-            LockCommand::SetVoters {
-                voters,
-                is_forced: rng.percent(15),
-            }
+            format!("voters {}{}", voters.join(","), flag("forced", rng.percent(15)))
         } else {
             let dir = DIRS[rng.index(DIRS.len())];
-            LockCommand::SetPolicy {
-                path: RelPath::parse(dir).ok().filter(|_| rng.percent(80)),
-                policy: Policy::ALL[rng.index(Policy::ALL.len())],
+            let dir = if rng.percent(80) { dir } else { "." };
+            format!(
+                "policy {dir} {}",
+                policy_word(Policy::ALL[rng.index(Policy::ALL.len())])
+            )
+        };
+        self.take(device, step)
+    }
+
+    pub(super) fn lock_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {
+        let resource = |word| Resource::parse(&unescape(word)?).map_err(|error| error.to_string());
+        let ms = |name| option(words, name).map(number::<u64>).transpose();
+        let command = match *words {
+            ["lock", at, ..] => LockCommand::Acquire {
+                resource: resource(at)?,
+                until_ms: ms("for")?.map(|ms| self.wall_ms(device) + ms),
+                note: String::new(),
+                wait: Duration::from_millis(ms("wait")?.unwrap_or(0)),
+            },
+            ["unlock", at] => LockCommand::Release {
+                resource: resource(at)?,
+            },
+            ["break", at] => LockCommand::Break {
+                resource: resource(at)?,
+                reason: String::new(),
+            },
+            ["voters", voters, ..] => {
+                let voters: Result<Vec<usize>, _> = voters.split(',').map(number).collect();
+                // Shrinking may have removed a device.
+                let voters = voters?.into_iter().filter_map(|it| self.devices.get(it));
+                LockCommand::SetVoters {
+                    voters: voters.map(|device| device.id).collect(),
+                    is_forced: words.contains(&"forced"),
+                }
             }
+            ["policy", dir, name] => LockCommand::SetPolicy {
+                path: (dir != ".").then(|| path(dir)).transpose()?,
+                policy: (Policy::ALL.into_iter().find(|it| policy_word(*it) == name))
+                    .ok_or_else(|| format!("{name:?} is not a policy"))?,
+            },
+            _ => return Err(format!("Unknown step {words:?}")),
         };
         self.lock_command(device, command)
     }
@@ -141,6 +166,14 @@ impl World {
             self.locks.push(held);
         }
     }
+}
+
+pub(super) fn resource_word(resource: &Resource) -> String {
+    escape(resource.path().as_bytes()) + if resource.is_subtree() { "/" } else { "" }
+}
+
+fn policy_word(policy: Policy) -> String {
+    format!("{policy:?}").to_lowercase()
 }
 
 fn some_resource(rng: &mut Rng) -> Resource {

@@ -15,6 +15,7 @@ use p2p_sync_core::time::Now;
 
 use super::{Work, World};
 use crate::actions::is_copy;
+use crate::actions::words::{escape, number, option, path};
 use crate::disk::Kind;
 use crate::rng::Rng;
 use crate::services::InstallTask;
@@ -64,7 +65,24 @@ impl Merges {
 
 /// Users' actions.
 impl World {
-    pub(super) fn populate_texts(&mut self, device: usize, _: &mut Rng) -> Result<(), String> {
+    pub(super) fn text_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {
+        let text = words.get(1).map(|word| path(word)).transpose()?;
+        match (words, text.filter(|path| self.texts_on(device).contains(path))) {
+            ([POPULATE_TEXTS], _) => self.populate_texts(device),
+            (["unmerge", _], Some(path)) => self.unmerge(device, &path),
+            (["edit-text", _, "add", line, "at", at, ..], Some(path)) => {
+                let at: usize = number(at)?;
+                self.change_text(device, &path, |lines| {
+                    lines.retain(|line| Some(line.as_str()) != option(words, "delete"));
+                    lines.insert(at.min(lines.len()), (*line).to_owned());
+                })
+            }
+            (["unmerge" | "edit-text", _, ..], None) => Ok(()),
+            _ => Err(format!("Unknown step {words:?}")),
+        }
+    }
+
+    fn populate_texts(&mut self, device: usize) -> Result<(), String> {
         TEXTS.iter().try_for_each(|name| {
             let path = RelPath::parse(*name).map_err(|error| error.to_string())?;
             self.change_text(device, &path, |lines| {
@@ -101,9 +119,7 @@ impl World {
         );
         let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         self.merges.record(&text, deleted);
-        self.by_hand(device, &mut Rng::new(self.time_ms), |hand, rng| {
-            hand.write_file(path, text.into_bytes(), rng)
-        })
+        self.save(device, path, text.as_bytes())
     }
 
     /// Has this device's user edit a text, and often another user at the same time. Each adds a line, and may delete one that
@@ -114,15 +130,17 @@ impl World {
             let Some(path) = Rng::new(which).pick(&self.texts_on(device)).cloned() else {
                 continue;
             };
-            self.change_text(device, &path, |lines| {
-                let added: Vec<usize> = (0..lines.len())
-                    .filter(|at| lines[*at].starts_with('+'))
-                    .collect();
-                if let Some(at) = rng.pick(&added).filter(|_| rng.percent(50)) {
-                    lines.remove(*at);
-                }
-                lines.insert(rng.index(lines.len() + 1), format!("+{device}.{:x}", rng.bits()));
-            })?;
+            let bytes = self.with_hand(device, |hand| hand.bytes(&path));
+            let text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
+            let added: Vec<&str> = text.lines().filter(|line| line.starts_with('+')).collect();
+            let deleted = rng.pick(&added).filter(|_| rng.percent(50));
+            let at = rng.index(text.lines().count() + usize::from(deleted.is_none()));
+            let (path, deleted) = (
+                escape(path.as_bytes()),
+                deleted.map(|line| format!(" delete {line}")),
+            );
+            let step = format!("edit-text {path} add +{device}.{:x} at {at}", rng.bits());
+            self.take(device, step + &deleted.unwrap_or_default())?;
         }
         Ok(())
     }
@@ -137,8 +155,10 @@ impl World {
     }
 
     pub(super) fn unmerge_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        rng.pick(&self.texts_on(device))
-            .map_or(Ok(()), |path| self.unmerge(device, path))
+        let path = rng
+            .pick(&self.texts_on(device))
+            .map(|path| escape(path.as_bytes()));
+        path.map_or(Ok(()), |path| self.take(device, format!("unmerge {path}")))
     }
 
     /// Has a user undo the last merge of a text, if it is still the file.
@@ -172,9 +192,9 @@ impl World {
         if self.begin_merge(device, change, restored.clone(), None).is_ok() {
             for (number, bytes) in others.iter().enumerate() {
                 let name = format!("unmerged-{}-{number}", self.next_command);
-                self.by_hand(device, &mut Rng::new(self.time_ms), |hand, rng| {
-                    hand.write_file(&path.with_file_name(name.as_bytes()).ok()?, bytes.clone(), rng)
-                })?;
+                if let Ok(path) = path.with_file_name(name.as_bytes()) {
+                    self.save(device, &path, bytes)?;
+                }
             }
         }
         self.drain(device)

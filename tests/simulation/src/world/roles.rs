@@ -2,14 +2,16 @@
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{Command, Cut, FolderState, MembersCommand, Membership, Removal};
-use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, World};
+use crate::actions::words::{flag, number, option, path};
 use crate::device::Device;
 use crate::rng::Rng;
 
 /// A directory that users work in, too.
 const SCOPE: &str = "d";
+/// The roles that admins give, by their frequency.
+const ROLES: [Role; 5] = [Role::Viewer, Role::Editor, Role::Editor, Role::Admin, Role::Owner];
 
 impl World {
     /// Returns the devices that are members by the ledger of the first, who founded the group and cannot be removed. What only
@@ -34,37 +36,61 @@ impl World {
         if whom == device || self.devices[device].engine.is_none() {
             return Ok(());
         }
-        let target = self.devices[whom].id;
-        let command = match rng.below(10) {
+        let step = match rng.below(10) {
             0..4 => {
-                let wanted = Membership {
-                    role: [Role::Viewer, Role::Editor, Role::Editor, Role::Admin, Role::Owner][rng.index(5)],
-                    scopes: scopes(&mut rng),
-                    flags: GrantFlags::default(),
-                };
-                MembersCommand::ChangeRole {
-                    device: target,
-                    wanted,
-                    at_once: rng.percent(50),
-                }
+                let role = ROLES[rng.index(ROLES.len())];
+                let scope = flag(&format!("scope {SCOPE}"), rng.percent(30));
+                format!("role {whom} {role}{scope}{}", flag("now", rng.percent(50)))
             }
             4..7 => {
                 let events = self.devices[whom]
                     .engine
                     .as_ref()
                     .map_or(0, |engine| engine.own_seq());
+                let cut = rng.percent(50).then(|| format!(" cut {}", rng.below(events + 1)));
+                let admitted = flag("with-admitted", rng.percent(25));
+                format!("remove {whom}{}{admitted}", cut.unwrap_or_default())
+            }
+            _ => format!("invite {whom}"),
+        };
+        self.take(device, step)
+    }
+
+    pub(super) fn member_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {
+        let whom: usize = number(words.get(1).unwrap_or(&""))?;
+        // Shrinking may have removed the device.
+        let Some(target) = self.devices.get(whom).map(|it| it.id) else {
+            return Ok(());
+        };
+        let command = match *words {
+            ["role", _, name, ..] => {
+                let scope = option(words, "scope").map(path).transpose()?;
+                let wanted = Membership {
+                    role: (ROLES.into_iter().find(|role| role.to_string() == name))
+                        .ok_or_else(|| format!("{name:?} is not a role"))?,
+                    scopes: Scopes::new(scope.into_iter().collect()).unwrap_or_default(),
+                    flags: GrantFlags::default(),
+                };
+                MembersCommand::ChangeRole {
+                    device: target,
+                    wanted,
+                    at_once: words.contains(&"now"),
+                }
+            }
+            ["remove", ..] => {
                 let how = Removal {
-                    cut: rng.percent(50).then(|| Cut::Number(rng.below(events + 1))),
-                    with_admitted: rng.percent(25),
+                    cut: option(words, "cut").map(number).transpose()?.map(Cut::Number),
+                    with_admitted: words.contains(&"with-admitted"),
                     reason: String::new(),
                 };
                 let devices = vec![target];
                 MembersCommand::Remove { devices, how }
             }
-            _ => {
+            ["invite", _] => {
                 self.at(self.time_ms, Event::Pair(whom));
                 return Ok(());
             }
+            _ => return Err(format!("Unknown step {words:?}")),
         };
         self.trace
             .line(format_args!("{:>8} {device} decides: {command:?}", self.time_ms));
@@ -72,9 +98,4 @@ impl World {
         self.command(device, Command::Members(command))?;
         Ok(())
     }
-}
-
-fn scopes(rng: &mut Rng) -> Scopes {
-    let dir = RelPath::parse(SCOPE).into_iter().filter(|_| rng.percent(30));
-    Scopes::new(dir.collect()).unwrap_or_default()
 }

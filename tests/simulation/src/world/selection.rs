@@ -8,7 +8,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::{Reliance, World};
 use crate::actions::is_copy;
-use crate::disk::Kind;
+use crate::actions::words::escape;
 use crate::rng::Rng;
 
 impl World {
@@ -77,39 +77,41 @@ impl World {
     }
 
     pub(super) fn exclude_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        let dirs = self.with_hand(device, |hand| hand.paths(|kind| *kind == Kind::Dir));
-        let Some(dir) = rng.pick(&dirs) else { return Ok(()) };
-        self.rot_elsewhere(device, rng);
-        self.exclude(device, dir)?;
+        let Some(dir) = self.with_hand(device, |hand| hand.some_dir(rng)) else {
+            return Ok(());
+        };
+        let step = format!("exclude {}", escape(dir.as_bytes()));
+        self.rot_elsewhere(device, rng)?;
+        self.take(device, step.clone())?;
         if rng.percent(20) {
             // Two devices must not rely on each other's copies.
-            self.exclude(rng.index(self.devices.len()), dir)?;
+            self.take(rng.index(self.devices.len()), step)?;
         }
         Ok(())
     }
 
     pub(super) fn include_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        let dir = rng.pick(&self.excluded(device)).cloned();
-        self.include(device, dir.as_slice())
+        let dir = rng.pick(&self.excluded(device)).map(|dir| escape(dir.as_bytes()));
+        self.take(
+            device,
+            format!("include {}", dir.unwrap_or_default())
+                .trim_end()
+                .to_owned(),
+        )
     }
 
     /// Saves or moves something into an excluded directory, often under a name that the group already uses there.
     pub(super) fn put_into_excluded(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         let excluded = self.excluded(device);
-        self.by_hand(device, rng, |hand, rng| {
+        self.take_drawn(device, |hand| {
             let to = rng
                 .pick(&excluded)?
                 .join(rng.pick(&["x", "v", "z", "new"])?.as_bytes())
                 .ok()?;
             if rng.percent(50) {
-                let bytes = hand.fresh(rng);
-                return hand.write_file(&to, bytes, rng);
+                return hand.draw_save(&to, rng);
             }
-            let from = rng
-                .pick(&hand.paths(|_| true))
-                .filter(|path| !is_copy(path))?
-                .clone();
-            hand.move_to(&from, &to)
+            Some(hand.mv(&hand.some_entry(rng).filter(|path| !is_copy(path))?, &to))
         })
     }
 

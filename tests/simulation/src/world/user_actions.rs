@@ -1,22 +1,111 @@
-//! Performs users' actions on files, and reports them to the watcher and the invariants.
+//! Performs users' steps, and reports their changes to the watcher and the invariants.
 
 use p2p_sync_core::engine::FoundBy;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, Work, World};
+use crate::actions::words::{content, number, path};
 use crate::actions::{Action, Copying, Hand};
+use crate::plan::Happening;
 use crate::rng::Rng;
 
 /// Of so many things that users do one is to copy a file slowly.
 const COPY_EVERY: u64 = 12;
-/// The longest that a copy rests in the middle.
-const COPY_RESTS_MAX_MS: u64 = 9_000;
 
 impl World {
-    /// A user begins to copy a file, and his program rests in the middle.
-    fn begin_copy(&mut self, device: usize, seed: u64) {
-        let rng = &mut Rng::new(seed);
-        let Some((action, copying)) = self.with_hand(device, |hand| hand.begin_copy(rng)) else {
+    /// Records a step for [`World::concrete_plan`], and performs it.
+    pub(super) fn take(&mut self, device: usize, step: String) -> Result<(), String> {
+        self.taken.push(Happening::Step {
+            at: self.time_ms,
+            device,
+            step: step.clone(),
+        });
+        let words: Vec<&str> = step.split_whitespace().collect();
+        self.watch_private_saves(device, |world| world.perform_step(device, &words))?;
+        self.observe_copies();
+        Ok(())
+    }
+
+    /// Draws a step that fits a device's disk, and takes it.
+    pub(super) fn take_drawn(
+        &mut self,
+        device: usize,
+        draw: impl FnOnce(&Hand<'_>) -> Option<String>,
+    ) -> Result<(), String> {
+        let step = self.with_hand(device, |hand| draw(hand));
+        step.map_or(Ok(()), |step| self.take(device, step))
+    }
+
+    fn perform_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {
+        match *words {
+            ["slow-copy", at, text, ms] => self.begin_copy(device, &path(at)?, content(text)?, number(ms)?),
+            ["lock" | "unlock" | "break" | "voters" | "policy", ..] => return self.lock_step(device, words),
+            ["role" | "remove" | "invite", ..] => return self.member_step(device, words),
+            ["ignore" | "group-ignore" | "secret", ..] => return self.ignore_step(device, words),
+            ["populate-texts" | "edit-text" | "unmerge", ..] => return self.text_step(device, words),
+            ["exclude", dir] => return self.exclude(device, &path(dir)?),
+            ["include", ref dirs @ ..] => return self.include(device, &paths(dirs)?),
+            ["release", ref all @ ..] => return self.release(device, &paths(all)?),
+            ["wait-for-others"] => return self.wait_for_others(device),
+            ["leave"] => return self.leave(device, (device == 0).then_some(1)),
+            ["rot", at] => self.rot(device, &path(at)?),
+            _ => return self.change_by_hand(device, words),
+        }
+        Ok(())
+    }
+
+    /// Performs a step that changes files, and lets the watcher report it.
+    pub(super) fn change_by_hand(&mut self, device: usize, words: &[&str]) -> Result<(), String> {
+        if let Some(action) = self.with_hand(device, |hand| hand.perform(words))? {
+            self.acted(device, &action);
+        }
+        Ok(())
+    }
+
+    /// Saves a file as part of another step.
+    pub(super) fn save(&mut self, device: usize, path: &RelPath, bytes: &[u8]) -> Result<(), String> {
+        let rng = &mut Rng::new(self.time_ms);
+        let step = self.with_hand(device, |hand| hand.draw_write(path, bytes, rng));
+        step.map_or(Ok(()), |step| {
+            self.change_by_hand(device, &step.split_whitespace().collect::<Vec<_>>())
+        })
+    }
+
+    /// Creates the files that a device has before its first start.
+    pub(super) fn create_initial_files(&mut self, device: usize) -> Result<(), String> {
+        let mut dice = self.devices[device].dice.clone();
+        let given = self.plan.happenings.iter().filter_map(|one| match one {
+            Happening::Initial { device: here, step } if *here == device => Some(step.clone()),
+            _ => None,
+        });
+        for step in given.collect::<Vec<_>>() {
+            self.create_initial(device, step)?;
+        }
+        for _ in 0..self.plan.devices[device].files {
+            if let Some(step) = self.with_hand(device, |hand| hand.draw_initial(&mut dice)) {
+                self.create_initial(device, step)?;
+            }
+        }
+        let here = &mut self.devices[device];
+        dice.skip(self.plan.devices[device].skip);
+        here.skipped = dice.draws_since(&here.dice);
+        here.dice = dice;
+        let all: Vec<RelPath> = here.disk.tree().keys().cloned().collect();
+        here.note_user(&all);
+        Ok(())
+    }
+
+    fn create_initial(&mut self, device: usize, step: String) -> Result<(), String> {
+        self.with_hand(device, |hand| {
+            hand.perform(&step.split_whitespace().collect::<Vec<_>>())
+        })?;
+        self.taken.push(Happening::Initial { device, step });
+        Ok(())
+    }
+
+    /// A user begins to copy a file, and the program rests in the middle.
+    fn begin_copy(&mut self, device: usize, path: &RelPath, whole: Vec<u8>, rests_ms: u64) {
+        let Some((action, copying)) = self.with_hand(device, |hand| hand.begin_copy(path, whole)) else {
             return;
         };
         self.acted(device, &action);
@@ -24,8 +113,7 @@ impl World {
         if is_heard {
             self.devices[device].half_copied.insert(copying.path.clone());
         }
-        let rests = rng.between(100, COPY_RESTS_MAX_MS);
-        self.at(self.time_ms + rests, Event::EndCopy(device, copying));
+        self.at(self.time_ms + rests_ms, Event::EndCopy(device, copying));
     }
 
     pub(super) fn end_copy(&mut self, device: usize, copying: Copying) {
@@ -36,18 +124,17 @@ impl World {
         }
     }
 
-    pub(super) fn act(&mut self, device: usize, seed: u64) {
-        if seed.is_multiple_of(COPY_EVERY) {
-            return self.begin_copy(device, seed);
-        }
-        let action = self.with_hand(device, |hand| hand.act(&mut Rng::new(seed)));
-        if let Some(action) = action {
-            self.acted(device, &action);
-        }
+    pub(super) fn act(&mut self, device: usize, seed: u64) -> Result<(), String> {
+        let rng = &mut Rng::new(seed);
+        self.take_drawn(device, |hand| match seed.is_multiple_of(COPY_EVERY) {
+            true => Some(hand.draw_slow_copy(rng)),
+            false => hand.draw(rng),
+        })
     }
 
     /// Notes what a user did; the watcher sees it, or not.
     pub(super) fn acted(&mut self, device: usize, action: &Action) {
+        self.name_in_trace();
         self.trace
             .line(format_args!("{:>8} {device} user: {action}", self.time_ms));
         self.last_activity_ms = self.time_ms;
@@ -89,6 +176,11 @@ impl World {
             syncs: self.plan.user_syncs,
             shouts,
             makes_links,
+            target: None,
         })
     }
+}
+
+fn paths(words: &[&str]) -> Result<Vec<RelPath>, String> {
+    words.iter().map(|word| path(word)).collect()
 }

@@ -13,6 +13,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::Rules;
 
 use super::{REST_MS, World};
+use crate::actions::words::escape;
 use crate::disk::{Kind, Tree};
 use crate::rng::Rng;
 
@@ -128,8 +129,15 @@ impl World {
     }
 
     pub(super) fn release_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
-        let path = rng.pick(&self.withheld(device)).cloned();
-        self.release(device, &path.into_iter().collect::<Vec<_>>())
+        let path = rng
+            .pick(&self.withheld(device))
+            .map(|path| escape(path.as_bytes()));
+        self.take(
+            device,
+            format!("release {}", path.unwrap_or_default())
+                .trim_end()
+                .to_owned(),
+        )
     }
 
     /// Releases entries until none is withheld.

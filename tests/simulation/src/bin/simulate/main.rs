@@ -75,7 +75,7 @@ struct Options {
     /// Run everyday work instead: directory renames among edits, locks, roles, restarts and offline devices
     #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks"])]
     intent: bool,
-    /// Print the plan of the first seed, and run nothing
+    /// Print the plan of the first seed, or the given one, with concrete steps
     #[arg(long)]
     show: bool,
 }
@@ -124,7 +124,8 @@ fn main() -> anyhow::Result<ExitCode> {
         (None, None) => None,
     };
     if options.show {
-        println!("{}", one.unwrap_or_else(|| options.draw(options.from)));
+        let plan = one.unwrap_or_else(|| options.draw(options.from));
+        print!("{}", invariants::make_concrete(plan));
         return Ok(ExitCode::SUCCESS);
     }
     let failed = match one {
@@ -193,7 +194,7 @@ fn make_smaller(plan: Plan) -> bool {
         println!("This plan holds all invariants");
         return false;
     };
-    let small = shrink(plan, |plan| {
+    let small = shrink(invariants::make_concrete(plan), |plan| {
         run(plan, Sink::Drop, false)
             .is_err_and(|other| failure::invariant(&other) == failure::invariant(&reason))
     });
