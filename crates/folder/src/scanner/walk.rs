@@ -374,7 +374,11 @@ impl<'a> Walk<'a> {
                     self.stack.push(Some(path.clone()));
                     self.report.retry.push(path);
                 }
-                Ok(Some(_)) => self.report.retry.push(path),
+                Ok(Some(_)) => {
+                    // The same holds if a file has just taken its place.
+                    self.push_deletions_below(&path, was_dir && self.found_by == FoundBy::Scan);
+                    self.report.retry.push(path);
+                }
                 Err(e) => self.problem(path, &e),
             }
         }
