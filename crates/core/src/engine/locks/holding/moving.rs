@@ -72,7 +72,11 @@ impl Holding {
         }
         let is_current =
             |known: &LockMove| known.is_acquired || found.as_ref().is_none_or(|found| found.to == known.to);
-        known.filter(is_current).or(found)
+        let is_reused = found.as_ref().is_some_and(|found| found.is_reused);
+        let mut current = known.filter(is_current).or(found)?;
+        // The old path of a renamed directory may have come into use during the move.
+        current.is_reused |= is_reused;
+        Some(current)
     }
 
     /// Advances the move of a lock; breaks when it is over, and otherwise returns the lock to request, if any. `leaving` are
