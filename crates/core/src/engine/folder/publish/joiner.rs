@@ -29,7 +29,7 @@ pub(super) fn is_moved_back(
     global.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some()
 }
 
-/// Returns whether this very file is recorded at another path: its user has moved it, so its directory is no old copy.
+/// Returns whether this very file is recorded at another path: its user has moved it, so neither it nor its directory is an old copy.
 pub(super) fn has_inode_elsewhere(path: &RelPath, after: &Observed, store: Store<'_>) -> bool {
     let row = store
         .recorded_elsewhere(path, after)

@@ -16,7 +16,7 @@ use crate::rel_path::RelPath;
 use crate::tree::{Entry, Installed, Node};
 
 /// Returns the previous path and row of a moved file.
-fn source_of(
+pub(super) fn source_of(
     vanished: &Vanished,
     path: &RelPath,
     after: &Observed,
