@@ -163,6 +163,8 @@ pub(in crate::engine) struct Work {
     pub(in crate::engine) context: InstallContext,
     /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore modes after leaving the group.
     pub(super) unrecorded: Vec<InstallJob>,
+    /// The untracked entries whose move has failed, by new path. Their new directory may not have been installed yet.
+    pub(super) unmoved: BTreeMap<RelPath, RelPath>,
     pub(super) busy: BTreeSet<RelPath>,
     pub(super) rescan_after: BTreeSet<RelPath>,
     /// Contents that no peer had and that are now in the folder, or were and may be among the old versions.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::old_ends::{moved_saves, resume_emptied};
+use super::old_ends::{moved_saves, resume_emptied, resume_unmoved};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::work::dates::with_date_in_time;
@@ -326,6 +326,8 @@ impl Folder {
                 if let Some((old, new)) = from.parent().zip(path.parent()) {
                     self.ignoring.follow_rename(&old, &new, cx);
                 }
+            } else if let Some(from) = &move_from {
+                self.work.unmoved.insert(path.clone(), from.clone());
             }
             rescan.extend(std::iter::once(path).chain(move_from));
             return;
@@ -340,6 +342,7 @@ impl Folder {
         let mut blocked = false;
         let reason = match outcome {
             InstallOutcome::Done(fingerprint) => {
+                resume_unmoved(&mut self.work, &path);
                 self.installed(&path, want.zip(fingerprint), move_from.as_ref(), cx);
                 None
             }

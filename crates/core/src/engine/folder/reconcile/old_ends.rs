@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::engine::context::Store;
+use crate::engine::context::path_map::below;
 use crate::engine::folder::work::Work;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{InstallAction, InstallJob};
@@ -35,5 +36,15 @@ pub(super) fn resume_emptied(work: &mut Work, left: &RelPath) {
         .filter(|dir| work.removes(dir) && !work.needs_below(dir))
     {
         work.resume(&dir);
+    }
+}
+
+/// Retries the failed moves of untracked entries into a directory that has just been installed.
+pub(super) fn resume_unmoved(work: &mut Work, dir: &RelPath) {
+    let targets: Vec<RelPath> = below(&work.unmoved, dir).map(|(to, _)| to.clone()).collect();
+    for to in targets {
+        if let Some(from) = work.unmoved.remove(&to) {
+            work.untracked_moved(&from);
+        }
     }
 }
