@@ -15,7 +15,7 @@ pub(super) mod route;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::route::MoveTarget;
+use self::route::{MAX_EVENTS_APART, MoveTarget};
 use super::ignoring::Ignoring;
 use super::mass::MassChanges;
 use super::own_events::{CARRY, SourceCheck};
@@ -145,28 +145,7 @@ impl Followers {
     /// event.
     pub(super) fn note_edits(&mut self, event: &VerifiedEvent, log: &LogState, replica: &Replica) {
         if event.header.author == replica.me {
-            for (item, number) in event.body.items.iter().zip(0..) {
-                let dot = Dot {
-                    device: log.name,
-                    seq: event.header.seq,
-                    item: number,
-                };
-                if let Item::Put(put) = item
-                    && let Some(from) = came_from(put)
-                {
-                    let target = MoveTarget {
-                        path: put.path.clone(),
-                        put: dot,
-                        node: put.entry.node.clone(),
-                    };
-                    if self.moved.len() >= MAX_NOTED {
-                        self.moved.clear();
-                    }
-                    self.moved.insert(from.clone(), target);
-                    self.newest_move = Some(dot);
-                    self.has_moved = true;
-                }
-            }
+            self.note_own_moves(event, log);
             return;
         }
         let knows = |at: Dot| log.has_seen(at.device, at.seq);
@@ -181,6 +160,31 @@ impl Followers {
                 && put.moved_from.is_none()
             {
                 self.unchecked.insert(put.path.clone());
+            }
+        }
+    }
+
+    fn note_own_moves(&mut self, event: &VerifiedEvent, log: &LogState) {
+        for (item, number) in event.body.items.iter().zip(0..) {
+            let dot = Dot {
+                device: log.name,
+                seq: event.header.seq,
+                item: number,
+            };
+            if let Item::Put(put) = item
+                && let Some(from) = came_from(put)
+            {
+                let target = MoveTarget {
+                    path: put.path.clone(),
+                    put: dot,
+                    node: put.entry.node.clone(),
+                };
+                if self.moved.len() >= MAX_NOTED {
+                    self.moved.clear();
+                }
+                self.moved.insert(from.clone(), target);
+                self.newest_move = Some(dot);
+                self.has_moved = true;
             }
         }
     }
@@ -262,9 +266,23 @@ impl Followers {
     }
 
     /// Restores the state after a start: any event of this device may have moved a file, and any path with an unfinished need may
-    /// hold an edit.
-    pub(super) fn recover_edits(&mut self, paths: &[RelPath], replica: &Replica) {
+    /// hold an edit. If this device has deleted such a path, the events before that may have the new end of its move.
+    pub(super) fn recover_edits(&mut self, paths: &[RelPath], replica: &Replica, store: Store<'_>) {
         let own = replica.own_log();
+        let states = paths.iter().filter_map(|path| store.path_state(path));
+        let left = states.filter(|state| state.standing().any(|version| version.entry.is_some()));
+        let deletions = left
+            .flat_map(|state| state.heads_with(None))
+            .filter(|dot| dot.device == own.name);
+        let near = deletions.flat_map(|dot| dot.seq.saturating_sub(MAX_EVENTS_APART)..=dot.seq);
+        for seq in near.collect::<BTreeSet<_>>() {
+            if let Some(event) = store
+                .event(own.name, seq)
+                .and_then(|it| it.event.read_stored().ok())
+            {
+                self.note_own_moves(&event, &own);
+            }
+        }
         self.newest_move = own.size().checked_sub(1).map(|seq| Dot {
             device: own.name,
             seq,

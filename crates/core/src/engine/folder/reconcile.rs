@@ -21,7 +21,8 @@ impl Folder {
     pub(in crate::engine) fn recover_needs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.restore_dir_inodes(cx);
         let recovered = std::mem::take(&mut self.work.recovered);
-        self.followers.recover_edits(&recovered, &global.replica);
+        self.followers
+            .recover_edits(&recovered, &global.replica, cx.store());
         for path in recovered {
             // The update may record the need again.
             cx.pending.set_need(&path, false);

@@ -19,7 +19,7 @@ use crate::engine::replica::Replica;
 use crate::engine::timers;
 use crate::fold::Version;
 use crate::ledger::{Item, MAX_ITEMS, Put, PutFlags};
-use crate::lock::Token;
+use crate::lock::{Resource, Token};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -90,6 +90,12 @@ impl Followers {
             if has_lost {
                 route.spare_current_file(rival.as_ref(), store);
             }
+            // Put back under this device's lock on the directory, a save that lost to that lock would win.
+            let locks = global.open_fences(path, store).into_iter();
+            let mut locks = locks.filter_map(|(dot, _)| store.read_grant(dot));
+            route.displaced.take_if(|file| {
+                file.standing.fenced && locks.any(|lock| lock.item.resources.iter().any(Resource::is_subtree))
+            });
             let is_shared = router.is_in_new_repository(path, replica, store);
             let is_done = is_shared && store.is_live(&route.to);
             (is_mine && !is_done && !would_hide && replica.may_write(&route.to)).then(|| Carry {

@@ -19,8 +19,8 @@ use crate::tree::Node;
 /// The maximum number of successive renames of a file through which an edit is carried.
 pub(super) const MAX_RENAMES: usize = 16;
 
-/// The maximum number of events between the two ends of a file in a directory move.
-const MAX_EVENTS_APART: u64 = 16;
+/// The maximum number of events between the two ends of a file's move.
+pub(super) const MAX_EVENTS_APART: u64 = 16;
 
 type Versions = BTreeMap<Dot, Version>;
 
@@ -184,6 +184,16 @@ impl Route {
     }
 }
 
+/// Returns whether the event of an item has moved this node away from a path.
+fn has_moved_away(dot: Dot, from: &RelPath, node: Option<&Node>, store: Store<'_>) -> bool {
+    let body = store
+        .event(dot.device, dot.seq)
+        .and_then(|it| Body::from_bytes(&it.event.body).ok());
+    body.iter().flat_map(|body| &body.items).any(|item| {
+        matches!(item, Item::Put(put) if put.path != *from && put.moved_from.as_ref() == Some(from) && Some(&put.entry.node) == node)
+    })
+}
+
 /// The new end of a file's move.
 #[derive(Debug, Clone)]
 pub(in crate::engine) struct MoveTarget {
@@ -306,17 +316,24 @@ impl Router<'_> {
         if !route.displaced.iter().all(is_in_new_dir) {
             return None;
         }
+        // A file that was put back is based on the edit that left in the same event, but is no later save of it.
+        let has_displaced = |head: &Version| {
+            let mut later = history.among(&lineage).filter(|it| it.hlc >= route.moved.1);
+            later.any(|it| has_moved_away(it.dot, path, head.node(), store))
+        };
         let is_earlier = |head: &&Version| {
-            head.node()
-                .is_some_and(|node| Some(node) != version.node() && history.has_node(&lineage, node))
+            (head.dot.device, head.dot.seq) != (version.dot.device, version.dot.seq)
+                && head
+                    .node()
+                    .is_some_and(|node| Some(node) != version.node() && history.has_node(&lineage, node))
                 && matches!(store.item_at(head.dot), Some(Item::Put(put)) if put.moved_from.is_some())
+                && !has_displaced(head)
         };
         let there = store.path_state(&route.to).unwrap_or_default();
-        for head in there.standing().filter(is_earlier) {
-            let is_same_event = (head.dot.device, head.dot.seq) == (version.dot.device, version.dot.seq);
+        for head in there.standing().filter(is_earlier).collect::<Vec<_>>() {
             if head.import || !head.base.is_empty() {
                 route.earlier.push(head.dot);
-            } else if !version.standing.fenced && !is_same_event {
+            } else if !version.standing.fenced {
                 route.first.push(head.dot);
             }
         }
