@@ -77,3 +77,49 @@ fn a_refused_save_must_be_kept_as_an_old_version() {
     let reason = check(&world).unwrap_err();
     assert!(reason.contains("is lost"), "{reason}");
 }
+
+/// Runs a plan, deletes device 1's save of `d/x` without its user, and returns what the intent check says.
+fn without_the_save(lines: &str) -> Result<(), String> {
+    let text = format!("{}0 0 write d/x =first 644\n{lines}", Plan::quiet(3));
+    let world = invariants::run(text.parse()?, Sink::Drop).expect("a correct run");
+    let path = RelPath::parse("d/x").expect("a path");
+    world
+        .devices
+        .iter()
+        .for_each(|device| device.disk.remove_all(&path));
+    let old = RelPath::parse(".p2p-sync/versions/20250615").expect("a path");
+    let disk = &world.devices[1].disk;
+    for dir in old
+        .parent()
+        .into_iter()
+        .chain([old.clone()])
+        .filter(|dir| disk.lstat(dir).is_none())
+    {
+        disk.create(&dir, Kind::Dir, 0o700, 0);
+    }
+    disk.create(
+        &old.join(b"x").expect("a path"),
+        Kind::File(b"edit".to_vec()),
+        0o600,
+        0,
+    );
+    check(&world)
+}
+
+#[test]
+fn an_excuse_covers_only_the_saves_that_it_concerns() {
+    for others in [
+        "backup 10000 2\ncrash 15000 17000 2 0\nrestore 16000 2",
+        "10000 0 role 1 viewer now\n20000 0 role 1 editor now",
+        "10000 0 role 1 editor scope d now",
+        "10000 0 remove 2",
+        "10000 0 lock a",
+    ] {
+        let reason = without_the_save(&format!("{others}\n50000 1 write d/x =edit 644")).expect_err(others);
+        assert!(reason.contains("only as an old version"), "{others}: {reason}");
+    }
+    assert_eq!(
+        without_the_save("10000 0 role 1 viewer now\n50000 1 write d/x =edit 644"),
+        Ok(())
+    );
+}

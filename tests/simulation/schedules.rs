@@ -97,10 +97,11 @@ fn kept_plans_hold_all_invariants() {
 }
 
 #[test]
-fn open_plans_parse_and_start_with_a_description() {
+fn open_plans_parse_and_state_their_symptom_and_cause() {
     for (path, text) in plans("open") {
         assert!(path.extension().is_some_and(|it| it == "plan"), "{path:?}");
         assert!(text.starts_with("# ") && !text.starts_with(SEED_LINE), "{path:?}");
+        assert!(text.lines().any(|line| line.starts_with("# Cause: ")), "{path:?}");
         assert_eq!(text.parse::<Plan>().err(), None, "{path:?}");
     }
 }

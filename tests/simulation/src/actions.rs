@@ -9,7 +9,7 @@ use std::fmt;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::disk::{Disk, Kind};
+use super::disk::{Disk, Inode, Kind};
 use super::users::Users;
 
 /// The mode of a new file, unless its step names one.
@@ -25,6 +25,8 @@ pub struct Action {
     what: String,
     /// Paths that changed.
     pub paths: Vec<RelPath>,
+    /// The outermost directory that was created for them.
+    pub(crate) new_parent: Option<RelPath>,
 }
 
 impl fmt::Display for Action {
@@ -75,7 +77,7 @@ impl Hand<'_> {
             // The install has just taken the old file away. What comes to the empty path counts as put in its place.
             for inode in self.disk.taken_away() {
                 if let Kind::File(bytes) = &inode.kind {
-                    self.users.give_up(bytes);
+                    self.users.give_up(self.device, bytes);
                 }
             }
         }
@@ -90,7 +92,7 @@ impl Hand<'_> {
             return None;
         };
         let bytes = [&old, &b" + "[..], more].concat();
-        self.users.give_up(&old);
+        self.users.give_up(self.device, &old);
         self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if path.is_own() {
             self.users.unsynced.insert(ContentHash::of(&bytes));
@@ -107,11 +109,12 @@ impl Hand<'_> {
             return None;
         }
         let half = whole[..whole.len() / 2].to_vec();
-        self.users.give_up(&half);
+        self.users.give_up(self.device, &half);
         self.disk.create(path, Kind::File(half), FILE_MODE, self.now_ns);
         let ino = self.disk.lstat(path)?.ino;
         let what = format!("begin to copy {path}");
         let path = self.disk.spelled(path);
+        self.users.last_saves.supersede(self.device, path.clone());
         Some((done(what, vec![path.clone()])?, Copying { path, ino, whole }))
     }
 
@@ -124,7 +127,7 @@ impl Hand<'_> {
         if !whole.starts_with(&half) {
             return None;
         }
-        self.users.give_up(&half);
+        self.users.give_up(self.device, &half);
         self.users.remember(&whole, self.device, path.clone());
         self.note_save(&path, &whole);
         self.disk.write_open(ino, whole, self.now_ns);
@@ -138,6 +141,38 @@ impl Hand<'_> {
         let date = if is_dated { self.now_ns / 2 } else { 0 };
         self.disk.create(path, Kind::Dir, mode, date);
         done(format!("mkdir {path}"), vec![path.clone()])
+    }
+
+    /// Creates a tree at a free path. The watcher reports only its top.
+    pub(crate) fn unpack(
+        &mut self,
+        top: &RelPath,
+        entries: Vec<(Vec<u8>, Inode)>,
+        keeps_dates: bool,
+    ) -> Option<Action> {
+        if entries.is_empty()
+            || self.disk.lstat(top).is_some()
+            || top
+                .parent()
+                .is_some_and(|dir| self.disk.lstat(&dir).is_none_or(|it| !it.is_dir()))
+        {
+            return None;
+        }
+        for (rest, inode) in entries {
+            let path = RelPath::parse([top.as_bytes(), &rest].concat()).ok()?;
+            if let Kind::File(bytes) = &inode.kind {
+                self.note_save(&path, bytes);
+                self.users.remember(bytes, self.device, path.clone());
+            }
+            let date = if keeps_dates || inode.is_dir() {
+                inode.mtime_ns
+            } else {
+                self.now_ns
+            };
+            self.disk.create(&path, inode.kind, inode.mode, date);
+            self.disk.sync(&path);
+        }
+        done(format!("unpack {top}"), vec![top.clone()])
     }
 
     fn chmod(&mut self, path: &RelPath, mode: u32) -> Option<Action> {
@@ -179,7 +214,7 @@ impl Hand<'_> {
         self.note_save(path, &bytes);
         self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if let Some(old) = old.as_ref().filter(|old| **old != bytes) {
-            self.users.give_up(old);
+            self.users.give_up(self.device, old);
         }
         match (mode, old) {
             (None, Some(_)) => self.disk.write(path, bytes, self.now_ns),
@@ -268,7 +303,7 @@ impl Hand<'_> {
         gone.push(path.clone());
         for path in &gone {
             if let Some(bytes) = self.bytes(path) {
-                self.users.give_up(&bytes);
+                self.users.give_up(self.device, &bytes);
             }
         }
         self.disk.remove_all(path);
@@ -352,6 +387,10 @@ fn shown_name(path: &RelPath) -> RelPath {
     clippy::unnecessary_wraps,
     reason = "every caller returns it as its own outcome"
 )]
-fn done(what: String, paths: Vec<RelPath>) -> Option<Action> {
-    Some(Action { what, paths })
+pub(crate) fn done(what: String, paths: Vec<RelPath>) -> Option<Action> {
+    Some(Action {
+        what,
+        paths,
+        new_parent: None,
+    })
 }

@@ -36,6 +36,8 @@ pub struct Device {
     pub index: usize,
     /// Its key's public half.
     pub id: DeviceId,
+    /// The keys that it has lost.
+    pub(crate) former_ids: Vec<DeviceId>,
     secret: [u8; 32],
     trust_lan: bool,
     automatic_locks: bool,
@@ -96,6 +98,8 @@ pub struct Device {
     pub undoes: bool,
     /// Where its user changed something since an install was over there; `None`: nobody can say any more.
     pub changed: Option<BTreeSet<RelPath>>,
+    /// The fingerprints that its user's changes left. On a disk with coarse times, an install's can be the same.
+    left_by_user: BTreeMap<RelPath, Fingerprint>,
     /// What the journal is to know of its log.
     own_notes: OwnLogNotes,
     /// An old copy of its database.
@@ -164,6 +168,7 @@ impl Device {
         Self {
             index,
             id: DeviceId::new(key_pair(&secret).verifying_key().to_bytes()),
+            former_ids: Vec::new(),
             secret,
             trust_lan: plan.trust_lan,
             automatic_locks: plan.automatic_locks,
@@ -195,6 +200,7 @@ impl Device {
             rotten: BTreeMap::new(),
             undoes: false,
             changed: Some(BTreeSet::new()),
+            left_by_user: BTreeMap::new(),
             own_notes: OwnLogNotes::default(),
             backup: None,
             twin: None,
@@ -379,6 +385,7 @@ impl Device {
 
     /// State and key are lost; the folder stays.
     pub fn lose_state(&mut self) {
+        self.former_ids.push(self.id);
         self.secret = self.dice.bytes32();
         self.id = DeviceId::new(key_pair(&self.secret).verifying_key().to_bytes());
         self.store = MemoryStore::default();
@@ -482,7 +489,11 @@ impl Device {
                 });
                 stood.extend(moved.map(|(_, inode)| inode.entry().node));
             }
-            if is_still && let Some(changed) = &mut self.changed {
+            let is_users = now.is_some() && self.left_by_user.remove(&result.path) == now;
+            if is_still
+                && !is_users
+                && let Some(changed) = &mut self.changed
+            {
                 changed.remove(&result.path);
             }
         }
@@ -507,6 +518,10 @@ impl Device {
         self.changed
             .iter_mut()
             .for_each(|changed| changed.extend(all.iter().cloned()));
+        let prints = all
+            .iter()
+            .filter_map(|path| Some((path.clone(), self.disk.fingerprint(path)?)));
+        self.left_by_user.extend(prints);
         let stand = all
             .into_iter()
             .filter_map(|path| Some(self.disk.lstat(&path)?.entry().node));

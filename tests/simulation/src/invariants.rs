@@ -54,19 +54,19 @@ type Check = fn(&World) -> Result<(), String>;
 type CheckByRules = fn(&World, &Oracle) -> Result<(), String>;
 
 /// Checks of a group at rest, with their names.
-const AT_REST: [(&str, Check); 7] = [
+const AT_REST: [(&str, Check); 6] = [
     ("answered", answered::check),
     ("equal heads", equal_heads::check),
     ("forward", forward::check),
-    ("users' bytes", users_bytes::check),
     ("no stragglers", no_stragglers::check),
     ("strangers", strangers::check),
     ("sound ledger", sound_ledger::check),
 ];
 
 /// Checks that it is as the rules say.
-const BY_RULES: [(&str, CheckByRules); 7] = [
+const BY_RULES: [(&str, CheckByRules); 8] = [
     ("intent", intent::check),
+    ("users' bytes", users_bytes::check),
     ("equal states", equal_states::check),
     ("copy names", copy_names::check),
     ("nothing vanishes", nothing_vanishes::check),

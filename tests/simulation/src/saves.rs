@@ -13,6 +13,8 @@ pub struct Save {
     pub paths: Vec<RelPath>,
     /// The saved bytes.
     pub bytes: Vec<u8>,
+    /// Its position among all saves.
+    number: usize,
     /// The complete lines that no earlier save had.
     new_lines: Vec<Vec<u8>>,
 }
@@ -32,6 +34,8 @@ pub struct Saves {
     /// The old and new paths of the `rename-dir` actions, in order.
     pub dir_renames: Vec<(RelPath, RelPath)>,
     last: BTreeMap<(usize, RelPath), Save>,
+    /// The saves after which the same user saved at the same path.
+    earlier: Vec<Save>,
     known_lines: BTreeSet<Vec<u8>>,
     /// Files that a user overwrote or deleted while having them in the folder.
     replaced: BTreeSet<Vec<u8>>,
@@ -44,15 +48,33 @@ impl Saves {
         self.last.values().filter(move |save| !is_replaced(save))
     }
 
+    /// Returns every save, and whether it is its user's last at that path.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (&Save, bool)> {
+        let last = self.last.values().map(|save| (save, true));
+        last.chain(self.earlier.iter().map(|save| (save, false)))
+    }
+
+    /// Returns whether a save's user has later saved another file at a path.
+    pub(crate) fn is_reused(&self, save: &Save, path: &RelPath) -> bool {
+        (self.all())
+            .any(|(it, _)| it.device == save.device && it.number > save.number && it.paths.contains(path))
+    }
+
     pub(super) fn saved(&mut self, device: usize, path: RelPath, bytes: &[u8]) {
         let all = lines(bytes).map(<[u8]>::to_vec);
         let save = Save {
             device,
+            number: self.last.len() + self.earlier.len(),
             paths: vec![path.clone()],
             bytes: bytes.to_vec(),
             new_lines: all.filter(|line| self.known_lines.insert(line.clone())).collect(),
         };
-        self.last.insert((device, path), save);
+        self.earlier.extend(self.last.insert((device, path), save));
+    }
+
+    /// Records that a user has begun another save at a path.
+    pub(super) fn supersede(&mut self, device: usize, path: RelPath) {
+        self.earlier.extend(self.last.remove(&(device, path)));
     }
 
     /// Moves a user's save along with the file, unless the file has other bytes by now.
@@ -65,7 +87,7 @@ impl Saves {
             && let Some(mut save) = self.last.remove(&key)
         {
             save.paths.push(to.clone());
-            self.last.insert((device, to.clone()), save);
+            self.earlier.extend(self.last.insert((device, to.clone()), save));
         }
     }
 

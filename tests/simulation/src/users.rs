@@ -17,6 +17,12 @@ pub struct Users {
     pub authors: BTreeMap<ContentHash, usize>,
     /// Contents that some user replaced or deleted; they may be gone.
     pub given_up: BTreeSet<ContentHash>,
+    /// The same, with the device on which that happened.
+    pub(crate) given_up_on: BTreeSet<(usize, ContentHash)>,
+    /// The contents that a device had at a path while its role did not cover that.
+    pub(crate) forbidden: BTreeSet<(usize, ContentHash)>,
+    /// The contents of a folder at the moment at which an old copy of its database was put back.
+    pub(crate) in_restored_folder: BTreeSet<ContentHash>,
     /// Contents that went into a merge; the intent check looks for their lines.
     pub merged: BTreeSet<ContentHash>,
     /// What was written into the daemon's own directory, where nothing is synced and copies come and go.
@@ -42,11 +48,12 @@ impl Users {
         self.written.push(bytes.to_vec());
     }
 
-    pub(super) fn give_up(&mut self, bytes: &[u8]) {
+    pub(super) fn give_up(&mut self, device: usize, bytes: &[u8]) {
         // A user who replaces a rotten file replaces the version that it was.
         for bytes in std::iter::once(bytes).chain(self.rotten.get(bytes).map(Vec::as_slice)) {
             self.last_saves.replaced(bytes);
             self.given_up.insert(ContentHash::of(bytes));
+            self.given_up_on.insert((device, ContentHash::of(bytes)));
         }
     }
 

@@ -1,8 +1,10 @@
 //! The simulator's event queue and main loop.
 
+mod accidents;
 mod copies;
 mod daemon;
 mod disks;
+mod excuses;
 mod faults;
 mod guarding;
 mod ignoring;
@@ -27,7 +29,7 @@ use std::fmt::Write as _;
 
 use p2p_sync_core::engine::merging::MergePlan;
 use p2p_sync_core::engine::{Command, CommandId, FetchJob, FoundBy, Input, LookNo, Output, RequestId};
-use p2p_sync_core::ids::{ContentHash, DeviceId};
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::actions::Copying;
@@ -51,7 +53,7 @@ const REST_MS: u64 = 240_000;
 const SECOND_LOOK_MS: u64 = 60_000;
 /// After that time, when all is healed, the other machine with a device's key is switched on.
 const EXCHANGE_MS: u64 = 400_000;
-/// After that time users whose state is an old copy stop waiting for members that do not come; less than [`REST_MS`].
+/// At this interval, users whose state is an old copy stop waiting for members that do not come; less than [`REST_MS`].
 const REBIND_MS: u64 = 200_000;
 /// Added to a plan's seed, so that what it is drawn from is not what happens in it.
 const DICE: u64 = 0x6469_6365_0000_0000;
@@ -133,6 +135,7 @@ enum Work {
     Fetch(FetchJob),
     InstallStep,
     LookAfter,
+    EndRewind,
     LanPeer(usize),
     Merge(Box<MergePlan>),
     Merged(RelPath, bool),
@@ -193,6 +196,8 @@ pub struct World {
     /// The ignore patterns that actions have given to each device.
     patterns: BTreeMap<usize, ignoring::Patterns>,
     private_saves: BTreeMap<p2p_sync_core::ids::ContentHash, withholding::PrivateSave>,
+    /// What each user has last moved out of the folder, with its old path.
+    outside: BTreeMap<usize, (RelPath, accidents::Subtree)>,
     /// The names of the files that must stay on their device.
     secrets: Vec<Vec<u8>>,
     /// The files that each device ignored or withheld when all patterns were dropped.
@@ -247,6 +252,7 @@ impl World {
             merges: merging::Merges::default(),
             patterns: BTreeMap::new(),
             private_saves: BTreeMap::new(),
+            outside: BTreeMap::new(),
             secrets: Vec::new(),
             ignored_at_end: BTreeSet::new(),
             next_command: 0,
@@ -376,7 +382,21 @@ impl World {
         };
         self.trace
             .line(format_args!("{:>8} {device} < {shown:?}", self.time_ms));
-        engine.handle_input(input, now, here.store.durable());
+        match input {
+            // Like the daemon, offer birth times as evidence that a file with a reused inode is new.
+            Input::LocalChanges(changes) => {
+                let (disk, view) = (&here.disk, here.store.durable());
+                let born = |path: &RelPath, _: &RelPath| {
+                    Some(
+                        disk.lstat(path)
+                            .filter(|_| disk.habits().has_birth_times)?
+                            .born_ns,
+                    )
+                };
+                engine.handle_changes_with_writes(changes, &born, &|_| false, now, view);
+            }
+            input => engine.handle_input(input, now, here.store.durable()),
+        }
         self.drain(device)
     }
 
@@ -411,30 +431,6 @@ impl World {
         self.healed
             && self.time_ms > self.last_activity_ms + REST_MS
             && self.time_ms > self.plan.span_ms + REST_MS
-    }
-
-    /// Says whether a content that a device may still want is on no disk, since users gave it up. A device whose state is an
-    /// old copy, or lost, cannot know what its user deleted or replaced meanwhile; and under a lock, or where one is required,
-    /// what users gave up counts for nothing. The group says that nobody has those bytes, and goes on asking.
-    #[must_use]
-    pub fn is_out_of_reach(&self, content: &ContentHash) -> bool {
-        if self.plan.changes_roles() {
-            // Perhaps only a device had them that was removed since.
-            return !self.insiders().iter().any(|device| device.disk.keeps(content));
-        }
-        let has_rotted = self
-            .users
-            .rotten
-            .values()
-            .any(|intact| ContentHash::of(intact) == *content);
-        // The deletion of an ignored file is never published, even if it was the only copy.
-        (has_rotted
-            || self.plan.restores()
-            || self.plan.loses()
-            || self.plan.locks()
-            || self.plan.has_action("ignore"))
-            && self.users.given_up.contains(content)
-            && !self.devices.iter().any(|device| device.disk.keeps(content))
     }
 
     /// Says who is still busy, and with what.
@@ -511,6 +507,9 @@ impl World {
         for a in 0..self.devices.len() {
             self.devices[a].ambushes.clear();
             self.start(a)?;
+            if self.plan.has_action("pause") {
+                self.set_paused(a, false)?;
+            }
             for b in 0..a {
                 self.mend(b, a);
             }

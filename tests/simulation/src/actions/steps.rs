@@ -58,8 +58,19 @@ impl Hand<'_> {
             return Ok(None);
         };
         let (words, mut action): (Vec<&str>, _) = (words.iter().map(String::as_str).collect(), None);
+        let before = self.disk.tree();
         for operation in words.split(|word| *word == "&") {
             action = self.perform_one(operation)?;
+        }
+        if let Some(action) = &mut action {
+            let parents = action
+                .paths
+                .iter()
+                .flat_map(|path| self.disk.spelled(path).ancestors().collect::<Vec<_>>());
+            let is_new = |dir: &RelPath| {
+                !dir.is_own() && before.get(dir).map(|it| it.ino) != self.disk.lstat(dir).map(|it| it.ino)
+            };
+            action.new_parent = parents.filter(is_new).min();
         }
         Ok(action)
     }

@@ -37,7 +37,9 @@ pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             let inode = tree.get(path).copied();
             // A directory gets its date after everything in it.
             let date = inode.and_then(|inode| wrong_date(inode, oracle.states.get(path)?));
-            if let Some(date) = date.filter(|_| !lacks_below()) {
+            // A change in it that the device may not publish also sets the date, and FAT's dates are too coarse to compare.
+            let has_exact_date = writable.covers(path) && device.disk.habits().name() != "fat";
+            if let Some(date) = date.filter(|_| has_exact_date && !lacks_below()) {
                 dates = Err(format!("device {} has {path} with the date {date}", device.index));
             }
             // A directory stays for what its user left there and may not publish; others may wait for that.

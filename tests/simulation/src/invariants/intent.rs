@@ -3,7 +3,9 @@
 //!
 //! One member's folder is enough here: `equal_trees` checks that the others have the same.
 
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::access::LiveGrant;
+use p2p_sync_core::engine::StoredEvent;
+use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::ledger::Item;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
@@ -29,18 +31,7 @@ pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             .devices
             .iter()
             .any(|device| shows(device, save) || device.disk.put_aside(&content));
-        let is_exempt = users.undone.contains(&content)
-            || users.unsynced.contains(&content)
-            || world.plan.restores()
-            || users.crossed(&content)
-            // Undoing a merge saves the same bytes again under another name.
-            || (users.last_saves.outstanding())
-                .any(|same| same.bytes == save.bytes && is_refused(same, world, oracle))
-            || is_stranded(save, world, oracle)
-            || is_cut_off(&content, world)
-            || is_moved_out_of_sight(save, world)
-            || is_withdrawn(save, world, oracle);
-        if !(is_kept && is_exempt) {
+        if !(is_kept && is_excused(save, world, oracle)) {
             return Err(format!(
                 "the save {} [{:?} at {:?} on device {}]",
                 if is_kept {
@@ -57,41 +48,66 @@ pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether a save may survive only as an old version, or on a removed device.
+pub(super) fn is_excused(save: &Save, world: &World, oracle: &Oracle) -> bool {
+    let (users, content) = (&world.users, ContentHash::of(&save.bytes));
+    users.undone.contains(&content)
+        || users.unsynced.contains(&content)
+        || users.in_restored_folder.contains(&content)
+        || users.crossed(&content)
+        // Undoing a merge saves the same bytes again under another name.
+        || (users.last_saves.all()).any(|(same, _)| same.bytes == save.bytes && is_refused(same, world, oracle))
+        || is_stranded(save, world, oracle)
+        || is_cut_off(&content, world)
+        || is_moved_out_of_sight(save, world)
+        || is_withdrawn(save, world, oracle)
+}
+
 fn shows(device: &Device, save: &Save) -> bool {
     let tree = device.disk.tree();
     tree.values()
         .any(|inode| matches!(&inode.kind, Kind::File(bytes) if save.is_contained_in(bytes)))
 }
 
-/// Returns whether the group never accepted a save because its author's role did not cover the path at some time.
+/// Returns whether the group never accepted a save, because its author lacked the right to the path while it had the file, or
+/// lost that right after publishing it.
 fn is_refused(save: &Save, world: &World, oracle: &Oracle) -> bool {
-    let content = Some(ContentHash::of(&save.bytes));
-    let (author, logs) = (
-        world.devices[save.device].id,
-        &world.devices[0].store.durable().logs,
-    );
-    let histories = save.paths.iter().filter_map(|path| oracle.paths.get(path));
-    let mut versions = histories.flat_map(|history| &history.versions).filter(|version| {
-        logs.get(&version.dot.device)
-            .is_some_and(|log| log.author == author)
-    });
-    if versions.any(|version| version.node().and_then(Node::content) == content) {
-        return false;
-    }
-    // A grant that turned out to be invalid is not listed, but the save was published under it.
+    let (content, device) = (ContentHash::of(&save.bytes), &world.devices[save.device]);
+    let is_own = |author: &DeviceId| *author == device.id || device.former_ids.contains(author);
     let tables = world.devices[0].store.durable();
-    let own = tables.events.values().filter(|stored| stored.author == author);
-    let mut items = own
-        .filter_map(|stored| stored.event.read_stored().ok())
-        .flat_map(|event| event.body.items);
-    let is_void = |item: Item| matches!(item, Item::Put(put) if save.paths.contains(&put.path) && put.entry.node.content() == content);
-    let grants = oracle.rights.grants(&author);
-    grants.is_empty()
-        || items.any(is_void)
-        || grants.iter().any(|grant| {
-            let covers = save.paths.iter().all(|path| grant.scopes.covers(path));
-            !grant.is_current() || !grant.role.may_write() || !covers
+    // A refused rename must return to its old path, unless the user has put another file there.
+    let is_free =
+        |path: &&RelPath| Some(*path) == save.paths.last() || !world.users.last_saves.is_reused(save, path);
+    let histories = save
+        .paths
+        .iter()
+        .filter(is_free)
+        .filter_map(|path| oracle.paths.get(path));
+    let is_accepted = histories.flat_map(|it| &it.versions).any(|version| {
+        let log = tables.logs.get(&version.dot.device);
+        log.is_some_and(|log| is_own(&log.author)) && version.node().and_then(Node::content) == Some(content)
+    });
+    let has_lacked_right = |author: &DeviceId, path: &RelPath| {
+        let grants = oracle.rights.grants(author);
+        let is_short = |grant: &LiveGrant| !grant.role.may_write() || !grant.scopes.covers(path);
+        grants.is_empty() || grants.iter().any(is_short) || world.was_removed(save.device)
+    };
+    let is_void = |stored: &StoredEvent| {
+        let items = stored
+            .event
+            .read_stored()
+            .into_iter()
+            .flat_map(|event| event.body.items);
+        items.into_iter().any(|item| {
+            matches!(item, Item::Put(put) if save.paths.contains(&put.path)
+                && put.entry.node.content() == Some(content)
+                && has_lacked_right(&stored.author, &put.path))
         })
+    };
+    !is_accepted
+        && (world.users.forbidden.contains(&(save.device, content))
+            || oracle.rights.role(&device.id).is_none()
+            || tables.events.values().any(|it| is_own(&it.author) && is_void(it)))
 }
 
 /// Returns whether the members want a save, or a merge with it, and report it as missing because only a removed device has it.
@@ -155,7 +171,11 @@ fn is_moved_out_of_sight(save: &Save, world: &World) -> bool {
                     && !is_counted(&ContentHash::of(&save.bytes), path, world)
             })
     };
-    world.plan.has_action("ignore") && world.devices.iter().filter(is_removed).any(has_only_old_end)
+    let mut ignoring = world
+        .devices
+        .iter()
+        .filter(|device| world.has_ignored(device.index));
+    ignoring.any(|device| is_removed(&device) && has_only_old_end(device))
 }
 
 /// Returns whether a user kept a file in an ignored path, and lost the right to publish it before the patterns were dropped.

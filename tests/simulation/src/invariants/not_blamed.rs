@@ -57,8 +57,14 @@ impl Observer for NotBlamed {
                 };
                 let is_restored =
                     || (moment.device.undoes || is_cancelled()) && is_former_version(put, moment);
-                if moment.device.half_copied.contains(&put.path) && !is_restored() && !put.entry.node.is_dir()
-                {
+                let is_there = || {
+                    moment
+                        .device
+                        .disk
+                        .lstat(&put.path)
+                        .is_some_and(|it| it.entry().node == put.entry.node)
+                };
+                if moment.device.half_copied.contains(&put.path) && is_there() && !is_restored() {
                     let index = moment.device.index;
                     return Err(format!("not blamed: {index} publishes half of {}", put.path));
                 }
@@ -70,6 +76,7 @@ impl Observer for NotBlamed {
                 if !by_user
                     && !is_suspect
                     && !is_restored()
+                    && !is_put_back(put, &event.body.items, moment)
                     && !is_edit_that_follows(put, &event.body.items, moment, self)
                 {
                     return Err(format!(
@@ -98,6 +105,17 @@ fn is_edit_that_follows(put: &Put, items: &[Item], moment: &Moment<'_>, seen: &N
         .received
         .contains(&(moment.device.index, from.clone(), put.entry.node.clone()));
     items.iter().any(is_other_end) && (was_received || there.any(|node| *node == put.entry.node))
+}
+
+/// Returns whether a carry returns the old path to the file that the carried edit had displaced. A save that lost to a lock on
+/// its directory must not become the file that way.
+fn is_put_back(put: &Put, items: &[Item], moment: &Moment<'_>) -> bool {
+    let has_left = |item: &Item| matches!(item, Item::Put(it) if it.moved_from.as_ref() == Some(&put.path));
+    let versions = moment.device.store.durable().versions_of(&put.path);
+    let mut displaced = versions
+        .iter()
+        .filter(|it| put.base.contains(&it.dot) && !it.standing.fenced);
+    items.iter().any(has_left) && displaced.any(|it| it.node() == Some(&put.entry.node))
 }
 
 /// Returns whether a file had this content before, under its current name or one that it was renamed from.

@@ -1,13 +1,14 @@
 //! No user data is lost: every written content is in a folder, unless a user knowingly replaced or deleted
-//! it. These may survive only as old versions: writes in the daemon's own directory, which the next copy of
-//! that name replaces; a save quickly followed by another while others also wrote the file; files that two
-//! users concurrently renamed to each other's names; files dating from the backup of a restored state;
-//! unauthorized writes; all but the last save under another device's lock; and writes and moves on a device
-//! whose mass changes were undone.
+//! it. These may survive only as old versions: the parents of a merge; a save quickly followed by another while others also
+//! wrote the file; all but the last save under another device's lock; and the saves that the intent check excuses.
 
+use p2p_sync_core::ids::ContentHash;
+
+use super::intent::is_excused;
+use crate::oracle::Oracle;
 use crate::world::World;
 
-pub(super) fn check(world: &World) -> Result<(), String> {
+pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     for (content, author) in &world.users.authors {
         // What lies in the daemon's own directory never leaves its machine.
         let switched_off = world.devices.iter().any(|device| device.twin_keeps(content));
@@ -23,14 +24,14 @@ pub(super) fn check(world: &World) -> Result<(), String> {
         };
         if !world.devices.iter().any(in_folder) {
             let aside = world.devices.iter().any(|device| device.disk.put_aside(content));
-            let may_be_aside = world.plan.restores()
-                || world.plan.changes_roles()
-                || world.plan.locks()
-                || world.users.merged.contains(content)
-                || world.users.unsynced.contains(content)
+            let mut saves =
+                (world.users.last_saves.all()).filter(|(save, _)| ContentHash::of(&save.bytes) == *content);
+            let may_be_aside = world.users.merged.contains(content)
                 || world.users.saved_again.contains(content)
-                || world.users.undone.contains(content)
-                || world.users.crossed(content);
+                || saves.any(|(save, is_last)| {
+                    let is_locked = |path| world.was_locked_against(save.device, path);
+                    is_excused(save, world, oracle) || (!is_last && save.paths.iter().any(is_locked))
+                });
             if aside && may_be_aside {
                 continue;
             }

@@ -5,7 +5,7 @@ use p2p_sync_core::access::Role;
 use super::{Happening, MINUTE_MS, Plan};
 use crate::disk::Habits;
 use crate::rng::Rng;
-use crate::world::intent::{ACTIONS, POPULATE};
+use crate::world::intent::{ACTIONS, POPULATE, SEQUELS};
 use crate::world::merging::POPULATE_TEXTS;
 
 /// The time that devices get to join and fetch the initial tree.
@@ -109,13 +109,28 @@ fn draw_actions(plan: &mut Plan, rng: &mut Rng) {
             rng.between(SETUP_MS, plan.span_ms)
         };
         let (device, seed) = (rng.index(plan.devices.len()), rng.bits());
-        let action = rng.pick(&weighted);
-        plan.happenings.extend(action.map(|action| Happening::Do {
+        let Some(action) = rng.pick(&weighted) else {
+            continue;
+        };
+        plan.happenings.push(Happening::Do {
             at,
             device,
             action,
             seed,
-        }));
+        });
+        for (_, action, count, longest) in SEQUELS.iter().filter(|(first, ..)| first == action) {
+            let mut at = at;
+            for _ in 0..*count {
+                at = (at + rng.below(*longest)).min(plan.span_ms);
+                let seed = rng.bits();
+                plan.happenings.push(Happening::Do {
+                    at,
+                    device,
+                    action,
+                    seed,
+                });
+            }
+        }
     }
 }
 

@@ -46,6 +46,7 @@ impl World {
         self.look_after(device);
         let installs = recovery.installs;
         self.tell(device, Input::Start { installs })?;
+        self.note_rights(device);
         self.note_unfinished(device, recovery.token);
         for other in 0..self.devices.len() {
             self.schedule_connect(device, other);
@@ -245,6 +246,10 @@ impl World {
             Work::InstallStep => self.install_step(device),
             Work::LookAfter => {
                 self.queue_install(device, InstallTask::LookAfter);
+                Ok(())
+            }
+            Work::EndRewind => {
+                self.set_rewinding(device, false);
                 Ok(())
             }
             Work::Merge(plan) => self.run_merge(device, &plan),

@@ -5,7 +5,7 @@ use p2p_sync_core::fold::PathState;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::{Ambush, AmbushKind, Event, Fault, World};
+use super::{Ambush, AmbushKind, Event, Fault, REBIND_MS, World};
 use crate::disk::Inode;
 use crate::plan::Happening;
 
@@ -182,6 +182,7 @@ impl World {
             self.trace
                 .line(format_args!("{:>8} {device} lost {loss:?}", self.time_ms));
             // Who wrote that had not made sure of it.
+            (self.users.given_up_on).extend(loss.contents.iter().map(|content| (device, *content)));
             self.users.given_up.extend(loss.contents);
         }
         if ran { self.drop_links(device) } else { Ok(()) }
@@ -214,7 +215,9 @@ impl World {
         if wanted(states).any(|content| lies_nowhere(&content)) {
             return;
         }
-        let group = here.group_in_store();
+        let (group, tree) = (here.group_in_store(), here.disk.tree());
+        let contents = tree.values().filter_map(|inode| inode.entry().node.content());
+        self.users.in_restored_folder.extend(contents);
         self.devices[device].restore_backup();
         self.last_activity_ms = self.time_ms;
         if self.devices[device].group_in_store() != group {
@@ -226,6 +229,7 @@ impl World {
     /// Starts devices anew, as their logs are, that wait for own events. Who is not in their group, because
     /// his admission was among those events, is invited again.
     pub(super) fn rebind(&mut self) -> Result<(), String> {
+        self.at(self.time_ms + REBIND_MS, Event::Rebind);
         for device in 0..self.devices.len() {
             if self.devices[device].engine.is_none() || self.devices[device].status().own_events_missing == 0
             {

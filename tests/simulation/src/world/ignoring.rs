@@ -17,7 +17,7 @@ use crate::rng::Rng;
 use crate::services::ScanTask;
 
 /// The prefix of the names of files that must stay on their device, however their directories are renamed.
-const SECRET: &str = "secret";
+pub(super) const SECRET: &str = "secret";
 
 /// The patterns that apply on a device.
 #[derive(Debug, Default, Clone)]

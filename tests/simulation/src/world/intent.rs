@@ -52,13 +52,36 @@ pub(crate) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("save-private", 6, World::save_private),
     ("lose-rules", 3, World::lose_group_rules),
     ("release", 2, World::release_some),
+    ("empty-at-once", 1, World::empty_at_once),
+    ("empty-slowly", 1, World::delete_next),
+    ("save-temporary", 6, World::save_temporary),
+    ("rename-temporary", 0, World::rename_temporary),
+    ("copy-dir", 3, World::copy_some_dir),
+    ("move-out", 3, World::move_some_out),
+    ("move-in", 0, World::move_some_in),
+    ("pause", 3, |world, device, _| {
+        world.take(device, "pause".to_owned())
+    }),
+    ("resume", 0, |world, device, _| {
+        world.take(device, "resume".to_owned())
+    }),
+    ("rewind", 3, World::rewind_some),
+    ("undo", 3, World::undo_some),
+];
+
+/// The actions that others follow on the same device: the first, the next, how often, and the longest time between two.
+pub(crate) const SEQUELS: &[(&str, &str, u64, u64)] = &[
+    ("empty-slowly", "empty-slowly", 14, 4_000),
+    ("save-temporary", "rename-temporary", 1, 3_000),
+    ("move-out", "move-in", 1, 30_000),
+    ("pause", "resume", 1, 60_000),
 ];
 
 /// The action that creates [`FILES`]; every schedule begins with it.
 pub(crate) const POPULATE: &str = "populate";
 const FILES: [&str; 6] = ["a", "d/x", "d/y", "d/e/z", "f/v", "f/w"];
 /// Names that users reuse, so that renames collide and return to earlier names.
-const DIR_NAMES: [&str; 4] = ["d", "e", "f", "h"];
+pub(super) const DIR_NAMES: [&str; 4] = ["d", "e", "f", "h"];
 const FILE_NAMES: [&str; 3] = ["x", "y", "n"];
 
 impl World {
@@ -128,14 +151,14 @@ fn rename_dir(hand: &Hand<'_>, rng: &mut Rng) -> Option<String> {
     Some(format!("mvdir {} {}", hand.word(&from), hand.word(&to)))
 }
 
-fn some_document(hand: &Hand<'_>, rng: &mut Rng) -> Option<RelPath> {
+pub(super) fn some_document(hand: &Hand<'_>, rng: &mut Rng) -> Option<RelPath> {
     let mut files = hand.paths(|kind| matches!(kind, Kind::File(_)));
     files.retain(|path| !is_copy(path));
     rng.pick(&files).cloned()
 }
 
 /// Returns a path in a directory: one of the common names or, more often, a new one.
-fn some_name(dir: Option<RelPath>, common: &[&str], rng: &mut Rng) -> Option<RelPath> {
+pub(super) fn some_name(dir: Option<RelPath>, common: &[&str], rng: &mut Rng) -> Option<RelPath> {
     let stem = rng.pick(common)?;
     let name = if rng.percent(30) {
         (*stem).to_owned()

@@ -145,7 +145,7 @@ impl World {
         Ok(())
     }
 
-    fn texts_on(&self, device: usize) -> Vec<RelPath> {
+    pub(super) fn texts_on(&self, device: usize) -> Vec<RelPath> {
         let is_text = |kind: &Kind| matches!(kind, Kind::File(bytes) if self.merges.texts.contains_key(&ContentHash::of(bytes)));
         let tree = self.devices[device].disk.tree();
         let texts = tree

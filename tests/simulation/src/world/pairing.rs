@@ -39,6 +39,12 @@ impl World {
     /// The user types the ticket in.
     pub(super) fn redeem(&mut self, device: usize) -> Result<(), String> {
         if let Some(ticket) = self.tickets.get(&device).cloned() {
+            let here = &mut self.devices[device];
+            if here.status().state == FolderState::Removed {
+                // A device that joins again offers the files that it has, whoever wrote them.
+                let tree = here.disk.tree();
+                here.note_user(&Vec::from_iter(tree.keys().cloned()));
+            }
             self.command(device, Command::Join { ticket })?;
         }
         Ok(())

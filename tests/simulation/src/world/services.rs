@@ -18,6 +18,9 @@ const RETRY_MS: (u64, u64) = (60, 1_000);
 impl World {
     pub(super) fn persist(&mut self, device: usize, batch: Batch) {
         self.see_events(device, &batch);
+        if batch.writes.iter().any(|write| matches!(write, Write::Event(_))) {
+            self.note_rights(device);
+        }
         let here = &mut self.devices[device];
         here.last_batch = batch.no;
         here.issued(batch.no);

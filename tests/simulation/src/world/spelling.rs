@@ -10,8 +10,6 @@ use crate::disk::Habits;
 
 /// Between two looks at one device.
 const LOOK_EVERY_MS: u64 = 3 * 60_000;
-/// Looks at all devices. Each may make room for something that is in the way of another.
-const LOOKS: u64 = 6;
 
 impl World {
     /// After the healing each user looks now and then, one after the other: two who do the same at a time make new trouble.
@@ -22,9 +20,8 @@ impl World {
             return;
         }
         let count = self.devices.len() as u64;
-        for look in 0..LOOKS * count {
-            let device = usize::try_from(look % count).unwrap_or(0);
-            let at = self.time_ms + (1 + look) * LOOK_EVERY_MS / count;
+        for device in 0..self.devices.len() {
+            let at = self.time_ms + (1 + device as u64) * LOOK_EVERY_MS / count;
             self.at(at, Event::Respell(device));
         }
     }
@@ -32,6 +29,7 @@ impl World {
     /// Gives another name to what is in the way on a device. Whoever has locked it is asked to release it: then it stays renamed
     /// at the next look.
     pub(super) fn respell(&mut self, device: usize) -> Result<(), String> {
+        self.at(self.time_ms + LOOK_EVERY_MS, Event::Respell(device));
         let tree = self.devices[device].disk.tree();
         let in_the_way = |need: &RelPath| {
             let names = std::iter::once(need.clone()).chain(need.ancestors());

@@ -43,6 +43,10 @@ impl World {
             ["role" | "remove" | "invite", ..] => return self.member_step(device, words),
             ["ignore" | "group-ignore" | "secret", ..] => return self.ignore_step(device, words),
             ["populate-texts" | "edit-text" | "unmerge", ..] => return self.text_step(device, words),
+            [
+                "cp" | "move-out" | "move-in" | "pause" | "resume" | "rewind" | "undo",
+                ..,
+            ] => return self.accident_step(device, words),
             ["exclude", dir] => return self.exclude(device, &path(dir)?),
             ["include", ref dirs @ ..] => return self.include(device, &paths(dirs)?),
             ["release", ref all @ ..] => return self.release(device, &paths(all)?),
@@ -152,9 +156,11 @@ impl World {
         let is_heard = !here.disk.habits().notes_changes;
         if !here.dice.percent(self.plan.missed_hints) || is_heard {
             let delay = here.dice.between(1, 2_000);
-            self.later(device, delay, Work::Look(paths.clone(), FoundBy::Watcher));
+            let hints = paths.iter().cloned().chain(action.new_parent.clone());
+            self.later(device, delay, Work::Look(hints.collect(), FoundBy::Watcher));
         }
         self.note_rot_moved_out(device, &paths);
+        self.note_rights(device);
     }
 
     pub(super) fn with_hand<T>(&mut self, device: usize, act: impl FnOnce(&mut Hand<'_>) -> T) -> T {

@@ -28,6 +28,8 @@ pub(super) struct PrivateSave {
     paths: Vec<RelPath>,
     /// When it came to its current path; `None` once it counts as kept back.
     unseen_since: Option<u64>,
+    /// The inode of its ignored directory, and the time at which that was last renamed.
+    renamed_dir: Option<(u64, u64)>,
 }
 
 /// Returns whether a file has left its outermost ignored directory, or an ignored name for the place of another file.
@@ -66,11 +68,21 @@ impl World {
         act(self)?;
         for (content, path) in self.files_of(device) {
             if let Some(from) = before.get(&content).filter(|from| **from != path)
-                && self.private_saves.contains_key(&content)
+                && let Some(save) = self.private_saves.get_mut(&content)
                 && let Ok(rules) = rules.following(moved.as_deref().unwrap_or_default())
-                && is_publishing_move(&rules, (from, &tree), (&path, &self.devices[device].disk.tree()))
             {
-                self.private_saves.remove(&content);
+                let after = self.devices[device].disk.tree();
+                // Until the daemon has seen the rename, it takes the directory for ignored.
+                let has_left_unseen = save.renamed_dir.is_some_and(|(ino, at)| {
+                    let is_it = |dir: RelPath| after.get(&dir).is_some_and(|it| it.ino == ino);
+                    self.time_ms <= at + HINTED_WITHIN_MS && !path.ancestors().any(is_it)
+                });
+                let top = from.ancestors().filter(|dir| rules.is_ignored(dir, true)).last();
+                let renamed = top.and_then(|top| Some((tree.get(&top)?.ino, self.time_ms)));
+                save.renamed_dir = renamed.or(save.renamed_dir);
+                if has_left_unseen || is_publishing_move(&rules, (from, &tree), (&path, &after)) {
+                    self.private_saves.remove(&content);
+                }
             }
             if !before.contains_key(&content) && self.devices[device].rules.is_ignored(&path, false) {
                 let (paths, unseen_since) = (vec![path], Some(self.time_ms));
@@ -80,6 +92,7 @@ impl World {
                         device,
                         paths,
                         unseen_since,
+                        renamed_dir: None,
                     },
                 );
             }

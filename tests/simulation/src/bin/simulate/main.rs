@@ -42,6 +42,9 @@ struct Options {
     /// Run this plan (a file) instead of seeds
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
+    /// Run the plan with each of the seeds instead of its own
+    #[arg(long, requires = "plan")]
+    reseed: bool,
     /// Make the plan of this seed smaller for as long as it fails in the same way, and print it
     #[arg(long, value_name = "SEED")]
     shrink: Option<u64>,
@@ -118,7 +121,9 @@ fn main() -> anyhow::Result<ExitCode> {
     let one = match (&options.plan, options.shrink) {
         (Some(path), _) => {
             let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
-            Some(text.parse().map_err(anyhow::Error::msg)?)
+            let plan: Plan = text.parse().map_err(anyhow::Error::msg)?;
+            let seed = options.shrink.filter(|_| options.reseed).unwrap_or(plan.seed);
+            Some(Plan { seed, ..plan })
         }
         (None, Some(seed)) => Some(options.draw(seed)),
         (None, None) => None,
@@ -130,8 +135,9 @@ fn main() -> anyhow::Result<ExitCode> {
     }
     let failed = match one {
         Some(plan) if options.shrink.is_some() => make_smaller(plan),
+        Some(plan) if options.reseed => run_seeds(options, move |seed| Plan { seed, ..plan.clone() }) > 0,
         Some(plan) => run_one(&plan, options),
-        None => run_seeds(options) > 0,
+        None => run_seeds(options, |seed| options.draw(seed)) > 0,
     };
     Ok(if failed {
         ExitCode::FAILURE
@@ -152,14 +158,14 @@ fn run_one(plan: &Plan, options: &Options) -> bool {
 }
 
 /// Returns the number of seeds that failed. `.ci/search` reads the lines that this prints.
-fn run_seeds(options: &'static Options) -> u64 {
+fn run_seeds(options: &'static Options, draw: impl Fn(u64) -> Plan + Sync + 'static) -> u64 {
     let began = Instant::now();
     let seeds = (options.from..=u64::MAX).take_while(|seed| match options.duration() {
         Some(duration) => began.elapsed() < duration,
         None => seed - options.from < options.seeds,
     });
-    let job = Box::leak(Box::new(|seed| {
-        run(&options.draw(seed), options.sink(), options.twice)
+    let job = Box::leak(Box::new(move |seed| {
+        run(&draw(seed), options.sink(), options.twice)
     }));
     let (mut ran, mut failed, mut lines, mut reported) = (0_u64, 0, 0, began);
     let rate = |ran| ran as f64 / began.elapsed().as_secs_f64();
