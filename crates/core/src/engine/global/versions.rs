@@ -69,11 +69,13 @@ impl GlobalState {
         have: Option<&Installed>,
         store: Store<'_>,
     ) -> bool {
-        let Some(have) = have.filter(|have| have.copy_of.is_none() && !path.is_own()) else {
-            return false;
-        };
-        if self.put_to_repeat(path, have, store).is_some() {
+        let Some(have) = have else { return false };
+        let origin = have.copy_of.as_ref().unwrap_or(path);
+        if !origin.is_own() && self.put_to_repeat(origin, have, store).is_some() {
             return true;
+        }
+        if have.copy_of.is_some() || path.is_own() {
+            return false;
         }
         let state = store.path_state(path).unwrap_or_default();
         let mut fenced = state.fenced.iter();

@@ -53,17 +53,18 @@ impl Folder {
         let Some(have) = have.filter(|have| global.may_claim(&path, Some(have), cx.store())) else {
             return;
         };
+        // A conflict copy is published at its origin, where it must lose again.
+        let (name, path) = (path.clone(), have.copy_of.clone().unwrap_or(path));
         let state = cx.store().path_state(&path).unwrap_or_default();
-        let import = global
-            .put_to_repeat(&path, &have, cx.store())
-            .is_some_and(|put| put.flags.import);
+        let repeated = global.put_to_repeat(&path, &have, cx.store());
+        let import = have.copy_of.is_some() || repeated.is_some_and(|put| put.flags.import);
         let base = match import {
             true => Vec::new(),
             false => global.base_of(&path, Some(&have), Vec::new(), &state, cx.store()),
         };
         let entry = global.published_entry(&path, Some(&have), &have.entry, cx.store());
         let dots = vec![draft.next_dot(global.replica.own_log().name)];
-        self.record_installed(&path, Some(Installed { dots, ..have }), cx);
+        self.record_installed(&name, Some(Installed { dots, ..have }), cx);
         draft.written.insert(path.clone());
         draft.add(Item::Put(Put {
             path,
