@@ -418,7 +418,7 @@ fn defers_carry(deps: FollowDeps<'_>, path: &RelPath, to: &RelPath, store: Store
         || state
             .shown
             .iter()
-            .any(|(copy, _)| deps.unpublished.is_waiting(copy))
+            .any(|(copy, _)| deps.unpublished.is_waiting(copy) || deps.unpublished.guard().covers(copy))
         || deps.renames.covers(path)
         || deps.unpublished.guard().covers(path)
         || deps.unpublished.guard().covers(to)
