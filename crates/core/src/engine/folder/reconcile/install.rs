@@ -280,9 +280,10 @@ impl Folder {
                 want.entry.mtime_ns = result.date_ns;
             }
             if !job.is_unrecorded {
-                std::mem::take(&mut result.made)
-                    .into_iter()
-                    .for_each(|(dir, fingerprint)| self.made_dir(&dir, fingerprint, global, cx));
+                for (dir, fingerprint) in std::mem::take(&mut result.made) {
+                    resume_unmoved(&mut self.work, &dir);
+                    self.made_dir(&dir, fingerprint, global, cx);
+                }
             }
             if let Some(from) = job.move_from.take_if(|_| self.work.incoming_moves.is_busy()) {
                 self.dir_renamed(&from, &result, global, cx);
