@@ -1,4 +1,5 @@
-//! An unobserved mass deletion is not published until the user confirms it. One that ends no live version removes no file.
+//! An unobserved mass deletion is not published until the user confirms it. One that ends no live version removes no file,
+//! nor does the cancellation of a change whose content no member has.
 
 use std::collections::BTreeSet;
 
@@ -29,6 +30,7 @@ impl Observer for Guarded {
                 if !is_own {
                     ended.extend(base.iter().copied());
                 } else if moment.device.guarded.contains_key(path)
+                    && !event.is_loss()
                     && base
                         .iter()
                         .any(|dot| !ended.contains(dot) && is_head(moment.device, path, dot))

@@ -167,7 +167,6 @@ fn is_moved_out_of_sight(save: &Save, world: &World) -> bool {
         items.iter().any(is_old_end)
             && device.disk.tree().iter().any(|(path, inode)| {
                 matches!(&inode.kind, Kind::File(bytes) if *bytes == save.bytes)
-                    && !save.paths.contains(path)
                     && !is_counted(&ContentHash::of(&save.bytes), path, world)
             })
     };

@@ -18,6 +18,8 @@ use crate::world::{Moment, Observer};
 pub(super) struct NotBlamed {
     /// The Puts that each device has received. It may carry one before that is durable.
     received: BTreeSet<(usize, RelPath, Node)>,
+    /// The Puts that each device has published.
+    published: BTreeSet<(usize, RelPath, Node)>,
 }
 
 impl Observer for NotBlamed {
@@ -73,7 +75,14 @@ impl Observer for NotBlamed {
                 let by_user = displaced || put.entry.node.is_dir() || stood.contains(&put.entry.node);
                 // Damage that may be an edit is published as an import, which becomes a conflict copy.
                 let is_suspect = put.flags.import && moment.device.rotten.contains_key(&put.entry.node);
+                // A Put that a role change has rejected is published again on top of itself. It was checked the first time.
+                let is_repeat =
+                    !self
+                        .published
+                        .insert((moment.device.index, put.path.clone(), put.entry.node.clone()))
+                        && put.base.iter().any(|dot| dot.device == stored.log);
                 if !by_user
+                    && !is_repeat
                     && !is_suspect
                     && !is_restored()
                     && !is_put_back(put, &event.body.items, moment)

@@ -81,9 +81,9 @@ impl World {
             })
     }
 
-    /// Returns whether a device's user has set own patterns.
+    /// Returns whether a device has ever had ignore rules.
     pub(crate) fn has_ignored(&self, device: usize) -> bool {
-        self.has_taken(|by, words| by == device && matches!(words, ["ignore", ..]))
+        self.has_taken(|by, words| by == device && matches!(words, ["ignore" | "group-ignore", ..]))
     }
 
     /// Returns whether a user has asked for a device's removal.

@@ -84,7 +84,19 @@ impl World {
                     self.private_saves.remove(&content);
                 }
             }
-            if !before.contains_key(&content) && self.devices[device].rules.is_ignored(&path, false) {
+            // A file that was moved in from outside may have been published before.
+            let is_new = || {
+                self.users
+                    .last_saves
+                    .all()
+                    .filter(|(it, _)| ContentHash::of(&it.bytes) == content)
+                    .count()
+                    == 1
+            };
+            if !before.contains_key(&content)
+                && is_new()
+                && self.devices[device].rules.is_ignored(&path, false)
+            {
                 let (paths, unseen_since) = (vec![path], Some(self.time_ms));
                 self.private_saves.insert(
                     content,
