@@ -172,6 +172,38 @@ impl Route {
         }
     }
 
+    /// Finds the earlier saves of a version at `path` that are at the new path already.
+    fn find_earlier_saves(
+        &mut self,
+        path: &RelPath,
+        version: &Version,
+        (history, lineage): (&History, &BTreeSet<Dot>),
+        store: Store<'_>,
+    ) {
+        let moved = self.moved.1;
+        // A file that was put back is based on the edit that left in the same event, but is no later save of it.
+        let has_displaced = |head: &Version| {
+            let mut later = history.among(lineage).filter(|it| it.hlc >= moved);
+            later.any(|it| has_moved_away(it.dot, path, head.node(), store))
+        };
+        let is_earlier = |head: &&Version| {
+            (head.dot.device, head.dot.seq) != (version.dot.device, version.dot.seq)
+                && head
+                    .node()
+                    .is_some_and(|node| Some(node) != version.node() && history.has_node(lineage, node))
+                && matches!(store.item_at(head.dot), Some(Item::Put(put)) if put.moved_from.is_some())
+                && !has_displaced(head)
+        };
+        let there = store.path_state(&self.to).unwrap_or_default();
+        for head in there.standing().filter(is_earlier) {
+            if head.import || !head.base.is_empty() {
+                self.earlier.push(head.dot);
+            } else if !version.standing.fenced {
+                self.first.push(head.dot);
+            }
+        }
+    }
+
     /// Keeps a version that has lost a conflict from replacing the moved file, which would make it the file at the new path.
     /// It does replace it if `rival`, the winner, follows and is not based on that file: nothing else would remove it.
     pub(super) fn spare_current_file(&mut self, rival: Option<&Self>, store: Store<'_>) {
@@ -316,27 +348,7 @@ impl Router<'_> {
         if !route.displaced.iter().all(is_in_new_dir) {
             return None;
         }
-        // A file that was put back is based on the edit that left in the same event, but is no later save of it.
-        let has_displaced = |head: &Version| {
-            let mut later = history.among(&lineage).filter(|it| it.hlc >= route.moved.1);
-            later.any(|it| has_moved_away(it.dot, path, head.node(), store))
-        };
-        let is_earlier = |head: &&Version| {
-            (head.dot.device, head.dot.seq) != (version.dot.device, version.dot.seq)
-                && head
-                    .node()
-                    .is_some_and(|node| Some(node) != version.node() && history.has_node(&lineage, node))
-                && matches!(store.item_at(head.dot), Some(Item::Put(put)) if put.moved_from.is_some())
-                && !has_displaced(head)
-        };
-        let there = store.path_state(&route.to).unwrap_or_default();
-        for head in there.standing().filter(is_earlier).collect::<Vec<_>>() {
-            if head.import || !head.base.is_empty() {
-                route.earlier.push(head.dot);
-            } else if !version.standing.fenced {
-                route.first.push(head.dot);
-            }
-        }
+        route.find_earlier_saves(path, version, (&history, &lineage), store);
         (!is_trash(&route.to)).then_some(route)
     }
 

@@ -1,7 +1,7 @@
 //! Interprets one change on disk, at the moment in which it is published.
 
-use super::joiner::{has_inode_elsewhere, is_moved_back, unsaved_files};
-use super::move_sources::{keep_mode, source_of, without_lock_mode};
+use super::joiner::{is_moved_here, unsaved_files};
+use super::move_sources::{keep_mode, without_lock_mode};
 use super::reused::{moves_shared, publish_reused_dirs};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -137,11 +137,8 @@ impl Folder {
             Some(after)
                 if have.is_none()
                     && !change.import
-                    && (joining
-                        || (self.is_unseen(&path, global, cx.store())
-                            && source_of(&self.vanished, &path, &after, draft, cx.store()).is_none()
-                            && !has_inode_elsewhere(&path, &after, cx.store())))
-                    && !is_moved_back(&path, &after, global, cx.store()) =>
+                    && (joining || self.is_unseen(&path, global, cx.store()))
+                    && !is_moved_here(self, &path, &after, draft, global, cx.store()) =>
             {
                 self.joiner_entry(path, after, joining, draft, global, cx);
             }

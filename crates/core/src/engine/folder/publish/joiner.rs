@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::move_sources::source_of;
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -18,15 +19,22 @@ use crate::tree::{Installed, Node};
 /// The number of entries by which a directory is judged.
 const SAMPLE: usize = 256;
 
-/// Returns whether a recorded file was moved to a path where the group has nothing. It may equal an old version there, but is no
-/// old copy: removed as one, it would be gone from both paths.
-pub(super) fn is_moved_back(
+/// Returns whether a recorded file was moved to a path. It may equal an old version there, but is no old copy: removed as one, it
+/// would be gone from both paths. A joiner's counts only where the group has nothing.
+pub(super) fn is_moved_here(
+    folder: &Folder,
     path: &RelPath,
     after: &Observed,
+    draft: &Draft,
     global: &GlobalState,
     store: Store<'_>,
 ) -> bool {
-    global.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some()
+    let is_same_inode = || {
+        source_of(&folder.vanished, path, after, draft, store).is_some()
+            || has_inode_elsewhere(path, after, store)
+    };
+    (global.want(path, store).is_none() && store.recorded_elsewhere(path, after).is_some())
+        || (!folder.state.is_joining() && is_same_inode())
 }
 
 /// Returns whether this very file is recorded at another path: its user has moved it, so neither it nor its directory is an old copy.
