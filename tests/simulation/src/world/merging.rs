@@ -145,6 +145,10 @@ impl World {
         Ok(())
     }
 
+    pub(super) fn is_text(&self, content: &ContentHash) -> bool {
+        self.merges.texts.contains_key(content)
+    }
+
     pub(super) fn texts_on(&self, device: usize) -> Vec<RelPath> {
         let is_text = |kind: &Kind| matches!(kind, Kind::File(bytes) if self.merges.texts.contains_key(&ContentHash::of(bytes)));
         let tree = self.devices[device].disk.tree();

@@ -40,10 +40,10 @@ impl Facts for Known<'_> {
     }
 
     fn absence(&mut self, content: ContentHash, _: u64) -> Option<Reason> {
-        self.world
-            .stored_bytes(&content)
-            .is_none()
-            .then_some(Reason::Gone)
+        match self.world.stored_bytes(&content) {
+            Some(_) => self.world.is_text(&content).then_some(Reason::Offline),
+            None => Some(Reason::Gone),
+        }
     }
 }
 
