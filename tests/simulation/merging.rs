@@ -26,7 +26,7 @@ fn path(text: &str) -> RelPath {
 
 /// Returns a plan for three devices, with the steps in which a device is offline.
 fn plan(offline: &[(usize, u64, u64)]) -> Plan {
-    let text = format!("{}do 0 0 populate-texts 1", Plan::quiet(3));
+    let text = format!("{}0 0 populate-texts", Plan::quiet(3));
     let mut plan: Plan = text.parse().expect("a valid plan");
     (plan.span_ms, plan.lan) = (8 * STEP_MS, true);
     for &(a, first, last) in offline {
