@@ -62,7 +62,8 @@ fn a_large_file_costs_what_changed() -> Result<()> {
         status.0["bytes_in"].as_u64().context("The status counts bytes")
     };
     let file = File::options().write(true).open(&path)?;
-    let saved = group[0].path("disk.img.new");
+    // Outside the folder: if the rename is slow, the temporary name would be synced as a new file.
+    let saved = group[0].folder().with_file_name("disk.img.new");
     let changes: [(&str, &dyn Fn() -> io::Result<()>); 4] = [
         ("a byte in the middle", &|| file.write_all_at(b"x", 9 * MIB + 17)),
         ("a line at the end", &|| file.write_all_at(b"one line", 24 * MIB)),
