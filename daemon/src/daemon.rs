@@ -147,8 +147,7 @@ impl Daemon {
             Ends {
                 control: control.downgrade(),
                 requests: requests.downgrade(),
-                control_inbox,
-                requests_inbox,
+                inbox: crate::sync::event_loop::Inbox::new(control_inbox, requests_inbox),
                 changes,
                 status,
                 notifications: notifications.clone(),

@@ -18,6 +18,7 @@ mod handshake;
 mod hearing;
 mod ignoring;
 mod in_sync;
+mod inputs;
 mod installing;
 mod intent;
 mod joining;

@@ -101,8 +101,7 @@ impl Rig {
     }
 
     fn report(&mut self) -> Option<ScrubReport> {
-        let engine = self.world.devices[self.sick].engine.as_mut().unwrap();
-        engine.poll_scrub_report().map(|(_, report)| report)
+        self.world.scrub_reports.get_mut(&self.sick)?.pop_front()
     }
 
     /// Scrubs the folder; returns the damage in the report.

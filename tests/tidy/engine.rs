@@ -1,5 +1,6 @@
 //! The layers of the engine: each is implemented in one directory, and names and imports only those below it.
 
+mod driving;
 mod imports;
 mod types;
 

@@ -7,7 +7,7 @@
 //!
 //! | module | types | responsibility |
 //! |---|---|---|
-//! | `api` | [`SyncEngine`] | the public methods that are not in this file |
+//! | `api` | [`SyncEngine`] | the public methods that are not in this file; `EngineInput` and `EngineOutput` |
 //! | `coordinator` | `Parts` | routing only: dispatches inputs, and passes events and results between the layers |
 //! | `membership`; `locks` | `Joining`; `Holding`, `Election`, `Voting` | joining and leaving; the lock protocol |
 //! | `peers` | `Peers` | connected devices, and the exchanges in progress with them |
@@ -45,6 +45,12 @@ use std::collections::BTreeSet;
 pub use api::recovery::{OwnLogNotes, Rebuilder};
 #[doc(hidden)] // Internal.
 pub use api::rewinding::Unsettled;
+#[doc(hidden)] // Internal.
+pub use api::{
+    callback::Callback, copies::CopiesInput, driving::EngineInput, driving::EngineOutput,
+    folder::FolderInput, mass_changes::MassInput, members::MemberInput, merges::MergeInput,
+    purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput,
+};
 #[doc(hidden)] // Internal.
 pub use folder::follow::hidden::HiddenEdit;
 pub use folder::join_progress::removed::RemovedCopies;
@@ -119,7 +125,7 @@ impl SyncEngine {
 
     /// Handles one input. This cannot fail: an invalid message is an input as well.
     pub fn handle_input(&mut self, input: Input, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| parts.handle_input(input, cx));
+        self.handle(input, now, view);
     }
 
     /// Handles changes that the scanner found; shorthand for [`Input::LocalChanges`].
@@ -140,7 +146,7 @@ impl SyncEngine {
 
     /// Performs all actions whose deadline has passed.
     pub fn handle_timeout(&mut self, now: Now, view: &dyn StateView) {
-        self.with(now, view, Parts::handle_timeout);
+        self.handle(EngineInput::Timeout, now, view);
     }
 
     /// Returns the next output; call it until it returns `None`.

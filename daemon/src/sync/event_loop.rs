@@ -11,6 +11,7 @@ mod choice;
 mod commands;
 mod devices;
 mod documents;
+mod driving;
 mod echoes;
 mod ending;
 mod failed;
@@ -27,11 +28,13 @@ mod pairing;
 mod purging;
 mod refreshing;
 mod repositories;
+mod requests;
 mod rewinding;
 mod rules;
 mod saves;
 mod scrubbing;
 mod services;
+mod siblings;
 mod status;
 mod stignore;
 mod time_zone;
@@ -49,14 +52,13 @@ use std::time::Duration;
 
 use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
 use p2p_sync_core::engine::{
-    BatchNo, Cause, CommandId, FolderState, Input, JoinChoice, LockReply, Output, OwnLogNotes, Reply,
-    RestoreReport, ScanNo, StateView, SyncEngine,
+    BatchNo, Cause, CommandId, EngineInput, FolderState, Input, JoinChoice, LockReply, MassInput,
+    OwnLogNotes, Reply, RestoreReport, ScanNo, SelectionInput, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
-use p2p_sync_core::time::Now;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::InstallToken;
@@ -69,6 +71,7 @@ use self::echoes::Echoes;
 use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
+pub(crate) use self::requests::Inbox;
 pub(crate) use self::saves::SaveChecks;
 pub(crate) use self::services::{Channels, Services};
 use crate::network::NetworkCommand;
@@ -261,6 +264,7 @@ impl EventLoop {
         let mut alive = crate::support::systemd::alive_ticks();
         let mut rest = tokio::time::interval(memory::REST_AFTER);
         let mut has_worked = false;
+        let mut moves = siblings::MoveChecks::new();
         let mut monitor = tokio::time::interval(monitor::INTERVAL);
         monitor.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -284,10 +288,14 @@ impl EventLoop {
                 }
                 Some(result) = channels.persisted.recv() => self.persisted(result)?,
                 Some(event) = channels.disk.recv() => self.disk(event)?,
-                () = tokio::time::sleep(deadline) => self.timeout()?,
+                () = tokio::time::sleep(deadline) => self.input(EngineInput::Timeout)?,
                 _ = measure.tick(), if stale_progress => {
                     stale_progress = self.measure()?;
                     stale_status = true;
+                    continue;
+                }
+                () = moves.due() => {
+                    stale_status |= siblings::confirm_moves(self)?;
                     continue;
                 }
                 _ = status.tick(), if stale_status => {
@@ -297,7 +305,6 @@ impl EventLoop {
                     stale_status |= saves::check(self)?;
                     continue;
                 }
-                Some(command) = channels.control.recv() => self.control(command)?,
                 Some(request) = channels.requests.recv() => self.request(request)?,
                 Some(change) = channels.changes.recv() => self.change(change),
                 Some(ask) = channels.asks.recv() => self.ask(ask)?,
@@ -311,9 +318,7 @@ impl EventLoop {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("network")) };
                     self.network(event)?;
                 }
-                Some((from, summary)) = channels.summaries.recv(), if may_listen => {
-                    self.with_engine(|engine, now, view| engine.handle_summary(from, &summary, now, view))?;
-                }
+                Some((from, it)) = channels.summaries.recv(), if may_listen => self.input(EngineInput::Summary(from, &it))?,
                 hint = channels.hints.next() => self.hint(hint)?,
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
                 Some(done) = channels.scrubbed.recv() => self.scrubbed(done)?,
@@ -329,7 +334,7 @@ impl EventLoop {
                 rest.reset();
                 monitor.reset();
             }
-            (stale_status, stale_progress) = (true, true);
+            (stale_status, stale_progress, moves.has_changed) = (true, true, true);
         }
     }
 
@@ -340,98 +345,6 @@ impl EventLoop {
         let wait = at.since(clock::now().boot);
         trace!(reason, ms = wait.as_millis(), "Next deadline");
         wait
-    }
-
-    fn input(&mut self, input: Input) -> Result<(), LoopError> {
-        self.with_engine(|engine, now, view| engine.handle_input(input, now, view))
-    }
-
-    fn timeout(&mut self) -> Result<(), LoopError> {
-        self.with_engine(SyncEngine::handle_timeout)
-    }
-
-    /// Has the engine do something, for which it reads one state of the store, and carries out what it wants done.
-    fn with_engine(
-        &mut self,
-        act: impl FnOnce(&mut SyncEngine, Now, &dyn StateView),
-    ) -> Result<(), LoopError> {
-        let was_paused = self.engine.is_paused();
-        let engine = &mut self.engine;
-        let samba = &self.services.documents.samba;
-        samba.pass_editors(|editors| engine.set_editors(editors));
-        (self.services.view).together(|view| act(engine, clock::now(), view));
-        self.check_restore(was_paused)?;
-        self.drain()
-    }
-
-    /// Carries out what the engine wants done.
-    fn drain(&mut self) -> Result<(), LoopError> {
-        if self.services.view.any_failed() {
-            return Err(LoopError::View);
-        }
-        self.feed_rules();
-        while let Some(output) = self.engine.poll_output() {
-            self.output(output)?;
-        }
-        while let Some(summary) = self.engine.poll_summary() {
-            // Summaries are hints.
-            let _dropped = self.services.summaries.try_send(summary);
-        }
-        self.steer_transfers();
-        self.drain_merges();
-        self.drain_scrubs();
-        if let Some(job) = self.engine.poll_purge() {
-            self.services.versions.start_purge(job);
-        }
-        self.give_back()
-    }
-
-    fn output(&mut self, output: Output) -> Result<(), LoopError> {
-        match output {
-            Output::Persist(batch) => {
-                self.own_notes.issued(batch.no, &self.engine);
-                self.submitted = batch.no;
-                self.services.writer.submit(batch).map_err(LoopError::Store)?;
-            }
-            Output::Request { to, id, request } => self.send(NetworkCommand::Request { to, id, request }),
-            Output::Respond { id, response } => self.send(NetworkCommand::Respond { id, response }),
-            Output::Gossip(message) => self.send(NetworkCommand::Gossip(message)),
-            Output::Members(members) => {
-                let status = self.engine.status();
-                self.services.slot.set_group(status.group);
-                self.services.lender.set_members(&status);
-                self.services.saves.set_members(&status);
-                self.send(NetworkCommand::Members(members));
-            }
-            Output::SeekLan => self.send(NetworkCommand::SeekLan),
-            Output::Announce { group } => self.send(NetworkCommand::Announce { group }),
-            Output::Dial { address } => self.send(NetworkCommand::Dial { address }),
-            Output::Undial { address } => self.send(NetworkCommand::Forget { address }),
-            Output::Fetch(jobs) => self.start_fetches(jobs),
-            Output::DropContent(contents) => self.drop_content(contents),
-            Output::Install(jobs) => {
-                self.echoes.begin(&jobs);
-                let context = self.engine.take_install_context();
-                self.to_disk(DiskCommand::Install(jobs, context));
-            }
-            Output::Scan(no) => {
-                self.scan_asked = no;
-                self.to_scan(ScanCommand::Full(no));
-            }
-            Output::Rescan(paths) => self.rescan(paths),
-            Output::Vouch(vouch) => self.vouch(vouch),
-            Output::Look { no, paths } => self.to_scan(ScanCommand::Look(no, paths)),
-            Output::Reply { id, reply } => self.reply(id, reply),
-            Output::Notify(notification) => {
-                self.note_repository(&notification);
-                self.note_lock_file(&notification);
-                self.note_fenced(&notification);
-                self.arrivals.note(&notification);
-                self.services.saves.note(&notification);
-                self.notify(notification);
-            }
-        }
-        Ok(())
     }
 
     /// Sends to the network in order; what its inbox has no room for waits here.
@@ -467,6 +380,7 @@ impl EventLoop {
         self.finish_installs();
         self.note_own_log();
         self.services.ledger.grown();
+        siblings::note_commit();
         self.input(Input::Persisted(no))
     }
 
@@ -508,14 +422,10 @@ impl EventLoop {
         match event {
             ScanEvent::Changes(changes) => self.changed(changes),
             ScanEvent::Committed(answers) => {
-                for (path, is_committed) in answers {
-                    self.engine.note_tracked(&path, is_committed);
-                }
+                self.apply(MassInput::Tracked { files: answers });
                 Ok(())
             }
-            ScanEvent::Sighted(found) => {
-                self.with_engine(|engine, now, view| engine.handle_sightings(&found, now, view))
-            }
+            ScanEvent::Sighted(found) => self.input(SelectionInput::Sightings { sightings: &found }),
             ScanEvent::Rules(rules, read_at) => self.new_rules(rules, read_at),
             ScanEvent::RulesFailed(reason) => {
                 self.rules_failed = reason;

@@ -315,6 +315,21 @@ fn files_that_move_to_another_synced_folder_need_no_answer() -> Result<()> {
 }
 
 #[test]
+fn a_held_deletion_is_confirmed_when_the_other_folder_records_the_files_later() -> Result<()> {
+    let (anna, mut nas) = pair_with_photos()?;
+    let archive = folders::add(&anna, "archive")?;
+    let outside = folders::dir(&anna, "outside");
+    fs::rename(anna.path("photos"), &outside)?;
+    expect_held(&mut nas)?;
+    nas.stop()?;
+    let name = anna.folder().file_name().context("a name")?.display().to_string();
+    let is_held = || Ok(has_warning(&folders::status(&anna, &name)?, "MASS_CHANGES"));
+    until("the question", is_held)?;
+    fs::rename(outside, archive.join("photos"))?;
+    until("the confirmation", || Ok(!is_held()?))
+}
+
+#[test]
 fn the_send_only_device_of_a_backup_pair_can_restore() -> Result<()> {
     let (mut anna, mut nas) = pair_with_photos()?;
     for (device, mode) in [(&mut anna, "send-only"), (&mut nas, "receive-only")] {

@@ -24,11 +24,14 @@ mod spelling;
 mod user_actions;
 mod withholding;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
 
 use p2p_sync_core::engine::merging::MergePlan;
-use p2p_sync_core::engine::{Command, CommandId, FetchJob, FoundBy, Input, LookNo, Output, RequestId};
+use p2p_sync_core::engine::scrub::{ScrubJob, ScrubReport};
+use p2p_sync_core::engine::{
+    Command, CommandId, EngineInput, FetchJob, FoundBy, Input, LookNo, Output, RequestId,
+};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 
@@ -139,7 +142,7 @@ enum Work {
     LanPeer(usize),
     Merge(Box<MergePlan>),
     Merged(RelPath, bool),
-    Scrub(p2p_sync_core::engine::scrub::ScrubJob),
+    Scrub(ScrubJob),
 }
 
 /// What an observer is shown: an output, before it takes effect.
@@ -158,6 +161,9 @@ pub trait Observer {
     /// # Errors
     /// The invariant that does not hold, in words.
     fn see(&mut self, moment: &Moment<'_>) -> Result<(), String>;
+
+    /// Is shown each input, before the engine handles it.
+    fn see_input(&mut self, _input: &EngineInput<'_>) {}
 }
 
 /// A group of simulated devices.
@@ -178,6 +184,8 @@ pub struct World {
     pub last_activity_ms: u64,
     /// The interval of scheduled scrubs on devices that start from now on.
     pub scrub_interval: Option<std::time::Duration>,
+    /// The reports of the scrubs that each device has finished since its start.
+    pub scrub_reports: BTreeMap<usize, VecDeque<ScrubReport>>,
     /// Whether users answer questions about held deletions and mass changes by themselves.
     pub answers_holds: bool,
     /// The plan as it was before the healing changed its rates.
@@ -241,6 +249,7 @@ impl World {
             stranger: StrangerSaw::default(),
             last_activity_ms: 0,
             scrub_interval: None,
+            scrub_reports: BTreeMap::new(),
             answers_holds: true,
             trace: Trace::new(sink, plan.seed),
             time_ms: 0,
@@ -370,11 +379,9 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn tell(&mut self, device: usize, input: Input) -> Result<(), String> {
-        let now = self.devices[device].now(self.time_ms);
-        let here = &mut self.devices[device];
-        let Some(engine) = here.engine.as_mut() else {
+        if self.devices[device].engine.is_none() {
             return Ok(());
-        };
+        }
         let shown: &dyn std::fmt::Debug = match &input {
             // Compiled patterns have caches that name the thread which used them first.
             Input::IgnoreRules(rules) => &("IgnoreRules", rules.id()),
@@ -382,21 +389,7 @@ impl World {
         };
         self.trace
             .line(format_args!("{:>8} {device} < {shown:?}", self.time_ms));
-        match input {
-            // Like the daemon, offer birth times as evidence that a file with a reused inode is new.
-            Input::LocalChanges(changes) => {
-                let (disk, view) = (&here.disk, here.store.durable());
-                let born = |path: &RelPath, _: &RelPath| {
-                    Some(
-                        disk.lstat(path)
-                            .filter(|_| disk.habits().has_birth_times)?
-                            .born_ns,
-                    )
-                };
-                engine.handle_changes_with_writes(changes, &born, &|_| false, now, view);
-            }
-            input => engine.handle_input(input, now, here.store.durable()),
-        }
+        self.give(device, input);
         self.drain(device)
     }
 

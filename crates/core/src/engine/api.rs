@@ -1,15 +1,16 @@
-//! The methods of [`SyncEngine`](crate::engine::SyncEngine) beyond inputs and outputs, by feature.
+//! The inputs and methods of [`SyncEngine`](crate::engine::SyncEngine), by feature. `driving` joins them.
 
-mod copies;
-mod folder;
+pub(super) mod callback;
+pub(super) mod copies;
+pub(super) mod driving;
+pub(super) mod folder;
 mod locks;
-mod mass_changes;
-mod members;
-mod merges;
-mod purges;
+pub(super) mod mass_changes;
+pub(super) mod members;
+pub(super) mod merges;
+pub(super) mod purges;
 pub(super) mod recovery;
 mod repositories;
 pub(super) mod rewinding;
-mod scrub;
-mod selection;
-mod summaries;
+pub(super) mod scrub;
+pub(super) mod selection;

@@ -1,4 +1,4 @@
-//! Requests to the event loop that are not part of the public API.
+//! Requests to the event loop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 use tokio::sync::oneshot;
 
-use super::ReplyTo;
 use super::files::FilesCommand;
 use super::waiting::WaitCommand;
+use super::{ControlCommand, ReplyTo};
 use crate::transfer::ChunkId;
 
-/// A request to the event loop that is not part of the public [`ControlCommand`](super::ControlCommand).
+/// A request to the event loop. New ones go here, since [`ControlCommand`] is released and exhaustive.
 #[derive(Debug)]
 pub(crate) enum LoopRequest {
+    Control(ControlCommand),
     Undo(UndoCommand),
     Device(DeviceCommand),
     Scrub(ScrubCommand),

@@ -3,7 +3,7 @@
 //! It is redeemed as a ticket given to `syncctl join` is. While no device of the ticket can be reached, the attempt is
 //! repeated, and commands of users take precedence; a refusal is shown by `status` until the user has decided.
 
-use p2p_sync_core::engine::{Command, CommandError, CommandId, Input, PairCommand, PairReply, Reply};
+use p2p_sync_core::engine::{Command, CommandError, Input, MemberInput, PairCommand, PairReply, Reply};
 use p2p_sync_core::ticket::Ticket;
 use tracing::{error, info};
 
@@ -28,9 +28,7 @@ impl EventLoop {
             return Ok(());
         }
         let ticket = ticket.to_string();
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
-        self.waiting.insert(id, Waiting::AtStart);
+        let id = self.await_reply(Waiting::AtStart);
         let command = Command::Join { ticket };
         self.input(Input::Command { id, command })
     }
@@ -43,10 +41,11 @@ impl EventLoop {
         };
         let command = Command::Pair(PairCommand::Cancel { join: *join });
         if self.engine.status().refused.is_none() {
-            self.engine.set_refused(Some(CommandError::Unreachable));
+            self.apply(MemberInput::Refused {
+                reason: Some(CommandError::Unreachable),
+            });
         }
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
+        let id = self.new_command();
         self.input(Input::Command { id, command })
     }
 
@@ -68,7 +67,7 @@ impl EventLoop {
         if !error.is_passing() {
             self.ticket = None;
         }
-        self.engine.set_refused(Some(error));
+        self.apply(MemberInput::Refused { reason: Some(error) });
     }
 
     /// A user's decision about the group replaces the ticket that the daemon was started with.
@@ -82,7 +81,7 @@ impl EventLoop {
         );
         if is_settled {
             self.ticket = None;
-            self.engine.set_refused(None);
+            self.apply(MemberInput::Refused { reason: None });
         }
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use p2p_sync_core::engine::EngineInput;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
 use p2p_sync_folder::ignore_rules::RuleSource;
@@ -80,7 +81,10 @@ pub(crate) struct Changing {
 impl EventLoop {
     pub(super) fn change(&mut self, change: Change) {
         let Change { to, done } = change;
-        self.engine.reconfigure(to.lan_pairing, to.automatic_locks);
+        self.apply(EngineInput::Reconfigure {
+            lan_pairing: to.lan_pairing,
+            automatic_locks: to.automatic_locks,
+        });
         let before = std::mem::replace(&mut self.services.changing.now, to.clone());
         let gone = before.peers.iter().filter(|address| !to.peers.contains(address));
         let new = to.peers.iter().filter(|address| !before.peers.contains(address));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, FolderMode, SelectionError, StateView as _, Vouch,
+    Command, CommandError, FolderMode, SelectionError, SelectionInput, StateView as _, Vouch,
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::pattern_of;
@@ -61,10 +61,12 @@ impl EventLoop {
         let mut result = Ok(());
         match ask {
             SelectionAsk::Exclude(request, reply) => {
-                self.next_command += 1;
-                let id = CommandId(self.next_command);
-                self.waiting.insert(id, Waiting::Done(reply));
-                self.with_engine(|engine, now, view| result = engine.exclude(id, request, now, view))?;
+                let id = self.await_reply(Waiting::Done(reply));
+                self.input(SelectionInput::Exclude {
+                    id,
+                    request,
+                    result: &mut result,
+                })?;
                 if let Err(error) = result
                     && let Some(Waiting::Done(reply)) = self.waiting.remove(&id)
                 {
@@ -73,13 +75,15 @@ impl EventLoop {
             }
             SelectionAsk::Include(dirs, reply) => {
                 let patterns: Vec<String> = dirs.iter().filter_map(pattern_of).collect();
-                self.with_engine(|engine, now, view| {
-                    result = engine
-                        .include(&dirs, now, view)
-                        .map(|()| engine.drop_moved_patterns(&patterns, now, view));
+                self.input(SelectionInput::Include {
+                    dirs: &dirs,
+                    result: &mut result,
                 })?;
                 match result {
-                    Ok(()) => self.rescan_when_stored(reply)?,
+                    Ok(()) => {
+                        self.input(SelectionInput::DropMovedPatterns { texts: &patterns })?;
+                        self.rescan_when_stored(reply)?;
+                    }
                     Err(error) => drop(reply.send(Err(refusal(error)))),
                 }
             }
@@ -100,7 +104,7 @@ impl EventLoop {
             let _ = reply.send(Err(CommandError::AlreadyInGroup.into()));
             return Ok(());
         }
-        self.with_engine(|engine, now, view| engine.set_opt_in(is_opt_in, now, view))?;
+        self.input(SelectionInput::OptIn { is_opt_in })?;
         if self.may_not_choose().is_some() {
             // There can be no scan yet. A join that follows is stored after this setting.
             let _ = reply.send(Ok(true));
@@ -122,8 +126,8 @@ impl EventLoop {
     /// Adds exclusions for the ignore patterns that an earlier release wrote for `syncctl choose without`. The patterns stay: a
     /// hand-written one looks the same, and keeps files private.
     pub(super) fn migrate_exclusions(&mut self) -> Result<(), LoopError> {
-        let named = self.rules.iter().flat_map(|rules| rules.whole_dirs()).collect();
-        self.with_engine(|engine, now, view| drop(engine.migrate_exclusions(named, now, view)))
+        let mut named = self.rules.iter().flat_map(|rules| rules.whole_dirs()).collect();
+        self.input(SelectionInput::Migrate { dirs: &mut named })
     }
 
     fn unheld_dirs(&self) -> BTreeSet<RelPath> {

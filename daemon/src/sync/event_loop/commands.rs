@@ -41,8 +41,7 @@ impl EventLoop {
             return Ok(());
         }
         self.join_choice = None;
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
+        let id = self.new_command();
         self.input(Input::Command {
             id,
             command: Command::ResolveJoin { choice },
@@ -200,9 +199,7 @@ impl EventLoop {
                 reply,
             } => (Command::ReviewChanges { device, restore }, Waiting::Done(reply)),
         };
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
-        self.waiting.insert(id, waiting);
+        let id = self.await_reply(waiting);
         self.input(Input::Command { id, command })
     }
 
@@ -286,8 +283,7 @@ impl EventLoop {
     /// Releases the locks whose requesters have gone.
     pub(super) fn give_back(&mut self) -> Result<(), LoopError> {
         while let Some(resource) = self.given_back.pop() {
-            self.next_command += 1;
-            let id = CommandId(self.next_command);
+            let id = self.new_command();
             let command = Command::Lock(LockCommand::Release { resource });
             self.input(Input::Command { id, command })?;
         }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{BrokenLock, CommandError, CommandId, LeaveError, Reply};
+use p2p_sync_core::engine::{
+    BrokenLock, CommandError, CommandId, FolderInput, LeaveError, MemberInput, Reply,
+};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::escape;
 
@@ -27,25 +29,29 @@ impl EventLoop {
                 // The ticket from the command line must not be tried again before the answer is out.
                 self.ticket = None;
                 let id = self.await_reply(Waiting::Departure(reply));
-                self.with_engine(|engine, now, view| engine.leave_group(id, successor, now, view))
+                self.input(MemberInput::Leave { id, successor })
             }
             DeviceCommand::AutomateVoters { is_forced, reply } => {
                 let id = self.await_reply(Waiting::Lock(reply));
-                self.with_engine(|engine, now, view| engine.set_automatic_voters(id, is_forced, now, view))
+                self.input(MemberInput::AutomateVoters { id, is_forced })
             }
             DeviceCommand::RenewRecovery(reply) => {
                 let id = self.await_reply(Waiting::Done(reply));
-                self.with_engine(|engine, now, view| engine.renew_recovery(id, now, view))
+                self.input(MemberInput::RenewRecovery { id })
             }
             DeviceCommand::ResetLedger(reply) => {
                 self.forget_omissions();
                 let id = self.await_reply(Waiting::Done(reply));
-                self.with_engine(|engine, now, view| engine.reset_ledger(id, now, view))
+                self.input(MemberInput::ResetLedger { id })
             }
             DeviceCommand::Withdraw(paths, reply) => {
                 self.forget_omissions();
-                self.report_when_durable(reply, |engine, id, now, view| {
-                    engine.withdraw_ignored(id, &paths, now, view)
+                self.report_when_durable(reply, |this, id, result| {
+                    this.input(FolderInput::Withdraw {
+                        id,
+                        paths: &paths,
+                        result,
+                    })
                 })
             }
             DeviceCommand::LockStatus(reply) => {
@@ -53,13 +59,6 @@ impl EventLoop {
                 Ok(())
             }
         }
-    }
-
-    fn await_reply(&mut self, waiting: Waiting) -> CommandId {
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
-        self.waiting.insert(id, waiting);
-        id
     }
 
     pub(super) fn answer_departure(
@@ -77,10 +76,21 @@ impl EventLoop {
 
     /// Cancels a leave whose caller has gone, so that it cannot take effect hours after a Ctrl-C.
     pub(super) fn cancel_abandoned_leave(&mut self) {
-        let engine = &mut self.engine;
-        self.waiting.retain(|id, waiting| {
-            !(matches!(waiting, Waiting::Departure(to) if to.is_closed()) && engine.cancel_leave(*id))
+        let is_abandoned = |waiting: &Waiting| matches!(waiting, Waiting::Departure(to) if to.is_closed());
+        let abandoned = self.waiting.iter().filter(|(_, waiting)| is_abandoned(waiting));
+        for id in abandoned.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.cancel_leave(id);
+        }
+    }
+
+    /// Cancels a leave unless the departure is recorded already; if it did, returns the caller that waited.
+    pub(super) fn cancel_leave(&mut self, id: CommandId) -> Option<Waiting> {
+        let mut is_cancelled = false;
+        self.apply(MemberInput::CancelLeave {
+            id,
+            is_cancelled: &mut is_cancelled,
         });
+        is_cancelled.then(|| self.waiting.remove(&id))?
     }
 
     pub(super) fn device_warnings(&self) -> Vec<Warning> {

@@ -12,7 +12,7 @@ use tracing::error;
 use super::{Channels, EventLoop, LoopError};
 use crate::network::NetworkEvent;
 use crate::store::StoreError;
-use crate::sync::api::ControlCommand;
+use crate::sync::api::{ControlCommand, LoopRequest};
 
 /// The instructions at the end of a failure's text.
 const AFTER_CRASH: &str =
@@ -86,11 +86,10 @@ impl EventLoop {
                 _ = channels.shutdown.changed() => return,
                 _ = alive.tick() => crate::support::systemd::alive(),
                 _ = status.tick() => self.publish_status(),
-                Some(command) = channels.control.recv() => self.answer_failed(command),
+                Some(request) = channels.requests.recv() => self.answer_failed(request),
                 Some(question) = channels.judges.recv() => self.judge(question),
                 Some(event) = channels.network.recv() => self.serve_only(event),
                 Some(_) = channels.fetch.recv() => {}
-                Some(_) = channels.requests.recv() => {}
                 Some(_) = channels.disk.recv() => {}
                 Some(_) = channels.persisted.recv() => {}
                 Some(_) = channels.changes.recv() => {}
@@ -113,7 +112,10 @@ impl EventLoop {
 
     /// Answers what needs no more than the journal or the ledger as it is stored; all else is dropped, and the caller
     /// finds the reason in the status.
-    fn answer_failed(&self, command: ControlCommand) {
+    fn answer_failed(&self, request: LoopRequest) {
+        let LoopRequest::Control(command) = request else {
+            return;
+        };
         match command {
             ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.journal_summary()))),
             ControlCommand::Ledger(command) => self.read_ledger(command),

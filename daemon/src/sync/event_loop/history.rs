@@ -1,6 +1,6 @@
 //! Handles requests from the tasks that read and restore versions.
 
-use p2p_sync_core::engine::{Command, CommandError, CommandId, FolderState, Input, StateView as _};
+use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, PurgeInput, StateView as _};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -33,7 +33,7 @@ impl EventLoop {
             Ask::Rewind(ask) => return super::rewinding::answer(self, ask),
             Ask::Purge(command) => return self.purge_command(command),
             Ask::Purged(job, outcome) => {
-                return self.with_engine(|engine, now, view| engine.finish_purge(&job, outcome, now, view));
+                return self.input(PurgeInput::Finish { job: &job, outcome });
             }
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
@@ -87,8 +87,7 @@ impl EventLoop {
         command: Command,
         waiting: Option<Waiting>,
     ) -> Result<(), LoopError> {
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
+        let id = self.new_command();
         self.waiting.extend(waiting.map(|waiting| (id, waiting)));
         self.input(Input::Command { id, command })
     }

@@ -2,7 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use p2p_sync_core::engine::CommandId;
+use p2p_sync_core::engine::MergeInput;
+use p2p_sync_core::engine::merging::{MergeError, MergeRecord};
 use p2p_sync_folder::clock;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -14,16 +15,10 @@ impl EventLoop {
         Arc::<History>::downgrade(&self.services.history)
     }
 
-    /// Starts the merges that the engine has planned, and logs those that were published.
-    pub(super) fn drain_merges(&mut self) {
-        while let Some(plan) = self.engine.poll_merge() {
-            self.services.history.start_merge(plan);
-        }
-        while let Some(record) = self.engine.poll_merge_notice() {
-            if let Some(merge) = (self.services.describe_merge)(&record, &self.services.status.borrow()) {
-                tracing::info!("Merge: {}", merge.sentence);
-                tracing::debug!(path = %record.note.path, version = merge.version, "Path of the merge");
-            }
+    pub(super) fn log_merge(&self, record: &MergeRecord) {
+        if let Some(merge) = (self.services.describe_merge)(record, &self.services.status.borrow()) {
+            tracing::info!("Merge: {}", merge.sentence);
+            tracing::debug!(path = %record.note.path, version = merge.version, "Path of the merge");
         }
     }
 
@@ -43,23 +38,21 @@ impl EventLoop {
                 reply,
                 durable,
             } => {
-                self.next_command += 1;
-                let id = CommandId(self.next_command);
-                let engine = &mut self.engine;
-                let write =
-                    (self.services.view).together(|view| engine.begin_merge(id, change, clock::now(), view));
+                let id = self.new_command();
+                let mut write = Err(MergeError::Busy);
+                self.apply(MergeInput::Begin {
+                    id,
+                    change,
+                    result: &mut write,
+                });
                 if write.is_ok() {
                     self.waiting.insert(id, Waiting::Done(durable));
                 }
                 let _ = reply.send(write);
                 self.drain()
             }
-            MergeAsk::Cancel(path) => {
-                self.with_engine(|engine, now, view| engine.cancel_merge(&path, now, view))
-            }
-            MergeAsk::Finish(plan, result) => {
-                self.with_engine(|engine, now, view| engine.finish_merge(&plan, result, now, view))
-            }
+            MergeAsk::Cancel(path) => self.input(MergeInput::Cancel { path: &path }),
+            MergeAsk::Finish(plan, result) => self.input(MergeInput::Finish { plan: &plan, result }),
             MergeAsk::PathOf(version, reply) => {
                 let _ = reply.send(self.engine.path_of_merge(&version, &self.services.view));
                 Ok(())

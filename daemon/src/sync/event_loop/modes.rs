@@ -1,9 +1,8 @@
 //! Send-only and receive-only folders: their warnings, and the override.
 
 use p2p_sync_core::engine::{
-    CommandError, CommandId, FolderMode, FolderState, OverrideReport, StateView, Status, SyncEngine,
+    CommandError, CommandId, FolderInput, FolderMode, FolderState, OverrideReport, Status,
 };
-use p2p_sync_core::time::Now;
 use p2p_sync_proto::words::counted;
 use tokio::sync::oneshot;
 
@@ -25,21 +24,21 @@ impl EventLoop {
             let _ = reply.send(report.map_err(ControlError::from));
             return Ok(());
         }
-        self.report_when_durable(reply, SyncEngine::override_group)
+        self.report_when_durable(reply, |this, id, result| {
+            this.input(FolderInput::Override { id, result })
+        })
     }
 
     /// Runs a command that returns its report at once, and passes that on when its events are durable.
     pub(super) fn report_when_durable<T: Default + Send + 'static>(
         &mut self,
         reply: ReplyTo<T>,
-        command: impl FnOnce(&mut SyncEngine, CommandId, Now, &dyn StateView) -> Result<T, CommandError>,
+        command: impl FnOnce(&mut Self, CommandId, &mut Result<T, CommandError>) -> Result<(), LoopError>,
     ) -> Result<(), LoopError> {
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
         let (done, stored) = oneshot::channel();
-        self.waiting.insert(id, Waiting::Done(done));
+        let id = self.await_reply(Waiting::Done(done));
         let mut result = Ok(T::default());
-        self.with_engine(|engine, now, view| result = command(engine, id, now, view))?;
+        command(self, id, &mut result)?;
         match result {
             Ok(report) => {
                 tokio::spawn(async move {

@@ -46,9 +46,7 @@ impl EventLoop {
             }
             NetworkEvent::Request { from, id, request } => self.input(Input::Request { from, id, request }),
             NetworkEvent::Response { id, result } => self.input(Input::Response { id, result }),
-            NetworkEvent::Gossip { from, message } => {
-                self.with_engine(|engine, now, view| engine.handle_network_event(from, message, now, view))
-            }
+            NetworkEvent::Gossip { from, message } => self.input(Input::Gossip { from, message }),
             NetworkEvent::LanPeer { device, group } => self.input(Input::LanPeer { device, group }),
             NetworkEvent::Stream { from, stream } => {
                 self.serve(from, stream);

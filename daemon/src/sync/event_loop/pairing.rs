@@ -47,9 +47,7 @@ impl EventLoop {
                 WaitingPair::Refuse(reply),
             ),
         };
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
-        self.waiting.insert(id, Waiting::Pair(waiting));
+        let id = self.await_reply(Waiting::Pair(waiting));
         let command = Command::Pair(command);
         self.input(Input::Command { id, command })
     }
@@ -94,8 +92,7 @@ impl EventLoop {
             .map(|(id, _)| *id)
             .collect();
         for join in gone {
-            self.next_command += 1;
-            let id = CommandId(self.next_command);
+            let id = self.new_command();
             let command = Command::Pair(PairCommand::Cancel { join });
             self.input(Input::Command { id, command })?;
         }

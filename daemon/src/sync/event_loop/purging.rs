@@ -3,11 +3,11 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Weak};
 
-use p2p_sync_core::engine::CommandId;
+use p2p_sync_core::engine::PurgeInput;
 use p2p_sync_proto::words::counted;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, VersionsBackend, Warning};
+use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend, Warning};
 use crate::sync::tasks::versions::OldVersions;
 
 impl EventLoop {
@@ -31,22 +31,19 @@ impl EventLoop {
                 let _ = reply.send(Ok(self.engine.purges()));
             }
             PurgeCommand::Order(path, reply) => {
-                let id = self.await_purge_reply(reply);
-                self.with_engine(|engine, now, view| engine.purge(id, &path, now, view))?;
+                let id = self.await_reply(Waiting::Done(reply));
+                self.input(PurgeInput::Order { id, path: &path })?;
             }
             PurgeCommand::Review { ids, approve, reply } => {
-                let id = self.await_purge_reply(reply);
-                self.with_engine(|engine, now, view| engine.review_purges(id, &ids, approve, now, view))?;
+                let id = self.await_reply(Waiting::Done(reply));
+                self.input(PurgeInput::Review {
+                    id,
+                    purges: &ids,
+                    approve,
+                })?;
             }
         }
         Ok(())
-    }
-
-    fn await_purge_reply(&mut self, reply: ReplyTo<()>) -> CommandId {
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
-        self.waiting.insert(id, Waiting::Done(reply));
-        id
     }
 
     /// Returns a number that changes whenever a purge is ordered, or carried out on any device.

@@ -1,6 +1,6 @@
 //! Handles the requests of a rewind.
 
-use p2p_sync_core::engine::CommandId;
+use p2p_sync_core::engine::MassInput;
 use p2p_sync_folder::clock;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -17,13 +17,14 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
         RewindAsk::IsPublishing(reply) => {
             let _ = reply.send(event_loop.has_unscanned_changes() || event_loop.engine.local_backlog() > 0);
         }
-        RewindAsk::SetRewinding(is_rewinding) => event_loop.engine.set_rewinding(is_rewinding),
+        RewindAsk::SetRewinding(is_rewinding) => event_loop.apply(MassInput::Rewinding { is_rewinding }),
         RewindAsk::RestoreHeld(device, paths, reply) => {
-            event_loop.next_command += 1;
-            let id = CommandId(event_loop.next_command);
-            event_loop.waiting.insert(id, Waiting::Undo(reply));
-            event_loop
-                .with_engine(|engine, now, view| engine.restore_held(id, (device, paths), now, view))?;
+            let id = event_loop.await_reply(Waiting::Undo(reply));
+            event_loop.input(MassInput::Restore {
+                id,
+                change: (device, None),
+                within: Some(paths),
+            })?;
         }
         RewindAsk::Settle(reply) if event_loop.engine.is_paused() => drop(reply.send(Ok(None))),
         RewindAsk::Settle(reply) => {

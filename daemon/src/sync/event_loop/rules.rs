@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use p2p_sync_core::engine::{CommandError, Input};
+use p2p_sync_core::engine::{CommandError, FolderInput, Input, SelectionInput};
 use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
@@ -75,14 +75,13 @@ impl EventLoop {
             } => {
                 self.new_rules(rules, read_at)?;
                 for pattern in waived {
-                    self.with_engine(|engine, now, view| engine.waive_pattern(pattern, now, view))?;
+                    self.input(SelectionInput::Waive { pattern })?;
                 }
                 // The caller reads the problems of its patterns from the status.
                 self.publish_status();
                 // It also reads from the store which files are still shared.
-                self.report_when_durable(reply, |engine, id, now, view| {
-                    engine.reply_when_durable(id, now, view);
-                    Ok(())
+                self.report_when_durable(reply, |this, id, _| {
+                    this.input(FolderInput::ReplyWhenDurable { id })
                 })?;
             }
             RulesCommand::CheckWritable(path, reply) => {

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use p2p_sync_core::engine::{BatchNo, CommandId, CopyState, FileAt, Notification, Status, SyncEngine};
+use p2p_sync_core::engine::{
+    BatchNo, Callback, CommandId, CopiesInput, CopyState, FileAt, Notification, Status, SyncEngine,
+};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -163,7 +165,6 @@ pub(super) fn check(event_loop: &mut EventLoop) -> Result<bool, LoopError> {
         engine,
         services,
         submitted,
-        next_command,
         ..
     } = event_loop;
     let (checks, status) = (&mut services.saves, Arc::clone(&services.status.borrow()));
@@ -172,10 +173,13 @@ pub(super) fn check(event_loop: &mut EventLoop) -> Result<bool, LoopError> {
     if paths.is_empty() {
         return Ok(has_ended);
     }
-    *next_command += 1;
-    let (id, saves, mut files) = (CommandId(*next_command), Arc::clone(&checks.saves), Vec::new());
-    event_loop.with_engine(|engine, now, view| {
-        files = engine.check_saves(id, &paths, &|content| saves.is_unheld(content), now, view);
+    let saves = Arc::clone(&checks.saves);
+    let (id, mut files) = (event_loop.new_command(), Vec::new());
+    event_loop.input(CopiesInput::CheckSaves {
+        id,
+        paths: &paths,
+        filter: Callback(&|content| saves.is_unheld(content)),
+        asked: &mut files,
     })?;
     event_loop.services.saves.running = Some((id, files));
     Ok(true)

@@ -1,6 +1,7 @@
 //! Passes scrubs between the control service, the engine and the scrubber, and reports damage.
 
-use p2p_sync_core::engine::scrub::{DamageKind, DamageState};
+use p2p_sync_core::engine::ScrubInput;
+use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubId, ScrubReport};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::counted;
 use tracing::{info, warn};
@@ -12,16 +13,25 @@ use crate::sync::tasks::scrub::Scrubbed;
 impl EventLoop {
     /// A caller that has gone needs no reply.
     pub(super) fn scrub_command(&mut self, command: ScrubCommand) -> Result<(), LoopError> {
-        let (engine, view) = (&mut self.engine, &self.services.view);
         match command {
             ScrubCommand::Scrub(paths, reply) => {
-                match view.together(|view| engine.start_scrub(paths, clock::now(), view)) {
+                let mut result = Err(ScrubError::NotReady);
+                self.apply(ScrubInput::Start {
+                    paths,
+                    result: &mut result,
+                });
+                match result {
                     Ok(id) => drop(self.scrubs.insert(id, reply)),
                     Err(error) => drop(reply.send(Err(error))),
                 }
             }
             ScrubCommand::Accept(path, reply) => {
-                let _ = reply.send(view.together(|view| engine.accept_damage(&path, clock::now(), view)));
+                let mut result = Ok(());
+                self.apply(ScrubInput::Accept {
+                    path: &path,
+                    result: &mut result,
+                });
+                let _ = reply.send(result);
                 self.begin_look();
             }
         }
@@ -29,41 +39,24 @@ impl EventLoop {
     }
 
     pub(super) fn scrubbed(&mut self, (job, checks): Scrubbed) -> Result<(), LoopError> {
-        self.with_engine(|engine, now, view| engine.scrubbed(job, checks, now, view))
+        self.input(ScrubInput::Checked { job, checks })
     }
 
-    /// Starts the engine's jobs, and delivers its reports.
-    pub(super) fn drain_scrubs(&mut self) {
+    pub(super) fn cancel_abandoned_scrubs(&mut self) {
         for (id, _) in self.scrubs.extract_if(.., |_, reply| reply.is_closed()) {
-            self.engine.cancel_scrub(id);
+            (self.engine).handle(ScrubInput::Cancel { id }, clock::now(), &self.services.view);
         }
-        while let Some(job) = self.engine.poll_scrub() {
-            self.services.scrubber.start(job);
+    }
+
+    pub(super) fn report_scrub(&mut self, id: ScrubId, report: ScrubReport) {
+        let (files, bytes, skipped, damaged) =
+            (report.files, report.bytes, report.skipped, report.damage.len());
+        info!(files, bytes, skipped, damaged, "Scrub finished");
+        if let Some((path, error)) = report.failures.first() {
+            warn!(count = report.failed, %path, error, "Cannot scrub some files");
         }
-        while let Some(damage) = self.engine.poll_damage() {
-            let path = &damage.path;
-            match (damage.state, damage.kind) {
-                (DamageState::Repaired, _) => info!(%path, "Repaired a damaged file"),
-                (DamageState::KeptBoth, _) => {
-                    warn!(%path, "A file was either damaged or edited without a new time; keeping both versions");
-                }
-                (DamageState::Published, _) => {
-                    info!(%path, "A file changed without a new modification time while the daemon was stopped; syncing it as an edit");
-                }
-                (_, DamageKind::Unreadable) => warn!(%path, "A file is unreadable; fetching an intact copy"),
-                _ => warn!(%path, "A file changed with no sign of a write; fetching an intact copy"),
-            }
-        }
-        while let Some((id, report)) = self.engine.poll_scrub_report() {
-            let (files, bytes, skipped, damaged) =
-                (report.files, report.bytes, report.skipped, report.damage.len());
-            info!(files, bytes, skipped, damaged, "Scrub finished");
-            if let Some((path, error)) = report.failures.first() {
-                warn!(count = report.failed, %path, error, "Cannot scrub some files");
-            }
-            if let Some(reply) = self.scrubs.remove(&id) {
-                let _ = reply.send(Ok(report));
-            }
+        if let Some(reply) = self.scrubs.remove(&id) {
+            let _ = reply.send(Ok(report));
         }
     }
 
@@ -109,5 +102,20 @@ impl EventLoop {
             Some(Warning { code, message })
         });
         warnings.collect()
+    }
+}
+
+pub(super) fn log_damage(damage: &Damage) {
+    let path = &damage.path;
+    match (damage.state, damage.kind) {
+        (DamageState::Repaired, _) => info!(%path, "Repaired a damaged file"),
+        (DamageState::KeptBoth, _) => {
+            warn!(%path, "A file was either damaged or edited without a new time; keeping both versions");
+        }
+        (DamageState::Published, _) => {
+            info!(%path, "A file changed without a new modification time while the daemon was stopped; syncing it as an edit");
+        }
+        (_, DamageKind::Unreadable) => warn!(%path, "A file is unreadable; fetching an intact copy"),
+        _ => warn!(%path, "A file changed with no sign of a write; fetching an intact copy"),
     }
 }

@@ -9,12 +9,12 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tokio::sync::{broadcast, mpsc, watch};
 
-use super::{Activity, Monitor, changing};
+use super::{Activity, Inbox, Monitor, changing};
 use crate::network::{NetworkCommand, NetworkEvent, Slot};
 use crate::store::{StoreError, StoreView, StoreWriter};
 use crate::support::worker;
 use crate::sync::adapters::StreamLimits;
-use crate::sync::api::{ControlCommand, LoopRequest, MergeText, StatusSnapshot};
+use crate::sync::api::{MergeText, StatusSnapshot};
 use crate::sync::history::{Ask, History};
 use crate::sync::ledger::{Judge, Ledger};
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
@@ -35,8 +35,7 @@ pub(crate) struct Channels {
     pub(crate) summaries: mpsc::Receiver<(DeviceId, Summary)>,
     pub(crate) fetch: mpsc::Receiver<FetchEvent>,
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
-    pub(crate) control: mpsc::Receiver<ControlCommand>,
-    pub(crate) requests: mpsc::Receiver<LoopRequest>,
+    pub(crate) requests: Inbox,
     pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
     pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
     pub(crate) judges: mpsc::UnboundedReceiver<Judge>,

@@ -227,7 +227,6 @@ impl EventLoop {
         stats.keep_coming(|content| self.engine.paths_lacking(content).next().is_some());
         let parts = stats.coming().into_iter().map(|(content, it)| (content, it.here));
         self.input(Input::Parts(parts.collect()))?;
-        self.confirm_moves_to_other_folders()?;
         let sample = self.sample();
         let progress = self.progress.tracker.take(sample);
         stats.keep_going(|(device, content)| self.progress.tracker.is_going(*device, *content));

@@ -1,17 +1,16 @@
 //! Passes the engine's scheduling decisions to the transfer service, and users' requests about transfers to the engine.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    CommandId, FetchFailure, FetchJob, Input, Notification, Remaining, StateView as _,
+    FetchChanges, FetchFailure, FetchJob, FolderInput, Input, Notification, Remaining, StateView as _,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{FetchState, LoopRequest, other_members};
+use super::{EventLoop, LoopError};
+use crate::sync::api::FetchState;
 use crate::sync::tasks::scan::ScanCommand;
 use crate::transfer::FetchEvent;
 
@@ -45,9 +44,7 @@ impl EventLoop {
         }
     }
 
-    pub(super) fn steer_transfers(&mut self) {
-        self.services.provider.set_paused(self.engine.is_paused());
-        let changes = self.engine.poll_fetch_changes();
+    pub(super) fn steer_transfers(&mut self, changes: FetchChanges) {
         if !changes.cancelled.is_empty() {
             let contents = changes.cancelled.iter().map(|(content, _)| *content);
             self.services.fetcher.cancel(contents.collect());
@@ -110,46 +107,15 @@ impl EventLoop {
         self.input(Input::FetchFailed { content, reason })
     }
 
-    /// Handles a request of the control service. A caller that has gone needs no reply.
-    pub(super) fn request(&mut self, request: LoopRequest) -> Result<(), LoopError> {
-        match request {
-            LoopRequest::Undo(command) => self.undo(command)?,
-            LoopRequest::Device(command) => self.device_command(command)?,
-            LoopRequest::Scrub(command) => self.scrub_command(command)?,
-            LoopRequest::Rules(command) => self.rules_command(command)?,
-            LoopRequest::Wait(command) => self.wait_command(command)?,
-            LoopRequest::OwnLockFiles(paths, reply) => drop(reply.send(self.own_lock_files(paths))),
-            LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
-            LoopRequest::Files(command) => self.services.history.browse(command),
-            LoopRequest::ReadChunk(chunk, reply) => {
-                let status = Arc::clone(&self.services.status.borrow());
-                let members = other_members(&status.engine).filter(|peer| peer.connected);
-                let members = members.map(|peer| peer.device).collect();
-                let reader = Arc::clone(&self.services.chunk_reader);
-                self.services.history.read_chunk(reader, chunk, members, reply);
-            }
-            LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,
-            LoopRequest::PauseUntil(wall_ms, reply) => {
-                self.next_command += 1;
-                let id = CommandId(self.next_command);
-                self.waiting.insert(id, Waiting::Done(reply));
-                self.with_engine(|engine, now, view| engine.pause_until(id, wall_ms, now, view))?;
-            }
-            LoopRequest::PauseEnd(reply) => drop(reply.send(Ok(self.engine.paused_until()))),
-            LoopRequest::Fetch(path, reply) => match self.may_not_choose() {
-                Some(error) => drop(reply.send(Err(error))),
-                None => drop(reply.send(Ok(self.fetch_first(&path)?))),
-            },
-        }
-        Ok(())
-    }
-
-    fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
+    pub(super) fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
         if self.engine.is_paused() {
             return Ok(FetchState::Paused);
         }
         let mut remaining = Remaining::default();
-        self.with_engine(|engine, now, view| remaining = engine.fetch_first(path, now, view))?;
+        self.input(FolderInput::FetchFirst {
+            path,
+            remaining: &mut remaining,
+        })?;
         if remaining.files > 0 || self.engine.is_installed(path, &self.services.view) {
             return Ok(FetchState::Known(remaining));
         }

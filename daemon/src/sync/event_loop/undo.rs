@@ -1,9 +1,11 @@
-//! Passes restores of mass changes to the engine, and their reports back; also what only the daemon knows about a change.
+//! Passes restores of mass changes to the engine, and their reports back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{CommandError, CommandId, Reply, RestoreFailure, RestoreOutcome, RestoreReport};
+use p2p_sync_core::engine::{
+    CommandError, CommandId, MassInput, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
+};
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{ControlError, ReplyTo, UndoCommand, UndoTarget, other_members};
@@ -33,12 +35,14 @@ impl EventLoop {
         target: Option<UndoTarget>,
         reply: ReplyTo<RestoreReport>,
     ) -> Result<(), LoopError> {
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
-        self.waiting.insert(id, Waiting::Undo(reply));
-        self.with_engine(|engine, now, view| match target {
-            Some(it) => engine.restore_changes(id, (it.device, it.listed), it.within, now, view),
-            None => engine.restore_held_deletions(id, now, view),
+        let id = self.await_reply(Waiting::Undo(reply));
+        self.input(match target {
+            Some(it) => MassInput::Restore {
+                id,
+                change: (it.device, it.listed),
+                within: it.within.map(|dir| [dir].into()),
+            },
+            None => MassInput::RestoreDeletions { id },
         })
     }
 
@@ -92,25 +96,6 @@ impl EventLoop {
             }
             let _ = reply.send(report.map_err(ControlError::from));
         });
-    }
-
-    /// Confirms this device's mass deletion if all of its contents are in the device's other folders.
-    pub(super) fn confirm_moves_to_other_folders(&mut self) -> Result<(), LoopError> {
-        let others = self.services.versions.siblings(self.engine.device());
-        if others.is_empty() {
-            return Ok(());
-        }
-        let moved = self.engine.own_held_deletions().map(|(path, content)| {
-            let is_moved = content.is_none_or(|it| others.iter().any(|other| other.is_in_folder(&it)));
-            is_moved.then(|| path.clone())
-        });
-        let Some(paths) = moved
-            .collect::<Option<BTreeSet<_>>>()
-            .filter(|paths| !paths.is_empty())
-        else {
-            return Ok(());
-        };
-        self.with_engine(|engine, now, view| engine.note_moved_out(paths, now, view))
     }
 
     pub(super) fn answer_undo(

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Input, LocalChange};
+use p2p_sync_core::engine::{Callback, EngineInput, Input, LocalChange, ScrubInput};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, time_zone};
@@ -30,15 +30,11 @@ impl EventLoop {
         }
         self.set_unfinished(now.union(&self.unfinished).cloned().collect())?;
         let watcher = self.services.watcher.clone();
-        self.with_engine(|engine, now, view| {
-            engine.set_utc_offset(time_zone::utc_offset());
-            engine.handle_changes_with_writes(
-                changes,
-                &|path, from| watcher.written_at(path, from),
-                &|path| watcher.is_linked(path),
-                now,
-                view,
-            );
+        self.apply(EngineInput::UtcOffset(time_zone::utc_offset()));
+        self.input(ScrubInput::Changes {
+            changes,
+            written_at: Callback(&|path, from| watcher.written_at(path, from)),
+            is_linked: Callback(&|path| watcher.is_linked(path)),
         })?;
         self.set_unfinished(now)
     }

@@ -37,8 +37,7 @@ impl EventLoop {
         let mut waiting = self.waiting.iter();
         if let Some((&id, _)) = waiting.find(|(_, it)| matches!(it, Waiting::Departure(_)))
             && let Some(unread) = self.unread()
-            && self.engine.cancel_leave(id)
-            && let Some(Waiting::Departure(reply)) = self.waiting.remove(&id)
+            && let Some(Waiting::Departure(reply)) = self.cancel_leave(id)
         {
             let _ = reply.send(Err(LeaveError::Unread(unread)));
         }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{BatchNo, CommandId, CopyDepth, CopyReport, StateView as _};
+use p2p_sync_core::engine::{BatchNo, CommandId, CopiesInput, CopyDepth, CopyReport, StateView as _};
+use p2p_sync_folder::clock;
 use tokio::sync::watch;
 
 use super::{EventLoop, LoopError};
@@ -59,10 +60,13 @@ impl EventLoop {
                 let row = path.as_ref().and_then(|path| self.services.view.installed(path));
                 let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);
                 let depth = if is_large { CopyDepth::Records } else { depth };
-                self.next_command += 1;
-                let id = CommandId(self.next_command);
+                let id = self.new_command();
                 self.waits.checks.insert(id, steps);
-                self.with_engine(|engine, now, view| engine.check_copies(id, path.as_ref(), depth, now, view))
+                self.input(CopiesInput::Check {
+                    id,
+                    path: path.as_ref(),
+                    depth,
+                })
             }
         }
     }
@@ -87,7 +91,7 @@ impl EventLoop {
                 return false;
             }
             let Some(now) = engine.copy_progress(*id).filter(|_| !steps.is_closed()) else {
-                engine.cancel_copy_check(*id);
+                engine.handle(CopiesInput::Cancel { id: *id }, clock::now(), &self.services.view);
                 return false;
             };
             steps.send_if_modified(|step| {
@@ -114,7 +118,7 @@ impl EventLoop {
                 Stage::Scanned { .. } if self.has_unscanned_changes() => return Ok(Some(stage)),
                 Stage::Scanned { until_synced: false } => return Ok(None),
                 Stage::Scanned { until_synced: true } => {
-                    self.with_engine(|engine, now, view| engine.compare_with_members(now, view))?;
+                    self.input(CopiesInput::Compare)?;
                     Stage::Synced
                 }
                 Stage::Synced if self.engine.is_syncing() => return Ok(Some(stage)),

@@ -6,6 +6,7 @@ use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use p2p_sync_core::engine::SelectionInput;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::word_file;
@@ -74,8 +75,9 @@ impl EventLoop {
                 .flatten()
                 .filter(|path| self.engine.is_withheld(path)),
         );
-        self.with_engine(|engine, now, view| {
-            engine.release_withheld(&released, now, view);
+        self.input(SelectionInput::Release {
+            paths: &released,
+            count: &mut 0,
         })?;
         Ok(released.into_iter().collect())
     }

@@ -7,7 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::engine::{Batch, CommandId, CopyDepth, LeaveReport, Output, Write};
+use p2p_sync_core::engine::scrub::ScrubError;
+use p2p_sync_core::engine::{
+    Batch, CommandId, CopiesInput, CopyDepth, LeaveReport, MemberInput, Output, ScrubInput, Write,
+};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -109,11 +112,14 @@ impl World {
     /// What an observer found in the outputs, or that the command succeeded wrongly.
     pub fn wait_for_others(&mut self, device: usize) -> Result<(), String> {
         let id = self.begin_claim(Reliance::Wait, device);
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        if let Some(engine) = &mut here.engine {
-            engine.check_copies(id, None, CopyDepth::Bytes, now, here.store.durable());
-        }
+        self.give(
+            device,
+            CopiesInput::Check {
+                id,
+                path: None,
+                depth: CopyDepth::Bytes,
+            },
+        );
         self.drain(device)
     }
 
@@ -124,11 +130,7 @@ impl World {
     pub fn leave(&mut self, device: usize, successor: Option<usize>) -> Result<(), String> {
         let id = self.begin_claim(Reliance::Leave, device);
         let successor = successor.map(|other| self.devices[other].id);
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        if let Some(engine) = &mut here.engine {
-            engine.leave_group(id, successor, now, here.store.durable());
-        }
+        self.give(device, MemberInput::Leave { id, successor });
         self.drain(device)
     }
 
@@ -218,9 +220,8 @@ impl World {
         self.pass(REST_MS)?;
         for device in 0..self.devices.len() {
             // A device that is not a member refuses.
-            self.with_engine(device, |engine, now, view| {
-                Ok(engine.start_scrub(Vec::new(), now, view).is_ok())
-            })?;
+            let (paths, result) = (Vec::new(), &mut Err(ScrubError::NotReady));
+            self.run_input(device, ScrubInput::Start { paths, result })?;
         }
         self.pass(REST_MS)
     }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    Command, CommandId, FetchJob, FoundBy, Input, Output, Request, Response, Vouch, Write,
+    Callback, Command, CommandId, EngineInput, EngineOutput, FetchJob, FoundBy, Input, Output, Request,
+    Response, ScrubInput, Vouch, Write,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
@@ -16,6 +17,8 @@ use crate::ticket;
 
 /// Calls to the disk after which a daemon dies at its start, at most: about as many as it needs.
 const CALLS_MAX: u64 = 120;
+/// How long a scrub job takes, in milliseconds.
+const SCRUB_JOB_MS: u64 = 50;
 
 impl World {
     pub(super) fn start(&mut self, device: usize) -> Result<(), String> {
@@ -38,6 +41,7 @@ impl World {
         self.wakes.remove(&device);
         self.name_in_trace();
         self.enable_merges(device);
+        self.scrub_reports.remove(&device);
         self.enable_scrubs(device)?;
         self.trace
             .line(format_args!("{:>8} {device} starts: {recovery:?}", self.time_ms));
@@ -76,19 +80,53 @@ impl World {
         self.tell(device, Input::IgnoreRules(rules))
     }
 
+    /// Has a device's engine handle an input; returns whether it is running. The caller drains the outputs.
+    pub(super) fn give<'a>(&mut self, device: usize, input: impl Into<EngineInput<'a>>) -> bool {
+        let here = &mut self.devices[device];
+        let now = here.now(self.time_ms);
+        let Some(engine) = &mut here.engine else {
+            return false;
+        };
+        let mut handle = |input: EngineInput<'_>| {
+            self.observers.iter_mut().for_each(|it| it.see_input(&input));
+            engine.handle(input, now, here.store.durable());
+        };
+        match input.into() {
+            // Like the daemon, offer birth times as evidence that a file with a reused inode is new.
+            EngineInput::Basic(Input::LocalChanges(changes)) => {
+                let disk = &here.disk;
+                let born = |path: &RelPath, _: &RelPath| {
+                    let inode = disk.lstat(path).filter(|_| disk.habits().has_birth_times);
+                    inode.map(|it| it.born_ns)
+                };
+                handle(EngineInput::Scrub(ScrubInput::Changes {
+                    changes,
+                    written_at: Callback(&born),
+                    is_linked: Callback(&|_| false),
+                }));
+            }
+            input => handle(input),
+        }
+        true
+    }
+
     /// Takes what the engine gives until it gives nothing more.
     pub(super) fn drain(&mut self, device: usize) -> Result<(), String> {
         for _ in 0..OUTPUTS_MAX {
-            let engine = self.devices[device].engine.as_mut();
-            let output = engine.and_then(|engine| engine.poll_output());
+            let (output, other) = match self.poll(device) {
+                Some(EngineOutput::Basic(output)) => (Some(output), None),
+                other => (None, other),
+            };
             if !self.check_claims(device, output.as_ref())? {
                 return Ok(());
             }
             let Some(output) = output else {
-                self.poll_cancellations(device);
                 self.poll_holds(device);
-                self.poll_merges(device);
-                self.poll_scrubs(device);
+                let mut next = other;
+                while let Some(output) = next {
+                    self.start_job(device, output);
+                    next = self.poll(device);
+                }
                 self.set_alarm(device);
                 return Ok(());
             };
@@ -105,6 +143,37 @@ impl World {
             self.perform(device, output)?;
         }
         Err(format!("Device {device} gives outputs without end"))
+    }
+
+    fn poll(&mut self, device: usize) -> Option<EngineOutput> {
+        self.devices[device].engine.as_mut()?.poll()
+    }
+
+    /// Carries out one of the outputs that follow the basic ones.
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new output needs an arm")]
+    fn start_job(&mut self, device: usize, output: EngineOutput) {
+        let here = &mut self.devices[device];
+        match output {
+            EngineOutput::Basic(output) => unreachable!("{output:?} without an input"),
+            EngineOutput::FetchChanges(changes) => {
+                here.cancelled
+                    .extend(changes.cancelled.into_iter().map(|(content, _)| content));
+            }
+            EngineOutput::Merge(plan) => {
+                let delay = here.dice.between(1, 1_000);
+                self.later(device, delay, Work::Merge(Box::new(plan)));
+            }
+            EngineOutput::Scrub(job) => self.later(device, SCRUB_JOB_MS, Work::Scrub(job)),
+            EngineOutput::Scrubbed(_, report) => {
+                self.scrub_reports.entry(device).or_default().push_back(report)
+            }
+            // The log, summaries and the store of old versions are not simulated.
+            EngineOutput::Merged(_)
+            | EngineOutput::Damage(_)
+            | EngineOutput::Summary(..)
+            | EngineOutput::Purge(_) => {}
+            _ => {}
+        }
     }
 
     /// Prints the items of the events that a device has just made.
@@ -265,8 +334,7 @@ impl World {
             self.wakes.remove(&device);
         }
         let now = self.devices[device].now(self.time_ms);
-        let here = &mut self.devices[device];
-        let Some(engine) = here.engine.as_mut() else {
+        let Some(engine) = &self.devices[device].engine else {
             return Ok(());
         };
         let Some((due, reason)) = engine.poll_timeout() else {
@@ -275,7 +343,7 @@ impl World {
         if due <= now.boot {
             self.trace
                 .line(format_args!("{:>8} {device} wakes: {reason}", self.time_ms));
-            engine.handle_timeout(now, here.store.durable());
+            self.give(device, EngineInput::Timeout);
         }
         self.drain(device)
     }

@@ -8,10 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use p2p_sync_core::engine::merging::{
     MergeChange, MergeError, MergePlan, MergeRules, MergeWrite, Unmerge, merges_of,
 };
-use p2p_sync_core::engine::{CommandId, FoundBy, StateView, SyncEngine};
+use p2p_sync_core::engine::{CommandId, FoundBy, MergeInput};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::time::Now;
 
 use super::{Work, World};
 use crate::actions::is_copy;
@@ -209,17 +208,8 @@ impl World {
 impl World {
     pub(super) fn enable_merges(&mut self, device: usize) {
         let rules = MergeRules::new(self.plan.has_action(POPULATE_TEXTS));
-        self.call_engine(device, |engine, _, _| engine.set_merge_rules(rules));
-    }
-
-    pub(super) fn poll_merges(&mut self, device: usize) {
-        while let Some(plan) = self.devices[device]
-            .engine
-            .as_mut()
-            .and_then(SyncEngine::poll_merge)
-        {
-            let delay = self.devices[device].dice.between(1, 1_000);
-            self.later(device, delay, Work::Merge(Box::new(plan)));
+        if let Some(engine) = &mut self.devices[device].engine {
+            engine.set_merge_rules(rules);
         }
     }
 
@@ -240,9 +230,7 @@ impl World {
             plan.path()
         ));
         if begun.is_err() {
-            self.call_engine(device, |engine, now, view| {
-                engine.finish_merge(plan, begun, now, view);
-            });
+            self.give(device, MergeInput::Finish { plan, result: begun });
         }
         self.drain(device)
     }
@@ -256,10 +244,16 @@ impl World {
     ) -> Result<(), MergeError> {
         self.next_command += 1;
         let (id, node) = (CommandId(self.next_command), change.node().clone());
-        let write = self.call_engine(device, |engine, now, view| {
-            engine.begin_merge(id, change, now, view)
-        });
-        let write = write.ok_or(MergeError::Busy)??;
+        let mut write = Err(MergeError::Busy);
+        self.give(
+            device,
+            MergeInput::Begin {
+                id,
+                change,
+                result: &mut write,
+            },
+        );
+        let write = write?;
         if let Some(stood) = &mut self.devices[device].stood {
             stood.insert(node);
         }
@@ -297,19 +291,13 @@ impl World {
         is_written: bool,
     ) -> Result<(), String> {
         let plan = self.merges.plans.remove(&(device, path.clone())).flatten();
-        self.call_engine(device, |engine, now, view| {
-            if !is_written {
-                engine.cancel_merge(&path, now, view);
-            }
-            if let Some(plan) = plan {
-                engine.finish_merge(
-                    &plan,
-                    is_written.then_some(()).ok_or(MergeError::Unavailable),
-                    now,
-                    view,
-                );
-            }
-        });
+        if !is_written {
+            self.give(device, MergeInput::Cancel { path: &path });
+        }
+        if let Some(plan) = &plan {
+            let result = is_written.then_some(()).ok_or(MergeError::Unavailable);
+            self.give(device, MergeInput::Finish { plan, result });
+        }
         self.look_after(device);
         self.later(device, 1, Work::Look(vec![path], FoundBy::Look));
         self.drain(device)
@@ -322,15 +310,5 @@ impl World {
             .get(content)
             .map(|(text, _)| text.clone().into_bytes());
         kept.or_else(|| self.devices[device].disk.bytes_of(content))
-    }
-
-    fn call_engine<T>(
-        &mut self,
-        device: usize,
-        call: impl FnOnce(&mut SyncEngine, Now, &dyn StateView) -> T,
-    ) -> Option<T> {
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        Some(call(here.engine.as_mut()?, now, here.store.durable()))
     }
 }

@@ -1,6 +1,6 @@
 //! Folder modes.
 
-use p2p_sync_core::engine::{CommandId, FolderMode, OverrideReport};
+use p2p_sync_core::engine::{CommandId, FolderInput, FolderMode, OverrideReport};
 
 use super::World;
 
@@ -20,10 +20,16 @@ impl World {
     /// The device is down or refused, or an observer found a fault.
     pub fn override_group(&mut self, device: usize) -> Result<OverrideReport, String> {
         self.next_command += 1;
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        let engine = here.engine.as_mut().ok_or("The device is down")?;
-        let result = engine.override_group(CommandId(self.next_command), now, here.store.durable());
+        let (id, mut result) = (CommandId(self.next_command), Ok(OverrideReport::default()));
+        if !self.give(
+            device,
+            FolderInput::Override {
+                id,
+                result: &mut result,
+            },
+        ) {
+            return Err("The device is down".to_owned());
+        }
         self.trace
             .line(format_args!("{:>8} {device} overrides: {result:?}", self.time_ms));
         self.drain(device)?;

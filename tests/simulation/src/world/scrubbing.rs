@@ -1,17 +1,14 @@
 //! Runs the engine's scrub jobs with the real reader.
 
 use p2p_sync_core::engine::scrub::{Check, ScrubError, ScrubJob};
-use p2p_sync_core::engine::{StateView, SyncEngine};
+use p2p_sync_core::engine::{EngineInput, ScrubInput, StateView, SyncEngine};
 use p2p_sync_core::time::Now;
 use p2p_sync_folder::scrub::{check, timestamps};
 use p2p_sync_folder::vfs::Root;
 use p2p_sync_folder::volume::Volume;
 
-use super::{Work, World};
+use super::World;
 use crate::disk::Mount;
-
-/// How long a job takes, in milliseconds.
-const JOB_MS: u64 = 50;
 
 impl World {
     fn scrub_root(&self, device: usize) -> Result<Root, String> {
@@ -34,16 +31,6 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn poll_scrubs(&mut self, device: usize) {
-        while let Some(job) = self.devices[device]
-            .engine
-            .as_mut()
-            .and_then(SyncEngine::poll_scrub)
-        {
-            self.later(device, JOB_MS, Work::Scrub(job));
-        }
-    }
-
     pub(super) fn run_scrub(&mut self, device: usize, job: ScrubJob) -> Result<(), String> {
         self.observe_copies();
         let root = self.scrub_root(device)?;
@@ -56,10 +43,19 @@ impl World {
         } else {
             checks.collect()
         };
-        self.with_engine(device, |engine, now, view| {
-            engine.scrubbed(job, checks, now, view);
-            Ok(())
-        })
+        self.run_input(device, ScrubInput::Checked { job, checks })
+    }
+
+    /// Gives an input to a device that must be running, and carries out the outputs.
+    pub(super) fn run_input<'a>(
+        &mut self,
+        device: usize,
+        input: impl Into<EngineInput<'a>>,
+    ) -> Result<(), String> {
+        if !self.give(device, input) {
+            return Err("The device is not running".to_owned());
+        }
+        self.drain(device)
     }
 
     /// Calls a running device's engine, and carries out its outputs.

@@ -3,7 +3,7 @@
 //! When the group has come to rest, every device includes everything again. The usual invariants then show that no eviction
 //! became a deletion or removed a last copy.
 
-use p2p_sync_core::engine::ExcludeRequest;
+use p2p_sync_core::engine::{ExcludeRequest, SelectionInput};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{Reliance, World};
@@ -22,12 +22,13 @@ impl World {
             ExcludeRequest::default(),
         );
         request.dirs.push(dir.clone());
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        let result = here
-            .engine
-            .as_mut()
-            .map(|engine| engine.exclude(id, request, now, here.store.durable()));
+        let mut result = Ok(());
+        let input = SelectionInput::Exclude {
+            id,
+            request,
+            result: &mut result,
+        };
+        let result = self.give(device, input).then_some(result);
         self.trace.line(format_args!(
             "{:>8} {device} excludes {dir}: {result:?}",
             self.time_ms
@@ -43,12 +44,12 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn include(&mut self, device: usize, dirs: &[RelPath]) -> Result<(), String> {
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        let result = here
-            .engine
-            .as_mut()
-            .map(|engine| engine.include(dirs, now, here.store.durable()));
+        let mut result = Ok(());
+        let input = SelectionInput::Include {
+            dirs,
+            result: &mut result,
+        };
+        let result = self.give(device, input).then_some(result);
         self.trace.line(format_args!(
             "{:>8} {device} includes {dirs:?}: {result:?}",
             self.time_ms
@@ -61,11 +62,7 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn set_opt_in(&mut self, device: usize, is_opt_in: bool) -> Result<(), String> {
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        if let Some(engine) = &mut here.engine {
-            engine.set_opt_in(is_opt_in, now, here.store.durable());
-        }
+        self.give(device, SelectionInput::OptIn { is_opt_in });
         self.drain(device)
     }
 

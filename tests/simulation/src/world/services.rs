@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Batch, FetchFailure, FetchJob, FoundBy, Input, Write};
+use p2p_sync_core::engine::{Batch, FetchFailure, FetchJob, FoundBy, Input, SelectionInput, Write};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::scanner::{ScanError, ScanReport};
@@ -122,11 +122,12 @@ impl World {
             Some(Report::Sightings(sightings)) => {
                 self.trace
                     .line(format_args!("{:>8} {device} < {sightings:?}", self.time_ms));
-                let here = &mut self.devices[device];
-                let now = here.now(self.time_ms);
-                if let Some(engine) = &mut here.engine {
-                    engine.handle_sightings(&sightings, now, here.store.durable());
-                }
+                self.give(
+                    device,
+                    SelectionInput::Sightings {
+                        sightings: &sightings,
+                    },
+                );
                 self.drain(device)
             }
             Some(Report::Input(input)) => {
@@ -166,14 +167,6 @@ impl World {
         }
         here.told_unfinished.clone_from(&paths);
         self.tell(device, Input::Unfinished(paths))
-    }
-
-    pub(super) fn poll_cancellations(&mut self, device: usize) {
-        let here = &mut self.devices[device];
-        if let Some(engine) = &mut here.engine {
-            let cancelled = engine.poll_fetch_changes().cancelled.into_iter();
-            here.cancelled.extend(cancelled.map(|(content, _)| content));
-        }
     }
 
     /// Gets a content from this device's own files, else from the first named peer that is connected and holds it.

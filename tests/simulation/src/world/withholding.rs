@@ -4,9 +4,9 @@
 //! it. From then on its bytes must not enter a ledger, whatever happens to the rules, until the user of that device removes an
 //! own pattern for it, releases it, moves it out of its ignored directory, or renames it from an ignored name over another file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use p2p_sync_core::engine::FolderState;
+use p2p_sync_core::engine::{FolderState, SelectionInput};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -197,15 +197,13 @@ impl World {
         self.consent(device, |path| {
             paths.iter().any(|top| path == top || path.is_below(top))
         });
-        let here = &mut self.devices[device];
-        let now = here.now(self.time_ms);
-        if let Some(engine) = &mut here.engine {
-            engine.release_withheld(
-                &paths.iter().cloned().collect::<BTreeSet<_>>(),
-                now,
-                here.store.durable(),
-            );
-        }
+        self.give(
+            device,
+            SelectionInput::Release {
+                paths: &paths.iter().cloned().collect(),
+                count: &mut 0,
+            },
+        );
         self.drain(device)
     }
 

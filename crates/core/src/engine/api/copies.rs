@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::join_progress::removed::RemovedCopies;
@@ -11,6 +12,60 @@ use crate::engine::peers::holders::Scope;
 use crate::ids::{ContentHash, DeviceId};
 use crate::rel_path::RelPath;
 use crate::time::Now;
+
+/// Checks of the other devices' copies.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum CopiesInput<'a> {
+    /// See [`SyncEngine::check_copies`].
+    Check {
+        id: CommandId,
+        path: Option<&'a RelPath>,
+        depth: CopyDepth,
+    },
+    /// Like `Check`, by the members' records, for the synced files at these paths whose content `filter` accepts. Adds those
+    /// files to `asked`.
+    CheckSaves {
+        id: CommandId,
+        paths: &'a [RelPath],
+        filter: Callback<'a, dyn Fn(&ContentHash) -> bool + 'a>,
+        asked: &'a mut Vec<FileAt>,
+    },
+    /// See [`SyncEngine::cancel_copy_check`].
+    Cancel { id: CommandId },
+    /// See [`SyncEngine::compare_with_members`].
+    Compare,
+}
+
+impl CopiesInput<'_> {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::Check { id, path, depth } => engine.with(now, view, |parts, cx| {
+                let scope = path.map_or(Scope::Folder(None), |path| {
+                    Scope::Poll(parts.folder.file_to_keep(path, cx).into_iter().collect())
+                });
+                (parts.peers).start_check(id, scope, depth, &parts.global, &parts.folder, cx);
+            }),
+            Self::CheckSaves {
+                id,
+                paths,
+                filter,
+                asked,
+            } => engine.with(now, view, |parts, cx| {
+                let files = paths
+                    .iter()
+                    .filter_map(|path| parts.folder.file_to_keep(path, cx));
+                let files: Vec<_> = files.filter(|(file, _)| (filter.0)(&file.content)).collect();
+                asked.extend(files.iter().map(|(file, _)| file.clone()));
+                let scope = Scope::Saves(files);
+                (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
+            }),
+            Self::Cancel { id } => engine.cancel_copy_check(id),
+            Self::Compare => engine.with(now, view, |parts, cx| parts.peers.compare_now(&parts.global, cx)),
+        }
+    }
+}
 
 impl SyncEngine {
     /// Starts to check that a connected member has each synced file of this device or, with a `path`, what each of them has of
@@ -23,36 +78,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.with(now, view, |parts, cx| {
-            let scope = path.map_or(Scope::Folder(None), |path| {
-                Scope::Poll(parts.folder.file_to_keep(path, cx).into_iter().collect())
-            });
-            (parts.peers).start_check(id, scope, depth, &parts.global, &parts.folder, cx);
-        });
-    }
-
-    /// Like [`check_copies`](Self::check_copies), by the members' records, for the synced files at these paths whose content
-    /// `filter` accepts. Returns those files.
-    #[doc(hidden)] // Internal.
-    pub fn check_saves(
-        &mut self,
-        id: CommandId,
-        paths: &[RelPath],
-        filter: &dyn Fn(&ContentHash) -> bool,
-        now: Now,
-        view: &dyn StateView,
-    ) -> Vec<FileAt> {
-        let mut asked = Vec::new();
-        self.with(now, view, |parts, cx| {
-            let files = paths
-                .iter()
-                .filter_map(|path| parts.folder.file_to_keep(path, cx));
-            let files: Vec<_> = files.filter(|(file, _)| filter(&file.content)).collect();
-            asked.extend(files.iter().map(|(file, _)| file.clone()));
-            let scope = Scope::Saves(files);
-            (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
-        });
-        asked
+        self.handle(CopiesInput::Check { id, path, depth }, now, view);
     }
 
     /// Returns what a check has found so far; `None` if it was collected or cancelled, or this device has left the group.
@@ -81,7 +107,7 @@ impl SyncEngine {
 
     /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
     pub fn compare_with_members(&mut self, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| parts.peers.compare_now(&parts.global, cx));
+        self.handle(CopiesInput::Compare, now, view);
     }
 
     /// Returns whether the folder's state is scanning or syncing; cheaper than [`status`](Self::status).

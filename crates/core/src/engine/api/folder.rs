@@ -17,6 +17,78 @@ use crate::tree::Fingerprint;
 const S_IFMT: u32 = 0o170_000;
 const S_IFDIR: u32 = 0o040_000;
 
+/// Commands for the whole folder.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum FolderInput<'a> {
+    /// See [`SyncEngine::pause_until`].
+    PauseUntil { id: CommandId, wall_ms: u64 },
+    /// See [`SyncEngine::fetch_first`].
+    FetchFirst {
+        path: &'a RelPath,
+        remaining: &'a mut Remaining,
+    },
+    /// See [`SyncEngine::override_group`].
+    Override {
+        id: CommandId,
+        result: &'a mut Result<OverrideReport, CommandError>,
+    },
+    /// See [`SyncEngine::withdraw_ignored`].
+    Withdraw {
+        id: CommandId,
+        paths: &'a BTreeMap<RelPath, Option<Dot>>,
+        result: &'a mut Result<WithdrawalReport, CommandError>,
+    },
+    /// Requests an [`Output::Reply`] with `id` for when the effects of all earlier inputs are durable.
+    ReplyWhenDurable { id: CommandId },
+}
+
+impl FolderInput<'_> {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::PauseUntil { id, wall_ms } => engine.with(now, view, |parts, cx| {
+                parts.folder.state.paused = true;
+                parts.folder.state.pause_end = Some(PauseEnd {
+                    wall_ms,
+                    check_at: now.boot,
+                });
+                parts.folder.state.save_pause(cx);
+                let reply = Ok(Reply::Done);
+                cx.emit(Output::Reply { id, reply });
+            }),
+            Self::FetchFirst { path, remaining } => {
+                engine.with(now, view, |parts, _| parts.folder.work.prioritize_below(path));
+                *remaining = engine.parts.folder.work.remaining(path);
+            }
+            Self::Override { id, result } => {
+                if let Err(error) = engine.parts.folder.check_may_override(&engine.parts.global) {
+                    *result = Err(error);
+                    return;
+                }
+                engine.with(now, view, |parts, cx| {
+                    *result = Ok(parts.override_group(cx));
+                    cx.reply(id, Ok(Reply::Done));
+                });
+            }
+            Self::Withdraw { id, paths, result } => {
+                if let Err(error) = withdrawing::check(&engine.parts.folder.state, &engine.parts.global) {
+                    *result = Err(error);
+                    return;
+                }
+                engine.with(now, view, |parts, cx| {
+                    let (drafts, report) =
+                        withdrawing::draft_chosen(&mut parts.folder, paths, &parts.global, cx);
+                    *result = Ok(report);
+                    parts.publish_drafts(drafts, cx);
+                    cx.reply(id, Ok(Reply::Done));
+                });
+            }
+            Self::ReplyWhenDurable { id } => engine.with(now, view, |_, cx| cx.reply(id, Ok(Reply::Done))),
+        }
+    }
+}
+
 impl SyncEngine {
     /// Sets the folder's mode. Call it before [`Input::Start`](crate::engine::Input::Start).
     pub const fn set_mode(&mut self, mode: FolderMode) {
@@ -36,16 +108,7 @@ impl SyncEngine {
 
     /// Pauses until a wall-clock time in milliseconds since 1970, replacing any other pause. Replies once that is durable.
     pub fn pause_until(&mut self, id: CommandId, wall_ms: u64, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            parts.folder.state.paused = true;
-            parts.folder.state.pause_end = Some(PauseEnd {
-                wall_ms,
-                check_at: now.boot,
-            });
-            parts.folder.state.save_pause(cx);
-            let reply = Ok(Reply::Done);
-            cx.emit(Output::Reply { id, reply });
-        });
+        self.handle(FolderInput::PauseUntil { id, wall_ms }, now, view);
     }
 
     /// Returns whether the user has paused the folder. The shell then serves no content.
@@ -67,8 +130,13 @@ impl SyncEngine {
 
     /// Fetches the files at and below a path before all others; returns what remains to be done there.
     pub fn fetch_first(&mut self, path: &RelPath, now: Now, view: &dyn StateView) -> Remaining {
-        self.with(now, view, |parts, _| parts.folder.work.prioritize_below(path));
-        self.parts.folder.work.remaining(path)
+        let mut remaining = Remaining::default();
+        let input = FolderInput::FetchFirst {
+            path,
+            remaining: &mut remaining,
+        };
+        self.handle(input, now, view);
+        remaining
     }
 
     /// Returns whether an entry is recorded as present at a path, durably or not.
@@ -111,14 +179,16 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<OverrideReport, CommandError> {
-        self.parts.folder.check_may_override(&self.parts.global)?;
-        let mut report = OverrideReport::new();
-        self.with(now, view, |parts, cx| {
-            report = parts.override_group(cx);
-            let reply = Ok(Reply::Done);
-            cx.emit(Output::Reply { id, reply });
-        });
-        Ok(report)
+        let mut result = Ok(OverrideReport::new());
+        self.handle(
+            FolderInput::Override {
+                id,
+                result: &mut result,
+            },
+            now,
+            view,
+        );
+        result
     }
 
     /// Deletes exactly these ignored entries from the group, or returns them to the given version. They stay as they are on this
@@ -134,22 +204,14 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<WithdrawalReport, CommandError> {
-        withdrawing::check(&self.parts.folder.state, &self.parts.global)?;
-        let mut report = WithdrawalReport::default();
-        self.with(now, view, |parts, cx| {
-            let drafts;
-            (drafts, report) = withdrawing::draft_chosen(&mut parts.folder, paths, &parts.global, cx);
-            parts.publish_drafts(drafts, cx);
-            let reply = Ok(Reply::Done);
-            cx.emit(Output::Reply { id, reply });
-        });
-        Ok(report)
-    }
-
-    /// Requests an [`Output::Reply`] with `id` for when the effects of all earlier inputs are durable.
-    #[doc(hidden)] // Internal.
-    pub fn reply_when_durable(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
-        self.with(now, view, |_, cx| cx.reply(id, Ok(Reply::Done)));
+        let mut result = Ok(WithdrawalReport::default());
+        let input = FolderInput::Withdraw {
+            id,
+            paths,
+            result: &mut result,
+        };
+        self.handle(input, now, view);
+        result
     }
 
     /// Returns the expected result of [`Self::override_group`].

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::members::MemberInput;
 use crate::access::Role;
 use crate::engine::SyncEngine;
 use crate::engine::global::editors::{Editor, Editors};
@@ -109,15 +110,7 @@ impl SyncEngine {
     /// Returns the group to automatic voters, starting with the best members that are online. The reply is that of
     /// [`LockCommand::SetVoters`](crate::engine::LockCommand::SetVoters).
     pub fn set_automatic_voters(&mut self, id: CommandId, is_forced: bool, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            if let Some(reply) = parts
-                .election
-                .choose_automatically(id, is_forced, &parts.global, &parts.folder, &parts.peers, cx)
-                .transpose()
-            {
-                cx.reply_lock(id, reply);
-            }
-        });
+        self.handle(MemberInput::AutomateVoters { id, is_forced }, now, view);
     }
 
     /// If this device is a lock voter that is recovering its state, returns the names of the offline members that it waits for.

@@ -12,6 +12,67 @@ use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
+/// Facts for the mass-change guard, and restores.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum MassInput {
+    /// See [`SyncEngine::note_tracked`].
+    Tracked { files: BTreeMap<RelPath, bool> },
+    /// See [`SyncEngine::note_moved_out`].
+    MovedOut { paths: BTreeSet<RelPath> },
+    /// Like [`SyncEngine::restore_changes`], within several paths.
+    Restore {
+        id: CommandId,
+        change: (DeviceId, Option<u64>),
+        within: Option<BTreeSet<RelPath>>,
+    },
+    /// See [`SyncEngine::restore_held_deletions`].
+    RestoreDeletions { id: CommandId },
+    /// While set, the local changes that are published are marked as one rewind.
+    Rewinding { is_rewinding: bool },
+}
+
+impl MassInput {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::Tracked { files } => {
+                for (path, is_tracked) in files {
+                    engine.note_tracked(&path, is_tracked);
+                }
+            }
+            Self::MovedOut { paths } => engine.with(now, view, |parts, _| {
+                parts.folder.mass.note_confirmed(paths, now.boot);
+            }),
+            Self::Restore { id, change, within } => engine.with(now, view, |parts, cx| {
+                let (mass, deps) = parts.folder.split_mass();
+                if let Err(error) = mass.begin_undo(id, change, within, &deps, &parts.global, cx) {
+                    cx.reply(id, Err(error));
+                }
+            }),
+            Self::RestoreDeletions { id } => engine.with(now, view, |parts, cx| {
+                let folder = &mut parts.folder;
+                let files = folder.unpublished.guard().held_files(cx.store());
+                let started = folder
+                    .state
+                    .check_may_restore()
+                    .and_then(|()| folder.confirm_deletes(true, &parts.global, cx));
+                match started {
+                    Ok(_) => {
+                        files.iter().for_each(|path| folder.work.prioritize(path));
+                        folder.mass.await_files(id, files);
+                    }
+                    reply => cx.emit(Output::Reply { id, reply }),
+                }
+            }),
+            Self::Rewinding { is_rewinding } => {
+                engine.parts.global.is_rewinding = is_rewinding;
+                engine.parts.folder.mass.begin_rewind();
+            }
+        }
+    }
+}
+
 impl SyncEngine {
     /// Returns how many changes of a device await confirmation.
     #[must_use]
@@ -49,9 +110,7 @@ impl SyncEngine {
 
     /// Reports files that were moved to another synced folder. Confirms this device's mass change if it has no others.
     pub fn note_moved_out(&mut self, paths: BTreeSet<RelPath>, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, _| {
-            parts.folder.mass.note_confirmed(paths, now.boot);
-        });
+        self.handle(MassInput::MovedOut { paths }, now, view);
     }
 
     /// Undoes a listed change. Replies when it has finished; the outcomes are then in [`Self::take_restore_report`].
@@ -69,19 +128,8 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.with(now, view, |parts, cx| {
-            let (mass, deps) = parts.folder.split_mass();
-            if let Err(error) = mass.begin_undo(
-                id,
-                change,
-                within.map(|dir| [dir].into()),
-                &deps,
-                &parts.global,
-                cx,
-            ) {
-                cx.reply(id, Err(error));
-            }
-        });
+        let within = within.map(|dir| [dir].into());
+        self.handle(MassInput::Restore { id, change, within }, now, view);
     }
 
     /// Previews [`Self::restore_listed`].
@@ -153,21 +201,7 @@ impl SyncEngine {
     /// Restores the [held deletions](Self::held_deletions). Replies when the files are back or no more can be fetched; the
     /// outcomes are then in [`Self::take_restore_report`].
     pub fn restore_held_deletions(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            let folder = &mut parts.folder;
-            let files = folder.unpublished.guard().held_files(cx.store());
-            let started = folder
-                .state
-                .check_may_restore()
-                .and_then(|()| folder.confirm_deletes(true, &parts.global, cx));
-            match started {
-                Ok(_) => {
-                    files.iter().for_each(|path| folder.work.prioritize(path));
-                    folder.mass.await_files(id, files);
-                }
-                reply => cx.emit(Output::Reply { id, reply }),
-            }
-        });
+        self.handle(MassInput::RestoreDeletions { id }, now, view);
     }
 
     /// Returns the expected result of [`Self::restore_held_deletions`], provided that all contents can be fetched.

@@ -2,13 +2,69 @@
 
 use crate::engine::SyncEngine;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{CommandId, LeaveError, LeaveReport, Output, StateView};
+use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, Output, StateView};
 use crate::engine::replica::recovery_keys::{RecoveryKeys, RecoveryStatus};
 use crate::engine::replica::upgrade::capabilities::UpgradeStatus;
 use crate::ids::DeviceId;
 use crate::ledger::Annotation as _;
 use crate::ledger::annotation::Capabilities;
 use crate::time::Now;
+
+/// Commands about membership.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum MemberInput<'a> {
+    /// See [`SyncEngine::leave_group`].
+    Leave {
+        id: CommandId,
+        successor: Option<DeviceId>,
+    },
+    /// See [`SyncEngine::cancel_leave`].
+    CancelLeave {
+        id: CommandId,
+        is_cancelled: &'a mut bool,
+    },
+    /// See [`SyncEngine::set_refused`].
+    Refused { reason: Option<CommandError> },
+    /// See [`SyncEngine::renew_recovery`].
+    RenewRecovery { id: CommandId },
+    /// See [`SyncEngine::reset_ledger`].
+    ResetLedger { id: CommandId },
+    /// See [`SyncEngine::set_automatic_voters`].
+    AutomateVoters { id: CommandId, is_forced: bool },
+}
+
+impl MemberInput<'_> {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::Leave { id, successor } => engine.with(now, view, |parts, cx| {
+                if let Some(outcome) = parts.start_leaving(id, successor, cx).transpose() {
+                    parts.leaving.finish(id, outcome, cx);
+                }
+            }),
+            Self::CancelLeave { id, is_cancelled } => *is_cancelled = engine.cancel_leave(id),
+            Self::Refused { reason } => engine.set_refused(reason),
+            Self::RenewRecovery { id } => engine.with(now, view, |parts, cx| {
+                let reply = parts.renew_recovery(cx);
+                cx.emit(Output::Reply { id, reply });
+            }),
+            Self::ResetLedger { id } => engine.with(now, view, |parts, cx| {
+                let reply = parts.reset_ledger(cx);
+                cx.emit(Output::Reply { id, reply });
+            }),
+            Self::AutomateVoters { id, is_forced } => engine.with(now, view, |parts, cx| {
+                if let Some(reply) = parts
+                    .election
+                    .choose_automatically(id, is_forced, &parts.global, &parts.folder, &parts.peers, cx)
+                    .transpose()
+                {
+                    cx.reply_lock(id, reply);
+                }
+            }),
+        }
+    }
+}
 
 impl SyncEngine {
     /// Leaves the group after handing over this device's changes, locks, vote and ownership; `successor` becomes an owner.
@@ -21,11 +77,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.with(now, view, |parts, cx| {
-            if let Some(outcome) = parts.start_leaving(id, successor, cx).transpose() {
-                parts.leaving.finish(id, outcome, cx);
-            }
-        });
+        self.handle(MemberInput::Leave { id, successor }, now, view);
     }
 
     /// Returns the outcome of [`leave_group`](Self::leave_group), once.
@@ -54,19 +106,13 @@ impl SyncEngine {
     /// Creates a replacement recovery phrase, which [`MembersCommand::ShowRecovery`](crate::engine::MembersCommand::ShowRecovery)
     /// then returns.
     pub fn renew_recovery(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            let reply = parts.renew_recovery(cx);
-            cx.emit(Output::Reply { id, reply });
-        });
+        self.handle(MemberInput::RenewRecovery { id }, now, view);
     }
 
     /// Starts a new ledger for a folder that was never shared, so that it forgets the files that are ignored now. Only lock
     /// policies are kept. The reply is that of [`Command::Leave`](crate::engine::Command::Leave).
     pub fn reset_ledger(&mut self, id: CommandId, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            let reply = parts.reset_ledger(cx);
-            cx.emit(Output::Reply { id, reply });
-        });
+        self.handle(MemberInput::ResetLedger { id }, now, view);
     }
 
     /// Returns whether [`reset_ledger`](Self::reset_ledger) would succeed.

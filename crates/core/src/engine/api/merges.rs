@@ -9,6 +9,65 @@ use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
+/// The steps of a merge.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum MergeInput<'a> {
+    /// See [`SyncEngine::begin_merge`].
+    Begin {
+        id: CommandId,
+        change: MergeChange,
+        result: &'a mut Result<MergeWrite, MergeError>,
+    },
+    /// See [`SyncEngine::cancel_merge`].
+    Cancel { path: &'a RelPath },
+    /// See [`SyncEngine::finish_merge`].
+    Finish {
+        plan: &'a MergePlan,
+        result: Result<(), MergeError>,
+    },
+}
+
+impl MergeInput<'_> {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::Begin { id, change, result } => engine.with(now, view, |parts, cx| {
+                let (auto_merge, deps) = parts.folder.split_auto_merge();
+                *result = auto_merge.begin_merge(change, deps, &parts.global, cx);
+                if result.is_ok() {
+                    cx.emit(Output::Reply {
+                        id,
+                        reply: Ok(Reply::Done),
+                    });
+                }
+            }),
+            Self::Cancel { path } => engine.with(now, view, |parts, _| {
+                let auto_merge = &mut parts.folder.auto_merge;
+                auto_merge.is_dirty |= auto_merge.pending.remove(path).is_some();
+            }),
+            Self::Finish { plan, result } => engine.with(now, view, |parts, _| {
+                let (auto_merge, path) = (&mut parts.folder.auto_merge, plan.path());
+                auto_merge.running[usize::from(plan.program().is_some())] = false;
+                let has_new_copy = auto_merge
+                    .candidates
+                    .get(path)
+                    .is_some_and(|candidate| candidate.attempts == 0);
+                match result {
+                    Ok(()) => {
+                        auto_merge
+                            .cooldown
+                            .insert(path.clone(), now.boot.after(timers::MERGE_COOLDOWN));
+                    }
+                    Err(MergeError::Busy | MergeError::Locked | MergeError::Unavailable) => {}
+                    Err(_) if has_new_copy => {}
+                    Err(_) => auto_merge.drop_candidate(path),
+                }
+            }),
+        }
+    }
+}
+
 impl SyncEngine {
     /// Enables automatic merges. Call it before the first input, and then drain [`poll_merge`](Self::poll_merge) along with
     /// the outputs.
@@ -29,24 +88,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.with(now, view, |parts, _| {
-            let (auto_merge, path) = (&mut parts.folder.auto_merge, plan.path());
-            auto_merge.running[usize::from(plan.program().is_some())] = false;
-            let has_new_copy = auto_merge
-                .candidates
-                .get(path)
-                .is_some_and(|candidate| candidate.attempts == 0);
-            match result {
-                Ok(()) => {
-                    auto_merge
-                        .cooldown
-                        .insert(path.clone(), now.boot.after(timers::MERGE_COOLDOWN));
-                }
-                Err(MergeError::Busy | MergeError::Locked | MergeError::Unavailable) => {}
-                Err(_) if has_new_copy => {}
-                Err(_) => auto_merge.drop_candidate(path),
-            }
-        });
+        self.handle(MergeInput::Finish { plan, result }, now, view);
     }
 
     /// Records a change as pending and returns how to write it. The caller waits for the [`Output::Reply`] with `id` before it
@@ -62,25 +104,18 @@ impl SyncEngine {
         view: &dyn StateView,
     ) -> Result<MergeWrite, MergeError> {
         let mut result = Err(MergeError::Busy);
-        self.with(now, view, |parts, cx| {
-            let (auto_merge, deps) = parts.folder.split_auto_merge();
-            result = auto_merge.begin_merge(change, deps, &parts.global, cx);
-            if result.is_ok() {
-                cx.emit(Output::Reply {
-                    id,
-                    reply: Ok(Reply::Done),
-                });
-            }
-        });
+        let input = MergeInput::Begin {
+            id,
+            change,
+            result: &mut result,
+        };
+        self.handle(input, now, view);
         result
     }
 
     /// Drops the pending change of a file that was not written.
     pub fn cancel_merge(&mut self, path: &RelPath, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, _| {
-            let auto_merge = &mut parts.folder.auto_merge;
-            auto_merge.is_dirty |= auto_merge.pending.remove(path).is_some();
-        });
+        self.handle(MergeInput::Cancel { path }, now, view);
     }
 
     /// Returns the next merge or undo that was published here or has arrived, for the log.

@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::engine::SyncEngine;
-use crate::engine::io::{CommandId, StateView};
 use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
-use crate::time::Now;
 
 /// The paths at which the folder differs from the ledger for a reason other than a transfer. Internal.
 #[derive(Debug, Default)]
@@ -45,27 +43,5 @@ impl SyncEngine {
             unpublished: unpublished.cloned().collect(),
             withheld: self.withheld().cloned().collect(),
         }
-    }
-
-    /// While set, the local changes that are published are marked as one rewind.
-    pub const fn set_rewinding(&mut self, is_rewinding: bool) {
-        self.parts.global.is_rewinding = is_rewinding;
-        self.parts.folder.mass.begin_rewind();
-    }
-
-    /// Like [`Self::restore_changes`] for a device's held changes at these paths.
-    pub fn restore_held(
-        &mut self,
-        id: CommandId,
-        (device, paths): (DeviceId, BTreeSet<RelPath>),
-        now: Now,
-        view: &dyn StateView,
-    ) {
-        self.with(now, view, |parts, cx| {
-            let (mass, deps) = parts.folder.split_mass();
-            if let Err(error) = mass.begin_undo(id, (device, None), Some(paths), &deps, &parts.global, cx) {
-                cx.reply(id, Err(error));
-            }
-        });
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::context::Store;
 use crate::engine::folder::scrub::screen::evidence::Evidence;
@@ -9,6 +10,83 @@ use crate::engine::io::{LocalChange, StateView};
 use crate::engine::scrub::{Check, Damage, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
 use crate::rel_path::RelPath;
 use crate::time::Now;
+
+type WrittenAt<'a> = dyn Fn(&RelPath, &RelPath) -> Option<i64> + 'a;
+
+/// Local changes with the evidence that tells edits from damage, and the steps of a scrub.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum ScrubInput<'a> {
+    /// See [`SyncEngine::handle_changes_with_writes`].
+    Changes {
+        changes: Vec<LocalChange>,
+        written_at: Callback<'a, WrittenAt<'a>>,
+        is_linked: Callback<'a, dyn Fn(&RelPath) -> bool + 'a>,
+    },
+    /// See [`SyncEngine::start_scrub`].
+    Start {
+        paths: Vec<RelPath>,
+        result: &'a mut Result<ScrubId, ScrubError>,
+    },
+    /// See [`SyncEngine::cancel_scrub`].
+    Cancel { id: ScrubId },
+    /// See [`SyncEngine::scrubbed`].
+    Checked { job: ScrubJob, checks: Vec<Check> },
+    /// See [`SyncEngine::accept_damage`].
+    Accept {
+        path: &'a RelPath,
+        result: &'a mut Result<(), ScrubError>,
+    },
+}
+
+impl ScrubInput<'_> {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::Changes {
+                changes,
+                written_at,
+                is_linked,
+            } => {
+                let (written_at, is_linked) = (written_at.0, is_linked.0);
+                engine.with(now, view, |parts, cx| {
+                    parts.folder.local_changes(
+                        changes,
+                        Evidence {
+                            written_at,
+                            is_linked,
+                        },
+                        cx,
+                    );
+                });
+            }
+            Self::Start { paths, result } => {
+                let (folder, pending) = (&mut engine.parts.folder, &engine.pending);
+                *result = folder
+                    .state
+                    .check_may_scrub()
+                    .and_then(|()| folder.scrub.start(paths, Store { pending, view }));
+                if result.is_ok() {
+                    engine.with(now, view, |_, _| {});
+                }
+            }
+            Self::Cancel { id } => engine.cancel_scrub(id),
+            Self::Checked { job, checks } => engine.with(now, view, |parts, cx| {
+                if parts.peers.copies_hashed(&job, &checks) || parts.folder.scrub.end_job(job.id) {
+                    parts.folder.scrubbed(job, checks, &parts.global, cx);
+                }
+            }),
+            Self::Accept { path, result } => {
+                *result = engine.parts.folder.state.check_may_scrub();
+                if result.is_ok() {
+                    engine.with(now, view, |parts, cx| {
+                        *result = parts.folder.accept_damage(path, &parts.global, cx);
+                    });
+                }
+            }
+        }
+    }
+}
 
 impl SyncEngine {
     /// Enables the detection of damage, and schedules a scrub of the whole folder at an interval. Call it before
@@ -53,16 +131,12 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.with(now, view, |parts, cx| {
-            parts.folder.local_changes(
-                changes,
-                Evidence {
-                    written_at,
-                    is_linked,
-                },
-                cx,
-            );
-        });
+        let input = ScrubInput::Changes {
+            changes,
+            written_at: Callback(written_at),
+            is_linked: Callback(is_linked),
+        };
+        self.handle(input, now, view);
     }
 
     /// Starts a scrub of these files and directories, or of the whole folder if there are none. It ends, with a report from
@@ -76,14 +150,16 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<ScrubId, ScrubError> {
-        self.parts.folder.state.check_may_scrub()?;
-        let store = Store {
-            pending: &self.pending,
+        let mut result = Err(ScrubError::NotReady);
+        self.handle(
+            ScrubInput::Start {
+                paths,
+                result: &mut result,
+            },
+            now,
             view,
-        };
-        let id = self.parts.folder.scrub.start(paths, store)?;
-        self.with(now, view, |_, _| {});
-        Ok(id)
+        );
+        result
     }
 
     /// Abandons a scrub; it has no report.
@@ -98,11 +174,7 @@ impl SyncEngine {
 
     /// Handles the results of a job, in the order of its files.
     pub fn scrubbed(&mut self, job: ScrubJob, checks: Vec<Check>, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            if parts.peers.copies_hashed(&job, &checks) || parts.folder.scrub.end_job(job.id) {
-                parts.folder.scrubbed(job, checks, &parts.global, cx);
-            }
-        });
+        self.handle(ScrubInput::Checked { job, checks }, now, view);
     }
 
     /// Returns the next report of a scrub that has ended, scheduled or not.
@@ -120,12 +192,15 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Result<(), ScrubError> {
-        let mut result = self.parts.folder.state.check_may_scrub();
-        if result.is_ok() {
-            self.with(now, view, |parts, cx| {
-                result = parts.folder.accept_damage(path, &parts.global, cx);
-            });
-        }
+        let mut result = Ok(());
+        self.handle(
+            ScrubInput::Accept {
+                path,
+                result: &mut result,
+            },
+            now,
+            view,
+        );
         result
     }
 

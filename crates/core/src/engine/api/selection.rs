@@ -13,6 +13,82 @@ use crate::ignore::{IgnoreRules, MovedPattern, Sighting};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
+/// Commands and facts for selective sync and ignore rules.
+#[doc(hidden)] // Internal.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum SelectionInput<'a> {
+    /// See [`SyncEngine::set_opt_in`].
+    OptIn { is_opt_in: bool },
+    /// See [`SyncEngine::include`].
+    Include {
+        dirs: &'a [RelPath],
+        result: &'a mut Result<(), SelectionError>,
+    },
+    /// See [`SyncEngine::exclude`].
+    Exclude {
+        id: CommandId,
+        request: ExcludeRequest,
+        result: &'a mut Result<(), SelectionError>,
+    },
+    /// See [`SyncEngine::migrate_exclusions`].
+    Migrate { dirs: &'a mut Vec<RelPath> },
+    /// See [`SyncEngine::drop_moved_patterns`].
+    DropMovedPatterns { texts: &'a [String] },
+    /// See [`SyncEngine::handle_sightings`].
+    Sightings { sightings: &'a [Sighting] },
+    /// See [`SyncEngine::release_withheld`].
+    Release {
+        paths: &'a BTreeSet<RelPath>,
+        count: &'a mut usize,
+    },
+    /// See [`SyncEngine::waive_pattern`].
+    Waive { pattern: Arc<dyn IgnoreRules> },
+}
+
+impl SelectionInput<'_> {
+    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
+        match self {
+            Self::OptIn { is_opt_in } => engine.with(now, view, |parts, cx| {
+                let folder = &mut parts.folder;
+                if folder.selection.set_opt_in(is_opt_in, &mut folder.ignoring, cx) {
+                    folder.cancel_excluded(&parts.global, cx);
+                }
+            }),
+            Self::Include { dirs, result } => {
+                engine.with(now, view, |parts, cx| *result = parts.folder.include(dirs, cx));
+            }
+            Self::Exclude { id, request, result } => engine.with(now, view, |parts, cx| {
+                *result = parts.folder.exclude(id, request, &parts.global, cx);
+            }),
+            Self::Migrate { dirs } => {
+                if engine.parts.folder.selection.is_stored {
+                    return dirs.clear();
+                }
+                engine.with(now, view, |parts, cx| {
+                    dirs.retain(|dir| parts.global.wants_dir(dir, cx.store()));
+                    parts.folder.selection.add_exclusions(dirs, cx);
+                    parts.folder.cancel_excluded(&parts.global, cx);
+                });
+            }
+            Self::DropMovedPatterns { texts } => engine.with(now, view, |parts, cx| {
+                parts.folder.ignoring.drop_moved_patterns(texts, cx);
+            }),
+            Self::Sightings { sightings } => engine.with(now, view, |parts, cx| {
+                for found in sightings {
+                    parts.folder.ignoring.sighted(found, cx);
+                }
+            }),
+            Self::Release { paths, count } => engine.with(now, view, |parts, cx| {
+                *count = parts.folder.ignoring.release(paths, cx);
+            }),
+            Self::Waive { pattern } => {
+                engine.with(now, view, |parts, cx| parts.folder.ignoring.waive(pattern, cx));
+            }
+        }
+    }
+}
+
 impl SyncEngine {
     /// Returns the directories whose files this device does not download.
     #[must_use]
@@ -29,12 +105,7 @@ impl SyncEngine {
     /// Starts opt-in mode, in which only [included](Self::include) directories are downloaded, or ends it. Files that are present
     /// stay and keep syncing.
     pub fn set_opt_in(&mut self, is_opt_in: bool, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            let folder = &mut parts.folder;
-            if folder.selection.set_opt_in(is_opt_in, &mut folder.ignoring, cx) {
-                folder.cancel_excluded(&parts.global, cx);
-            }
-        });
+        self.handle(SelectionInput::OptIn { is_opt_in }, now, view);
     }
 
     /// Returns whether a path is within an excluded directory or, in opt-in mode, neither within nor above an included one.
@@ -54,7 +125,11 @@ impl SyncEngine {
         view: &dyn StateView,
     ) -> Result<(), SelectionError> {
         let mut result = Ok(());
-        self.with(now, view, |parts, cx| result = parts.folder.include(dirs, cx));
+        let input = SelectionInput::Include {
+            dirs,
+            result: &mut result,
+        };
+        self.handle(input, now, view);
         result
     }
 
@@ -66,14 +141,7 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) -> Vec<RelPath> {
-        if self.parts.folder.selection.is_stored {
-            return Vec::new();
-        }
-        self.with(now, view, |parts, cx| {
-            dirs.retain(|dir| parts.global.wants_dir(dir, cx.store()));
-            parts.folder.selection.add_exclusions(&dirs, cx);
-            parts.folder.cancel_excluded(&parts.global, cx);
-        });
+        self.handle(SelectionInput::Migrate { dirs: &mut dirs }, now, view);
         dirs
     }
 
@@ -91,9 +159,12 @@ impl SyncEngine {
         view: &dyn StateView,
     ) -> Result<(), SelectionError> {
         let mut result = Ok(());
-        self.with(now, view, |parts, cx| {
-            result = parts.folder.exclude(id, request, &parts.global, cx);
-        });
+        let input = SelectionInput::Exclude {
+            id,
+            request,
+            result: &mut result,
+        };
+        self.handle(input, now, view);
         result
     }
 
@@ -117,18 +188,12 @@ impl SyncEngine {
 
     /// Stops applying the moved patterns with these texts.
     pub fn drop_moved_patterns(&mut self, texts: &[String], now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            parts.folder.ignoring.drop_moved_patterns(texts, cx);
-        });
+        self.handle(SelectionInput::DropMovedPatterns { texts }, now, view);
     }
 
     /// Handles entries that the scanner has seen. They must precede the reports about them.
     pub fn handle_sightings(&mut self, sightings: &[Sighting], now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| {
-            for found in sightings {
-                parts.folder.ignoring.sighted(found, cx);
-            }
-        });
+        self.handle(SelectionInput::Sightings { sightings }, now, view);
     }
 
     /// Returns the entries that no rule ignores, and that stay unpublished because one has kept them back. The contents of a
@@ -146,16 +211,18 @@ impl SyncEngine {
     /// Publishes the withheld entries at and below these paths; returns their number.
     pub fn release_withheld(&mut self, paths: &BTreeSet<RelPath>, now: Now, view: &dyn StateView) -> usize {
         let mut count = 0;
-        self.with(now, view, |parts, cx| {
-            count = parts.folder.ignoring.release(paths, cx);
-        });
+        let input = SelectionInput::Release {
+            paths,
+            count: &mut count,
+        };
+        self.handle(input, now, view);
         count
     }
 
     /// Reports that this device's user has removed a pattern from the group's rules, so that its entries are not withheld. Call
     /// it after the new rules.
     pub fn waive_pattern(&mut self, pattern: Arc<dyn IgnoreRules>, now: Now, view: &dyn StateView) {
-        self.with(now, view, |parts, cx| parts.folder.ignoring.waive(pattern, cx));
+        self.handle(SelectionInput::Waive { pattern }, now, view);
     }
 
     /// Returns the record of kept-back entries if it has changed, for a copy that outlasts the store.
