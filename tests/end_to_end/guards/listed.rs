@@ -330,6 +330,36 @@ fn a_held_deletion_is_confirmed_when_the_other_folder_records_the_files_later() 
 }
 
 #[test]
+fn deleted_files_of_a_paused_folder_do_not_confirm_a_deletion() -> Result<()> {
+    let (anna, mut nas) = pair_with_photos()?;
+    let copies = folders::add(&anna, "archive")?.join("photos");
+    fill(&copies, "photo")?;
+    anna.ctl_ok([
+        "--folder",
+        "archive",
+        "wait",
+        "--for",
+        "in-sync",
+        "--timeout",
+        "90s",
+    ])?;
+    anna.ctl_ok(["--folder", "archive", "pause"])?;
+    fs::remove_dir_all(copies)?;
+    fs::remove_dir_all(anna.path("photos"))?;
+    expect_held(&mut nas)?;
+    // Ordinary work goes on across several checks for a move.
+    let held_at = Instant::now();
+    for name in (0..)
+        .map(|n| format!("note {n}"))
+        .take_while(|_| held_at.elapsed() < Duration::from_secs(4))
+    {
+        anna.write(&name, &name)?;
+        until(&name, || Ok(nas.path(&name).exists()))?;
+    }
+    expect_held(&mut nas)
+}
+
+#[test]
 fn the_send_only_device_of_a_backup_pair_can_restore() -> Result<()> {
     let (mut anna, mut nas) = pair_with_photos()?;
     for (device, mode) in [(&mut anna, "send-only"), (&mut nas, "receive-only")] {

@@ -35,6 +35,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const REST_FACTOR: u32 = 30;
 /// The maximum of that wait.
 const MAX_REST: Duration = Duration::from_secs(300);
+/// The number of files with one content that are looked for on the disk.
+const MAX_COPIES_CHECKED: usize = 8;
 
 /// Everything that holds the bytes of past versions.
 #[derive(Debug)]
@@ -152,10 +154,11 @@ impl OldVersions {
         others
     }
 
-    /// Returns whether a file in the folder has this content.
+    /// Returns whether a file in the folder has this content. It checks the disk, since the store of a paused or busy folder
+    /// still lists deleted files.
     pub(crate) fn is_in_folder(&self, content: &ContentHash) -> bool {
-        self.read(|view| view.path_with_content(content).is_some())
-            .unwrap_or(false)
+        let files = self.read(|view| view.paths_with_content(content, MAX_COPIES_CHECKED));
+        (files.iter().flatten()).any(|(path, row)| self.installer.has_version(path, &row.fingerprint))
     }
 
     /// Carries out a purge in the background and reports to the engine.
