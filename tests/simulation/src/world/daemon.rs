@@ -165,7 +165,7 @@ impl World {
             }
             EngineOutput::Scrub(job) => self.later(device, SCRUB_JOB_MS, Work::Scrub(job)),
             EngineOutput::Scrubbed(_, report) => {
-                self.scrub_reports.entry(device).or_default().push_back(report)
+                self.scrub_reports.entry(device).or_default().push_back(report);
             }
             // The log, summaries and the store of old versions are not simulated.
             EngineOutput::Merged(_)
