@@ -11,11 +11,18 @@ use serde_json::Value;
 
 use crate::page::Browser;
 
+/// Saves atomically. A scan during a plain write may publish the empty file as a version of its own.
+fn put(device: &Device, path: &str, bytes: impl AsRef<[u8]>) -> Result<()> {
+    let outside = device.folder().with_file_name("saving");
+    fs::write(&outside, bytes)?;
+    Ok(fs::rename(outside, device.path(path))?)
+}
+
 /// Saves random bytes, and waits until all devices have them.
 fn save(group: &[&Device], path: &str, size: u64, seed: u64) -> Result<()> {
     let source = tempfile::tempdir()?;
     fill_file(&source.path().join("bytes"), size, seed)?;
-    group[0].write(path, fs::read(source.path().join("bytes"))?)?;
+    put(group[0], path, fs::read(source.path().join("bytes"))?)?;
     settle(group).map(drop)
 }
 
@@ -136,7 +143,7 @@ fn a_text_that_only_the_merge_cache_has_is_here() -> Result<()> {
     device.configure("[versions]\nown_saves = \"0\"\n")?;
     device.start()?;
     settle(&[&device])?;
-    device.write("notes.txt", "first\n")?;
+    put(&device, "notes.txt", "first\n")?;
     settle(&[&device])?;
     wait_until("the cache", PATIENCE, || {
         let mut files = fs::read_dir(device.state().join("texts"))
@@ -147,7 +154,7 @@ fn a_text_that_only_the_merge_cache_has_is_here() -> Result<()> {
         let has_cache = files.any(|file| fs::read(file.path()).is_ok_and(has_text));
         Ok(has_cache.then_some(()).ok_or_else(String::new))
     })?;
-    device.write("notes.txt", "second\n")?;
+    put(&device, "notes.txt", "second\n")?;
     settle(&[&device])?;
     expect_places(&device, "notes.txt", &["here", "here"])?;
     ensure!(versions(&device, "notes.txt")?[1]["at_hand"] == "versions");
@@ -171,18 +178,26 @@ fn a_file_that_was_overwritten_while_paused_is_not_here() -> Result<()> {
 /// Returns a group whose second device alone has the deleted `only-here`. All have the deleted `everywhere`.
 fn last_copy() -> Result<Group> {
     let mut group = Group::of(2)?;
-    group[0].write("only-here", [1, 0, 1])?;
-    group[0].write("renamed", [2, 0, 2])?;
+    put(&group[0], "only-here", [1, 0, 1])?;
+    put(&group[0], "renamed", [2, 0, 2])?;
     group.settle()?;
     fs::remove_file(group[0].path("only-here"))?;
     fs::rename(group[0].path("renamed"), group[0].path("new name"))?;
     group.settle()?;
     group[0].ctl_ok(["versions", "prune", "--all", "--yes"])?;
     group.add(Device::started("late")?)?;
-    group[0].write("everywhere", [3, 0, 3])?;
+    put(&group[0], "everywhere", [3, 0, 3])?;
     group.settle()?;
     fs::remove_file(group[0].path("everywhere"))?;
     group.settle()?;
+    // A member that is not connected cannot confirm its copy.
+    group[2].connect(&group[1])?;
+    for index in 0..3 {
+        wait_until("all connections", PATIENCE, || {
+            let count = group[index].status()?.connected();
+            Ok((count == 2).then_some(()).ok_or_else(|| count.to_string()))
+        })?;
+    }
     Ok(group)
 }
 
