@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../crates/web/src/files/thumbnails"]
+#[path = "../../crates/web/src/pages/files/thumbnails"]
 mod thumbnails {
     pub(crate) mod scale;
 }

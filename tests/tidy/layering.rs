@@ -202,6 +202,20 @@ const SYNC_LAYERS: Layers = &[
     &["event_loop"],
 ];
 
+/// The top-level modules of the web UI.
+const WEB_LAYERS: Layers = &[
+    &["paths", "time"],
+    &["http"],
+    &["ui"],
+    &["state"],
+    &["auth"],
+    &["sections"],
+    &["pages"],
+    &["routes"],
+    &["server"],
+    &["lib"],
+];
+
 /// The daemon's modules that may name gRPC types.
 const GRPC_USERS: [&str; 2] = ["daemon/src/control", "daemon/src/device"];
 
@@ -322,6 +336,40 @@ fn daemon_modules_use_only_lower_layers() -> Result<()> {
 fn sync_modules_use_only_lower_layers() -> Result<()> {
     let findings = layer_violations("daemon/src/sync", "crate::sync::", SYNC_LAYERS)?;
     none("Violations of SYNC_LAYERS", &findings)
+}
+
+#[test]
+fn web_modules_use_only_lower_layers() -> Result<()> {
+    let mut findings = layer_violations("crates/web/src", "crate::", WEB_LAYERS)?;
+    findings.retain(|it| !it.ends_with(" uses fuzz_replay"));
+    findings.extend(relative_exits("crates/web/src")?);
+    none("Violations of WEB_LAYERS", &findings)
+}
+
+#[test]
+fn no_page_imports_another() -> Result<()> {
+    const PAGES: &str = "crates/web/src/pages";
+    let mut findings = relative_exits(PAGES)?;
+    let foreign = edges(PAGES, "crate::pages::")?
+        .into_iter()
+        .filter(|it| it.from != it.to);
+    findings.extend(foreign.map(|Edge { from, to, place }| format!("{place}: {from} uses {to}")));
+    none("Move what pages share to `sections` or `state`", &findings)
+}
+
+/// Returns the `super::` paths that leave a top-level module of `src`, which [`edges`] would miss.
+fn relative_exits(src: &str) -> Result<Vec<String>> {
+    let mut findings = Vec::new();
+    for path in source::rust_files(src)? {
+        let exit = "super::".repeat(path.strip_prefix(src)?.iter().count());
+        let text = source::read(&path)?;
+        let lines = source::without_tests(&text)
+            .into_iter()
+            .filter(|(_, line)| source::code(line).contains(&exit));
+        findings
+            .extend(lines.map(|(number, _)| format!("{}:{number}: write it with crate::", path.display())));
+    }
+    Ok(findings)
 }
 
 #[test]

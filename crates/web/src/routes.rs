@@ -11,60 +11,55 @@
 //! | `/` | the first view of the only folder, else the overview |
 //! | any other | the views of the default folder |
 
+mod admin;
+mod folder;
+mod former_port;
+
 use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Body;
-use axum::http::header::{ALLOW, CONNECTION, LOCATION, SET_COOKIE};
+use axum::http::header::{ALLOW, CONNECTION, SET_COOKIE};
 use axum::http::{self, HeaderMap, HeaderValue, Method, Response, StatusCode};
+use p2p_sync_proto::v1;
 
-use super::dashboard::{self, DASHBOARD};
-use super::files::{Transfer, upload};
-use super::folders::{self, List, base_of};
-use super::frame::{self, Frame, Reply, typed};
-use super::guard::{self, Refusal};
-use super::headers::cookie;
-use super::ignoring::recorded::before_sharing;
-use super::lifecycle::Subject;
-use super::login::{self, LOGIN};
-use super::query::{Query, link};
-use super::server::Peer;
-use super::sessions::Visitor;
-use super::{
-    Server, adding, bundle, device, help, new_device, offers, origin, other_device, pausing, sync_settings,
-    temporary, views,
+use crate::auth::login::{self, LOGIN};
+use crate::auth::{Server, Visitor, guard, origin};
+use crate::http::config::Origin;
+use crate::http::connections::Peer;
+use crate::http::headers::cookie;
+use crate::http::response::{Answer, header, internal, local_path, to};
+use crate::http::{Query, Refusal, Reply, link, typed};
+use crate::pages::files::upload;
+use crate::pages::folders::{adding, bundle, offers, stopped};
+use crate::pages::help;
+use crate::pages::members::{new_device, other_device};
+use crate::pages::overview::{dashboard, pausing};
+use crate::pages::settings::device::{self, service};
+use crate::pages::settings::ignoring::recorded::before_sharing;
+use crate::pages::settings::sync_settings;
+use crate::paths::{
+    ACCEPT, ADD, ADD_DEVICE, DASHBOARD, DECLINE, DEVICE, HELP, JOIN, OTHER_DEVICE, PAUSE_DEVICE,
+    RESUME_DEVICE, SHARE,
 };
-use crate::config::Origin;
-
-const SCRIPT: &str = concat!(include_str!("live.js"), include_str!("files.js"));
-const ICON: &str = include_str!("icon.svg");
+use crate::sections::frame::Frame;
+use crate::sections::request::Transfer;
+use crate::sections::{Call, Subject};
+use crate::state::List;
+use crate::state::folders::{self, base_of};
+use crate::ui::assets::{self, ICON, SCRIPT};
+use crate::ui::plain;
 
 /// The response header with [`List::layout`].
 const LAYOUT: &str = "p2p-sync-layout";
 
-type Answer = Result<Response<Body>, Refusal>;
-
-/// A request of a signed-in visitor.
-#[derive(Debug)]
-pub(super) struct Call {
-    pub(super) visitor: Visitor,
-    /// Without the folder's prefix.
-    pub(super) path: String,
-    pub(super) query: Query,
-    /// The verified form of a POST.
-    pub(super) form: Option<Query>,
-    pub(super) transfer: Transfer,
-    /// The form with the folder's options, if the answer may be its Settings view.
-    pub(super) settings: Option<maud::Markup>,
-}
-
-pub(super) async fn answer(
+pub(crate) async fn answer(
     server: &Arc<Server>,
     peer: &Peer,
     request: http::Request<Body>,
 ) -> Response<Body> {
     let answer = route(server, peer, request).await;
-    let mut response = answer.unwrap_or_else(|refusal| frame::refusal(&refusal));
+    let mut response = answer.unwrap_or_else(|refusal| plain::refusal(&refusal));
     guard::seal(response.headers_mut());
     if peer.signed_in.is_spared() {
         response
@@ -92,13 +87,13 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     let id = cookie(&head.headers, server.address).unwrap_or_default();
     match (&head.method, path) {
         (&Method::GET, "/style.css") => {
-            let style = device::theme::stylesheet(&server.folders.info().theme);
+            let style = assets::stylesheet(&server.folders.info().theme);
             return Ok(typed("text/css; charset=utf-8", style));
         }
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),
         (&Method::GET, "/icon.svg") => return Ok(typed("image/svg+xml", ICON)),
         _ if let Some(new) = server.moved_to => {
-            return temporary::redirect(server.address, new, &head, &origin, target);
+            return former_port::redirect(server.address, new, &head, &origin, target);
         }
         // Pages poll this to notice a restart. It does not keep a session alive.
         (&Method::GET, "/instance") => return Ok(typed("text/plain", server.instance.clone())),
@@ -124,7 +119,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         }
         _ => {
             let why = "Unsupported request method.";
-            let mut response = frame::refusal(&Refusal::new(StatusCode::METHOD_NOT_ALLOWED, why));
+            let mut response = plain::refusal(&Refusal::new(StatusCode::METHOD_NOT_ALLOWED, why));
             response.headers_mut().insert(ALLOW, header("GET, HEAD, POST")?);
             return Ok(response);
         }
@@ -135,7 +130,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
             return login::signed_out(server, &head.headers, &origin);
         }
         (None, LOGIN, None) => return to("/"),
-        (None, device::DEVICE | device::RESTART | device::STOP, Some(_)) => peer.signed_in.spare(),
+        (None, DEVICE | service::RESTART | service::STOP, Some(_)) => peer.signed_in.spare(),
         _ => {}
     }
     let list = server.folders.list().await?;
@@ -155,7 +150,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         Some(_) => of_folder(server, &list, name, call).await,
         None => of_device(server, &list, call).await,
     };
-    let mut response = answer.unwrap_or_else(|refusal| frame::refusal(&refusal));
+    let mut response = answer.unwrap_or_else(|refusal| plain::refusal(&refusal));
     response.headers_mut().insert(LAYOUT, header(&list.layout())?);
     Ok(response)
 }
@@ -203,7 +198,7 @@ fn open(
 /// Answers a request whose path names no folder.
 async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
     let visitor = &call.visitor;
-    let question = before_sharing(&server.folders, list, None, &call).await?;
+    let question = before_sharing(&server.folders, list, shared_by(list, None, &call), &call).await?;
     let reply = match (&*call.path, &call.form) {
         _ if let Some(question) = question => question,
         ("/", None) if !list.is_single() => dashboard::page(&server.folders, list, visitor).await,
@@ -211,30 +206,28 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (dashboard::LIVE, None) => dashboard::update(&server.folders, list, visitor).await,
         (pausing::PAUSE_ALL, Some(form)) => pausing::set_all(&server.folders, list, true, form).await,
         (pausing::RESUME_ALL, Some(form)) => pausing::set_all(&server.folders, list, false, form).await,
-        (pausing::PAUSE_DEVICE, Some(form)) => pausing::set_device(&server.folders, true, form).await?,
-        (pausing::RESUME_DEVICE, Some(form)) => pausing::set_device(&server.folders, false, form).await?,
-        (path, _) if path.starts_with(device::DEVICE) => device::answer(server, list, &call).await?,
-        (path, _) if path.starts_with(other_device::PATH) => {
+        (PAUSE_DEVICE, Some(form)) => pausing::set_device(&server.folders, true, form).await?,
+        (RESUME_DEVICE, Some(form)) => pausing::set_device(&server.folders, false, form).await?,
+        (path, _) if path.starts_with(DEVICE) => device::answer(server, list, &call).await?,
+        (path, _) if path.starts_with(OTHER_DEVICE) => {
             other_device::answer(&server.folders, list, &call).await?
         }
-        (offers::ACCEPT, None) => offers::page(list, visitor, &call.query)?,
-        (offers::ACCEPT, Some(form)) => {
-            offers::accept(&server.folders, list, visitor, &call.query, form).await?
-        }
-        (offers::DECLINE, None) => offers::cancellation(list, visitor, &call.query)?,
-        (offers::DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
+        (ACCEPT, None) => offers::page(list, visitor, &call.query)?,
+        (ACCEPT, Some(form)) => offers::accept(&server.folders, list, visitor, &call.query, form).await?,
+        (DECLINE, None) => offers::cancellation(list, visitor, &call.query)?,
+        (DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
         (new_device::arrival::LIVE, None) => {
             new_device::arrival::update(&server.folders, list, &call.query).await
         }
-        (new_device::PATH, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
-        (adding::JOIN, Some(form)) if bundle::is_in(form) => {
+        (ADD_DEVICE, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
+        (JOIN, Some(form)) if bundle::is_in(form) => {
             bundle::answer(&server.folders, list, visitor, form).await
         }
-        (path @ (adding::ADD | adding::JOIN), form) => {
+        (path @ (ADD | JOIN), form) => {
             adding::answer(&server.folders, list, visitor, path, form.as_ref()).await
         }
         (adding::SUGGESTIONS, None) => adding::suggestions(visitor, &call.query).await?,
-        (path, None) if path.starts_with(help::HELP) && !list.is_single() => {
+        (path, None) if path.starts_with(HELP) && !list.is_single() => {
             help::page(path, &call.query).ok_or_else(Refusal::not_found)?
         }
         _ => return of_folder(server, list, None, call).await,
@@ -245,7 +238,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         folder: list
             .folders
             .first()
-            .filter(|_| list.is_single() && call.path.starts_with(device::DEVICE)),
+            .filter(|_| list.is_single() && call.path.starts_with(DEVICE)),
         visitor,
         is_posted: call.form.is_some(),
     };
@@ -274,7 +267,8 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         folder,
         visitor: &visitor,
     };
-    let reply = match before_sharing(&server.folders, list, Some(folder), &call).await? {
+    let shared = shared_by(list, Some(folder), &call);
+    let reply = match before_sharing(&server.folders, list, shared, &call).await? {
         Some(question) => Some(question),
         None => sync_settings::answer(&subject, &mut call).await,
     };
@@ -286,8 +280,8 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         Some(reply) => reply,
         None => {
             let (path, viewed) = (call.path.clone(), site.clone().filter(|_| !is_posted));
-            let stand_in = || super::stopped::view(&*viewed?, folder, &visitor, &path);
-            let answer = views::answer(site, folder, list, call).await;
+            let stand_in = || stopped::view(&*viewed?, folder, &visitor, &path);
+            let answer = folder::answer(site, folder, list, call).await;
             answer.or_else(|refusal| stand_in().ok_or(refusal))?
         }
     };
@@ -301,12 +295,23 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     respond(&frame, reply)
 }
 
+/// Returns the folders that a form would share. `current` is the folder of its URL.
+fn shared_by<'a>(list: &'a List, current: Option<&v1::Folder>, call: &Call) -> Vec<&'a v1::Folder> {
+    let is_shared = |folder: &&v1::Folder| match (&*call.path, &call.form) {
+        ("/invite" | "/approve" | SHARE, Some(_)) => current == Some(folder),
+        (ADD_DEVICE, Some(form)) => new_device::is_ticked(form, folder),
+        (OTHER_DEVICE, Some(form)) => other_device::roles::gives_role(form, folder),
+        _ => false,
+    };
+    list.folders.iter().filter(is_shared).collect()
+}
+
 fn respond(frame: &Frame<'_>, reply: Reply) -> Answer {
     match reply {
         Reply::View { title, place, view } => Ok(frame.around(&title, place, &view)),
         Reply::Raw(response) => Ok(response),
         Reply::Done { back, notice } => {
-            frame.server.sessions().tell(frame.visitor, notice);
+            frame.server.sessions().set_notice(frame.visitor, notice);
             to(&back)
         }
     }
@@ -318,22 +323,6 @@ fn to_https(origin: Origin, target: &str) -> Answer {
     to(&format!(
         "{}{}",
         Origin { is_https, ..origin },
-        login::local_path(target)
+        local_path(target)
     ))
-}
-
-/// Leads on to a view, which the browser then asks for with a GET.
-pub(super) fn to(view: &str) -> Answer {
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::SEE_OTHER;
-    response.headers_mut().insert(LOCATION, header(view)?);
-    Ok(response)
-}
-
-pub(super) fn header(text: &str) -> Result<HeaderValue, Refusal> {
-    HeaderValue::from_str(text).map_err(|error| internal(&error))
-}
-
-pub(super) fn internal(error: &dyn std::error::Error) -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
 }

@@ -1,9 +1,13 @@
 //! The HTTP server. A temporary one stops when its last session ends; the one at the fixed address runs until it is replaced.
 
+pub(crate) mod access;
+pub(crate) mod links;
+mod temporary;
+
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -18,8 +22,11 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use super::connections::{Connections, SignedIn};
-use super::{Server, WebUi, locked, routes};
+use self::temporary::Temporary;
+use crate::auth::Server;
+use crate::http::connections::{Connections, Peer, SignedIn};
+use crate::routes;
+use crate::state::locked;
 
 /// How long a TLS handshake or a request's head may take, and how long a connection may be idle.
 const HEAD_TIME: Duration = Duration::from_secs(30);
@@ -37,19 +44,9 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// Bounds the threads that read the kernel's socket table; closing a connection does not stop one.
 static LOOKUPS: Semaphore = Semaphore::const_new(4);
 
-/// The other end of a connection.
-#[derive(Debug, Clone)]
-pub(super) struct Peer {
-    pub(super) address: IpAddr,
-    /// Its local user, if it connected over loopback and no proxy is configured.
-    pub(super) uid: Option<u32>,
-    pub(super) is_tls: bool,
-    pub(super) signed_in: SignedIn,
-}
-
 /// Serves the web UI until `stopping` is set or, for a temporary server, until nobody can sign in or is signed in. Returns the
 /// spared connections.
-pub(super) async fn run(
+async fn run(
     listener: TcpListener,
     server: Arc<Server>,
     web_ui: WebUi,
@@ -98,7 +95,7 @@ pub(super) async fn run(
 }
 
 /// Gives connections a moment to send their last response.
-pub(super) async fn drain(tasks: &mut JoinSet<()>) {
+async fn drain(tasks: &mut JoinSet<()>) {
     let drained = async { while tasks.join_next().await.is_some() {} };
     let _late = timeout(Duration::from_secs(1), drained).await;
 }
@@ -167,4 +164,16 @@ where
         .serve_connection(TokioIo::new(stream), answer)
         .await
         .map_err(io::Error::other)
+}
+
+/// The servers that accept links. A server is taken out under this lock, so that no token is issued for one that is ending.
+#[derive(Debug, Clone, Default)]
+#[doc(hidden)] // Internal.
+pub struct WebUi(Arc<Mutex<Servers>>);
+
+#[derive(Debug, Default)]
+struct Servers {
+    temporary: Option<Temporary>,
+    /// The server at the fixed address, if it is for local browsers only.
+    fixed: Option<Arc<Server>>,
 }

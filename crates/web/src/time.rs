@@ -6,12 +6,12 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 /// Returns a time to the minute.
-pub(super) fn local(time: prost_types::Timestamp) -> String {
+pub(crate) fn local(time: prost_types::Timestamp) -> String {
     shown(time.seconds)
 }
 
 /// Like [`local`], without today's date.
-pub(super) fn recent(time: prost_types::Timestamp) -> String {
+pub(crate) fn recent(time: prost_types::Timestamp) -> String {
     let (text, now) = (local(time), shown(Timestamp::now().as_second()));
     match text.split_once(' ') {
         Some((date, clock)) if now.starts_with(date) => clock.to_owned(),
@@ -20,7 +20,7 @@ pub(super) fn recent(time: prost_types::Timestamp) -> String {
 }
 
 /// Rewrites the RFC 3339 times that follow "since" in a daemon's message like [`recent`].
-pub(super) fn localize(message: &str) -> String {
+pub(crate) fn localize(message: &str) -> String {
     let mut parts = message.split(" since ");
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| {
@@ -33,7 +33,7 @@ pub(super) fn localize(message: &str) -> String {
 }
 
 /// Returns when a version was saved. Its event's time is that of the scan, which may be long after an edit on a stopped or paused device.
-pub(super) fn modified(version: &p2p_sync_proto::v1::PathVersion) -> String {
+pub(crate) fn modified(version: &p2p_sync_proto::v1::PathVersion) -> String {
     match version.mtime_ns {
         0 => version.time.map(local).unwrap_or_default(),
         nanos => of_nanos(nanos),
@@ -41,11 +41,11 @@ pub(super) fn modified(version: &p2p_sync_proto::v1::PathVersion) -> String {
 }
 
 /// Returns a time of a file to the minute.
-pub(super) fn of_nanos(nanos: i64) -> String {
+pub(crate) fn of_nanos(nanos: i64) -> String {
     shown(nanos.div_euclid(1_000_000_000))
 }
 
-pub(super) fn shown(seconds: i64) -> String {
+pub(crate) fn shown(seconds: i64) -> String {
     // A clock beyond the calendar shows nothing.
     Timestamp::from_second(seconds).map_or_else(
         |_| String::new(),
@@ -57,19 +57,19 @@ pub(super) fn shown(seconds: i64) -> String {
 }
 
 /// Returns a time to the second, with its zone.
-pub(super) fn exact(at: Timestamp) -> String {
+pub(crate) fn exact(at: Timestamp) -> String {
     let there = at.to_zoned_datetime(TimeZone::system());
     there.strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
 }
 
 /// Returns a time as the value of a `datetime-local` field.
-pub(super) fn field(at: Timestamp) -> String {
+pub(crate) fn field(at: Timestamp) -> String {
     let there = at.to_zoned_datetime(TimeZone::system());
     there.strftime("%Y-%m-%dT%H:%M:%S").to_string()
 }
 
 /// Reads an RFC 3339 time, or a local date with an optional time. Empty text is `None`.
-pub(super) fn parse(text: &str) -> Result<Option<Timestamp>, tonic::Status> {
+pub(crate) fn parse(text: &str) -> Result<Option<Timestamp>, tonic::Status> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -81,6 +81,6 @@ pub(super) fn parse(text: &str) -> Result<Option<Timestamp>, tonic::Status> {
 }
 
 /// A time before 1970 becomes its start, where no ledger has events.
-pub(super) fn system(at: Timestamp) -> SystemTime {
+pub(crate) fn system(at: Timestamp) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_millis(u64::try_from(at.as_millisecond()).unwrap_or_default())
 }

@@ -1,10 +1,17 @@
-//! The components that views are built from. `style.css` has their styles.
+//! The components that views are built from. `assets/style.css` has their styles.
+
+pub(crate) mod assets;
+pub(crate) mod forms;
+mod icons;
+mod messages;
+pub(crate) mod pictures;
+pub(crate) mod plain;
 
 use maud::{Markup, html};
-use p2p_sync_proto::words::escape_line;
+use p2p_sync_proto::words::{escape, escape_line};
 use tonic::Status;
 
-pub(super) use super::icons::icon;
+pub(crate) use self::icons::icon;
 
 /// Marks a notice as a failure.
 const FAILURE: &str = "Error: ";
@@ -12,7 +19,7 @@ const WARNING: &str = "Warning: ";
 
 /// The colour and icon of a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mood {
+pub(crate) enum Mood {
     Well,
     Busy,
     /// Neither good nor bad, such as offline.
@@ -23,7 +30,7 @@ pub(super) enum Mood {
 }
 
 impl Mood {
-    pub(super) const fn class(self) -> &'static str {
+    pub(crate) const fn class(self) -> &'static str {
         match self {
             Self::Well => "well",
             Self::Busy => "busy",
@@ -33,7 +40,7 @@ impl Mood {
         }
     }
 
-    pub(super) const fn icon(self) -> &'static str {
+    pub(crate) const fn icon(self) -> &'static str {
         match self {
             Self::Well => "check",
             Self::Busy => "sync",
@@ -45,17 +52,17 @@ impl Mood {
 }
 
 /// Returns a short state in its colour.
-pub(super) fn badge(mood: Mood, text: &str) -> Markup {
+pub(crate) fn badge(mood: Mood, text: &str) -> Markup {
     html! { span class={ "badge " (mood.class()) } { (text) } }
 }
 
 /// Returns an icon on a coloured square.
-pub(super) fn tile(mood: Mood, name: &str) -> Markup {
+pub(crate) fn tile(mood: Mood, name: &str) -> Markup {
     html! { span class={ "tile " (mood.class()) } { (icon(name)) } }
 }
 
 /// Returns a page's title, with a line below it unless `about` is empty, and its main buttons.
-pub(super) fn heading(title: &str, about: &str, actions: &Markup) -> Markup {
+pub(crate) fn heading(title: &str, about: &str, actions: &Markup) -> Markup {
     html! {
         div.heading {
             div { h1 { (title) } @if !about.is_empty() { p { (about) } } }
@@ -65,17 +72,17 @@ pub(super) fn heading(title: &str, about: &str, actions: &Markup) -> Markup {
 }
 
 /// Returns an entry of a `ul.rows`.
-pub(super) fn row(tile: &Markup, content: &Markup, actions: &Markup) -> Markup {
+pub(crate) fn row(tile: &Markup, content: &Markup, actions: &Markup) -> Markup {
     html! { li { (tile) div.row { div { (content) } (acts(actions)) } } }
 }
 
 /// Like [`row`], with details across its whole width.
-pub(super) fn detailed_row(tile: &Markup, title: &Markup, actions: &Markup, details: &Markup) -> Markup {
+pub(crate) fn detailed_row(tile: &Markup, title: &Markup, actions: &Markup, details: &Markup) -> Markup {
     html! { li { (tile) div.row { div { (title) } (acts(actions)) div.below { (details) } } } }
 }
 
 /// Returns an entry of a `ul.rows` with its name, state and menu on one line. The script finds the menu again by its `id`.
-pub(super) fn compact_row(id: &str, name: &str, to: &str, [tile, badge, menu, below]: [Markup; 4]) -> Markup {
+pub(crate) fn compact_row(id: &str, name: &str, to: &str, [tile, badge, menu, below]: [Markup; 4]) -> Markup {
     html! {
         li.compact {
             (tile)
@@ -94,12 +101,12 @@ fn acts(actions: &Markup) -> Markup {
 }
 
 /// Returns an entry of a `dl.stats`.
-pub(super) fn stat(name: &str, value: &str) -> Markup {
+pub(crate) fn stat(name: &str, value: &str) -> Markup {
     html! { div { dt { (name) } dd { (value) } } }
 }
 
 /// Returns a page with one task, below the reason why its last attempt failed.
-pub(super) fn dialog(title: &str, error: Option<&Status>, content: &Markup) -> Markup {
+pub(crate) fn dialog(title: &str, error: Option<&Status>, content: &Markup) -> Markup {
     html! {
         div.narrow {
             @if let Some(error) = error { (notice(&failure(error))) }
@@ -109,16 +116,16 @@ pub(super) fn dialog(title: &str, error: Option<&Status>, content: &Markup) -> M
 }
 
 /// Returns the buttons at the end of a dialog's form.
-pub(super) fn submit(label: &str, back: &str) -> Markup {
+pub(crate) fn submit(label: &str, back: &str) -> Markup {
     html! { div.acts { button { (label) } a.button.quiet href=(back) { "Cancel" } } }
 }
 
 /// Like [`submit`], for a destructive action.
-pub(super) fn confirm(label: &str, back: &str) -> Markup {
+pub(crate) fn confirm(label: &str, back: &str) -> Markup {
     html! { div.acts { button.danger { (label) } a.button.quiet href=(back) { "Cancel" } } }
 }
 
-pub(super) fn radio(name: &str, value: i32, is_checked: bool, label: &str, about: &str) -> Markup {
+pub(crate) fn radio(name: &str, value: i32, is_checked: bool, label: &str, about: &str) -> Markup {
     html! {
         label.check {
             input type="radio" name=(name) value=(value) checked[is_checked];
@@ -128,12 +135,12 @@ pub(super) fn radio(name: &str, value: i32, is_checked: bool, label: &str, about
 }
 
 /// Returns the placeholder for an empty list.
-pub(super) fn empty(name: &str, title: &str, about: &str) -> Markup {
+pub(crate) fn empty(name: &str, title: &str, about: &str) -> Markup {
     html! { div.empty { (icon(name)) strong { (title) } p { (about) } } }
 }
 
 /// Returns the text of the notice about a failed action.
-pub(super) fn failure(status: &Status) -> String {
+pub(crate) fn failure(status: &Status) -> String {
     let lines: Vec<String> = status
         .message()
         .lines()
@@ -142,12 +149,12 @@ pub(super) fn failure(status: &Status) -> String {
     format!("{FAILURE}{}", lines.join("\n"))
 }
 
-pub(super) fn warning(text: &str) -> String {
+pub(crate) fn warning(text: &str) -> String {
     format!("{WARNING}{}", text.trim_start_matches(WARNING))
 }
 
 /// Returns the banner with an action's result, which is a success unless it comes from [`failure`] or [`warning`].
-pub(super) fn notice(text: &str) -> Markup {
+pub(crate) fn notice(text: &str) -> Markup {
     let (mood, role, text) = match (text.strip_prefix(FAILURE), text.strip_prefix(WARNING)) {
         (Some(text), _) => (Mood::Bad, "alert", text),
         (_, Some(text)) => (Mood::Look, "alert", text),
@@ -162,8 +169,8 @@ pub(super) fn notice(text: &str) -> Markup {
 }
 
 /// Returns a message of the daemon with its commands set as code.
-pub(super) fn message(text: &str) -> Markup {
-    with_commands(&super::messages::adapt(text))
+pub(crate) fn message(text: &str) -> Markup {
+    with_commands(&messages::adapt(text))
 }
 
 fn with_commands(text: &str) -> Markup {
@@ -179,7 +186,7 @@ fn with_commands(text: &str) -> Markup {
 }
 
 /// Returns one notice for the results of several changes.
-pub(super) fn summary(results: Vec<Result<String, Status>>) -> String {
+pub(crate) fn summary(results: Vec<Result<String, Status>>) -> String {
     let failed = results.iter().filter(|it| it.is_err()).count();
     let lines: Vec<_> = results
         .into_iter()
@@ -190,6 +197,19 @@ pub(super) fn summary(results: Vec<Result<String, Status>>) -> String {
         0 => lines.join("\n"),
         _ if failed < lines.len() => warning(&lines.join("\n")),
         _ => failure(&Status::aborted(lines.join("\n"))),
+    }
+}
+
+fn anchor(title: &str) -> String {
+    format!("section-{}", title.to_lowercase().replace(' ', "-"))
+}
+
+/// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
+pub(crate) fn section(title: &str, manual: &str, content: Result<Markup, Status>) -> Markup {
+    let content = content
+        .unwrap_or_else(|status| html! { p.faint { (message(&escape(status.message().as_bytes()))) } });
+    html! {
+        section id=(anchor(title)) { div.heading { h2 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
     }
 }
 

@@ -1,0 +1,125 @@
+//! Responses, redirects and refusals.
+
+use axum::body::Body;
+use axum::http::header::{CONTENT_TYPE, LOCATION};
+use axum::http::{HeaderValue, Response, StatusCode};
+use maud::Markup;
+use tonic::Code;
+
+/// The error response to a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) status: StatusCode,
+    /// One or two sentences for the user.
+    pub(crate) why: String,
+}
+
+impl Refusal {
+    pub(crate) fn new(status: StatusCode, why: impl Into<String>) -> Self {
+        Self {
+            status,
+            why: why.into(),
+        }
+    }
+
+    pub(crate) fn not_found() -> Self {
+        Self::new(StatusCode::NOT_FOUND, "Page not found.")
+    }
+}
+
+impl From<tonic::Status> for Refusal {
+    fn from(status: tonic::Status) -> Self {
+        let code = match status.code() {
+            Code::InvalidArgument => StatusCode::BAD_REQUEST,
+            Code::NotFound => StatusCode::NOT_FOUND,
+            Code::PermissionDenied => StatusCode::FORBIDDEN,
+            Code::FailedPrecondition | Code::Aborted | Code::AlreadyExists => StatusCode::CONFLICT,
+            Code::Unavailable | Code::DeadlineExceeded => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(code, status.message())
+    }
+}
+
+/// The result of a view or an action.
+#[derive(Debug)]
+pub(crate) enum Reply {
+    /// Content for the frame; `place` is the navigation entry that it belongs to.
+    View {
+        title: String,
+        place: &'static str,
+        view: Markup,
+    },
+    Raw(Response<Body>),
+    /// A redirect to the view that shows the notice.
+    Done {
+        back: String,
+        notice: String,
+    },
+}
+
+impl Reply {
+    pub(crate) fn view(title: impl Into<String>, place: &'static str, view: Markup) -> Self {
+        let title = title.into();
+        Self::View { title, place, view }
+    }
+}
+
+/// Returns a response with this content type.
+pub(crate) fn typed(kind: &'static str, body: impl Into<Body>) -> Response<Body> {
+    let mut response = Response::new(body.into());
+    let kind = HeaderValue::from_static(kind);
+    response.headers_mut().insert(CONTENT_TYPE, kind);
+    response
+}
+
+pub(crate) fn page_of(page: &Markup) -> Response<Body> {
+    typed("text/html; charset=utf-8", page.0.clone())
+}
+
+pub(crate) type Answer = Result<Response<Body>, Refusal>;
+
+/// Redirects to a view, which the browser requests with a GET.
+pub(crate) fn to(view: &str) -> Answer {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::SEE_OTHER;
+    response.headers_mut().insert(LOCATION, header(view)?);
+    Ok(response)
+}
+
+pub(crate) fn header(text: &str) -> Result<HeaderValue, Refusal> {
+    HeaderValue::from_str(text).map_err(|error| internal(&error))
+}
+
+pub(crate) fn internal(error: &dyn std::error::Error) -> Refusal {
+    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+}
+
+/// Returns `next` if it stays on this site. Browsers read `//host` and `/\host` as another one.
+pub(crate) fn local_path(next: &str) -> &str {
+    let is_plain = next.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+    if is_plain && next.starts_with('/') && !next.starts_with("//") {
+        next
+    } else {
+        "/"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signing_in_never_leads_to_another_site() {
+        assert_eq!(local_path("/files?path=a%20b"), "/files?path=a%20b");
+        for next in [
+            "",
+            "https://other.example",
+            "//other.example",
+            "/\\other.example",
+            "/\t/other.example",
+        ] {
+            assert_eq!(local_path(next), "/");
+        }
+    }
+}

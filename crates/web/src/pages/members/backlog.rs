@@ -1,0 +1,45 @@
+//! Lists all changes that another device has not confirmed.
+
+use maud::{Markup, html};
+use p2p_sync_daemon_api::backlog::BacklogQuery;
+use p2p_sync_proto::words::{device_text, number};
+use tonic::Status;
+
+use crate::auth::Visitor;
+use crate::http::Query;
+use crate::sections::backlog;
+use crate::state::{Site, group};
+use crate::ui;
+
+const PAGE: usize = 200;
+
+pub(crate) async fn page(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    let (id, page) = (query.text("device"), query.number("page") as usize);
+    let member = group::other_devices(site).into_iter().find(|it| it.id == id);
+    let name = device_text(&member.ok_or_else(|| Status::not_found("There is no such member."))?);
+    let skipped = page.saturating_mul(PAGE);
+    let query = BacklogQuery {
+        member: Some(id.clone()),
+        named: skipped.saturating_add(PAGE),
+    };
+    let backlog = site
+        .rpcs
+        .backlogs(query)
+        .await?
+        .members
+        .remove(&id)
+        .unwrap_or_default();
+    let content = html! {
+        p.faint { (number(backlog.paths())) " in all, the newest first. It may already have some of them." }
+        (backlog::rows(visitor, &backlog, skipped))
+        div.acts {
+            @if page > 0 { a.button.quiet href=(backlog::url(visitor, &id, page - 1)) { "Newer" } }
+            @if backlog::has_more(&backlog) { a.button.quiet href=(backlog::url(visitor, &id, page + 1)) { "Older" } }
+        }
+    };
+    Ok(ui::dialog(
+        &format!("Changes that {name} has not confirmed"),
+        None,
+        &content,
+    ))
+}

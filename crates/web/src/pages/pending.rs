@@ -1,0 +1,235 @@
+//! Prompts that need a decision: join requests, held deletions and files, and conflicts.
+
+pub(crate) mod conflicts;
+mod mass_change;
+pub(crate) mod withheld;
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use axum::body::Body;
+use axum::http::{Response, StatusCode};
+use maud::{Markup, html};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{counted, escape, short};
+use tonic::{Request, Status};
+
+use crate::auth::Visitor;
+use crate::http::{Query, page_of};
+use crate::paths::SETTINGS;
+use crate::sections::sharing;
+use crate::state::{Site, site};
+use crate::ui;
+
+pub(crate) const LIVE: &str = "/questions/now";
+
+/// The warnings that accepting a listed change ends.
+const APPLIED: [&str; 2] = ["MASS_CHANGE_APPLIED", "FILES_REVERTED"];
+
+/// Returns the folder's status, and whether an applied mass change has yet to be accepted.
+async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
+    let status = site.rpcs.get_status(Request::new(v1::GetStatusRequest {}));
+    let status = status.await?.into_inner().status.unwrap_or_default();
+    let has_applied = status.warnings.iter().any(|it| APPLIED.contains(&&*it.code));
+    Ok((status.folder.unwrap_or_default(), has_applied))
+}
+
+fn withheld_warning(site: &Site) -> Option<String> {
+    let mut warnings = site.rpcs.last_status().warnings.into_iter();
+    Some(warnings.find(|it| it.code == "FILES_WITHHELD")?.message)
+}
+
+/// Returns the view.
+pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
+    if !query.text("device").is_empty() {
+        return mass_change::files(site, query).await;
+    }
+    let state = state(site).await?;
+    Ok(html! { div data-live=(visitor.at(LIVE)) { (list(site, visitor, &state).await?) } })
+}
+
+/// Returns the view's content, or no content if the browser has it: comparing the versions of conflicts is expensive.
+pub(crate) async fn update(site: &Site, visitor: &Visitor, query: &Query) -> Result<Response<Body>, Status> {
+    let state = state(site).await?;
+    if query.text("state") != state {
+        return Ok(page_of(&list(site, visitor, &state).await?));
+    }
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    Ok(response)
+}
+
+/// Returns a fingerprint of what is pending.
+async fn state(site: &Site) -> Result<String, Status> {
+    let (folder, has_applied) = status(site).await?;
+    let mut hasher = DefaultHasher::new();
+    (folder.deletions_held, folder.join_held, folder.conflicts).hash(&mut hasher);
+    (site.rpcs.joining_devices(), has_applied, withheld_warning(site)).hash(&mut hasher);
+    for change in folder.mass_changes.iter().chain(&folder.applied_mass_changes) {
+        (
+            change.device.as_ref().map(|it| &it.id),
+            change.count,
+            change.held,
+            change.change,
+        )
+            .hash(&mut hasher);
+    }
+    Ok(hasher.finish().to_string())
+}
+
+async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Status> {
+    let rpcs = &site.rpcs;
+    let (folder, has_applied) = status(site).await?;
+    let request = Request::new(v1::ListJoinRequestsRequest {});
+    let requests = rpcs.list_join_requests(request).await?.into_inner().requests;
+    let may_write = site::may_write(site);
+    let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
+    // Accepting would also confirm the device's held changes.
+    let may_accept = folder.mass_changes.is_empty() && has_applied;
+    let has_withheld = withheld_warning(site).is_some();
+    let is_nothing =
+        !has_withheld && !may_accept && requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
+    Ok(html! {
+        span hidden data-state=(state) {}
+        (ui::heading("Pending", "", &html! {}))
+        @if is_nothing {
+            section { (ui::empty("inbox", "Nothing pending", "Join requests, large deletions, conflicts and formerly ignored files appear here when they need your decision.")) }
+        }
+        @for request in &requests { (newcomer(visitor, request)) }
+        @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
+        @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
+        @if folder.join_held > 0 { (held(visitor, &folder)) }
+        @if has_withheld { section { (crate::sections::withheld::table(site, visitor).await?) } }
+        @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
+        (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept, may_write))
+    })
+}
+
+fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
+    let device = request.device.clone().unwrap_or_default();
+    let (name, id) = (escape(device.name.as_bytes()), short(&device.id));
+    let field = format!("code-{id}");
+    html! {
+        section {
+            h2 { (name) " wants to join" }
+            p { "Device ID: " (id) ". To approve it, enter the six digits shown on that device." }
+            (visitor.form("/approve", &html! {
+                input type="hidden" name="device" value=(device.id);
+                label for=(field) { "Six-digit code" }
+                input.short id=(field) name="code" type="text" inputmode="numeric" pattern="[0-9]{6}" maxlength="6"
+                    autocomplete="off" required;
+                (sharing::roles(&format!("role-{id}"), v1::Role::Editor))
+                button { "Approve" }
+                button.quiet formaction=(visitor.at("/refuse")) formnovalidate { "Reject" }
+            }))
+        }
+    }
+}
+
+fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
+    let missing = site.rpcs.held_deletions();
+    let more = held.saturating_sub(missing.len() as u64);
+    html! {
+        section {
+            h2 { "Did you mean to delete " (counted(held, "item", "items")) "?" }
+            p { "These files are unexpectedly missing here. The other devices keep their copies until you \
+                confirm." }
+            @if !missing.is_empty() {
+                ul.effects {
+                    @for path in &missing { li { (escape(path.as_bytes())) } }
+                    @if more > 0 { li { "and " (more) " more" } }
+                }
+            }
+            (visitor.form("/deletions", &html! {
+                @if site.rpcs.is_send_only() {
+                    p {
+                        "A send-only folder downloads nothing. To restore them, first "
+                        a href=(visitor.at(SETTINGS)) { "change the direction" } "."
+                    }
+                } @else { button name="answer" value="restore" { "No, restore them" } }
+                button.quiet.danger name="answer" value="delete" { "Yes, delete them everywhere" }
+            }))
+        }
+    }
+}
+
+fn held(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
+    html! {
+        section {
+            h2 { (counted(folder.join_held, "local file differs", "local files differ")) " from the shared version" }
+            p { "These files existed before this device joined. Replaced files are kept as old versions." }
+            (visitor.form("/held", &html! {
+                button name="answer" value="both" { "Keep both" }
+                button.quiet name="answer" value="group" { "Use the shared version" }
+            }))
+        }
+    }
+}
+
+/// Lets a device in.
+pub(crate) async fn approve(site: &Site, form: &Query) -> Result<String, Status> {
+    let request = v1::ApproveJoinRequest {
+        device: form.text("device"),
+        code: form.text("code"),
+        role: i32::try_from(form.number("role")).unwrap_or_default(),
+        person: String::new(),
+    };
+    let approved = site.rpcs.approve_join(Request::new(request)).await?.into_inner();
+    let device = approved.device.unwrap_or_default();
+    Ok(format!("{} joined the folder.", escape(device.name.as_bytes())))
+}
+
+/// Turns a device down.
+pub(crate) async fn refuse(site: &Site, form: &Query) -> Result<String, Status> {
+    let device = form.text("device");
+    let request = v1::RefuseJoinRequest { device };
+    site.rpcs.refuse_join(Request::new(request)).await?;
+    Ok("Join request rejected. The device can request again.".to_owned())
+}
+
+/// Answers about the mass changes of a device.
+pub(crate) async fn review(site: &Site, form: &Query) -> Result<String, Status> {
+    mass_change::answer(site, form, restores(form)?).await
+}
+
+fn restores(form: &Query) -> Result<bool, Status> {
+    match form.text("answer").as_str() {
+        "restore" => Ok(true),
+        "delete" => Ok(false),
+        _ => Err(no_answer()),
+    }
+}
+
+/// Answers about deletions that are held.
+pub(crate) async fn confirm(site: &Site, form: &Query) -> Result<String, Status> {
+    let restore = restores(form)?;
+    let request = v1::ConfirmDeletesRequest {
+        restore,
+        ..Default::default()
+    };
+    site.rpcs.confirm_deletes(Request::new(request)).await?;
+    Ok(if restore {
+        "The files are being restored."
+    } else {
+        "The missing files are being deleted on the other devices."
+    }
+    .to_owned())
+}
+
+/// Decides about files that a join found.
+pub(crate) async fn choose(site: &Site, form: &Query) -> Result<String, Status> {
+    let choice = match form.text("answer").as_str() {
+        "both" => v1::JoinChoice::KeepBoth,
+        "group" => v1::JoinChoice::PreferGroup,
+        _ => return Err(no_answer()),
+    };
+    let request = v1::JoinRequest {
+        choice: choice.into(),
+        ..Default::default()
+    };
+    site.rpcs.join(Request::new(request)).await?;
+    Ok("Your choice is being applied.".to_owned())
+}
+
+fn no_answer() -> Status {
+    Status::invalid_argument("No option was selected.")
+}

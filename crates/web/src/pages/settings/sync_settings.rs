@@ -1,0 +1,301 @@
+//! The forms for a folder's sync options and for the defaults of new folders. Fields are named after configuration keys.
+
+mod fields;
+mod quantity;
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use p2p_sync_proto::words::listed;
+use tonic::Status;
+
+use self::fields::{Field, GROUPS, Input, RETENTION};
+use crate::auth::{Visitor, as_user};
+use crate::http::{Query, Reply};
+use crate::paths::{DEVICE, SETTINGS, SYNC_SETTINGS};
+use crate::sections::{Call, Subject};
+use crate::state::folders::{FolderSource, LABEL};
+use crate::ui::{self, forms};
+
+pub(super) const DEFAULTS: &str = "/this-device/defaults";
+
+pub(crate) type Values = BTreeMap<String, String>;
+
+/// A setting in the words of the form.
+pub(crate) struct Described {
+    pub(crate) label: &'static str,
+    pub(crate) hint: &'static str,
+    pub(crate) value: String,
+}
+
+/// Returns `None` if the form cannot edit the key.
+pub(super) fn describe(key: &str, value: &str) -> Option<Described> {
+    let Field {
+        label, hint, input, ..
+    } = fields::all().find(|it| it.key == key)?;
+    let worded = match input {
+        Input::Choice(options) => options.iter().find(|it| it.0 == value).map(|it| it.1.to_owned()),
+        Input::Quantity(quantity) => quantity.words(value),
+        Input::Text | Input::Lines | Input::Switch => None,
+    };
+    let value = worded.unwrap_or_else(|| value.to_owned());
+    Some(Described { label, hint, value })
+}
+
+/// A form that was not saved.
+struct Refused<'a> {
+    form: &'a Query,
+    /// The reason for each key at fault.
+    faults: BTreeMap<&'static str, String>,
+    /// The error for the top of the form.
+    error: Status,
+}
+
+impl<'a> Refused<'a> {
+    /// A line about one setting starts with its key.
+    fn new(form: &'a Query, error: &Status) -> Self {
+        let reason = |key| {
+            error
+                .message()
+                .lines()
+                .find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
+        };
+        let faults: BTreeMap<_, _> = fields::all()
+            .filter_map(|it| Some((it.key, reason(it.key)?.to_owned())))
+            .collect();
+        let labels = fields::all()
+            .filter(|it| faults.contains_key(it.key))
+            .map(|it| format!("\"{}\"", it.label));
+        let error = listed(labels.collect()).map_or_else(
+            || error.clone(),
+            |labels| Status::invalid_argument(format!("Nothing was saved. Check {labels}.")),
+        );
+        Self { form, faults, error }
+    }
+}
+
+/// Saves the options. Returns `None` if another view answers, and then leaves the form in `call` if that view shows it. A refused
+/// form returns to the Settings view.
+pub(crate) async fn answer(subject: &Subject<'_>, call: &mut Call) -> Option<Reply> {
+    if !matches!(&*call.path, SYNC_SETTINGS | SETTINGS | "/ignore") {
+        return None;
+    }
+    let entered = call.form.take_if(|_| call.path == SYNC_SETTINGS);
+    let mut refused = None;
+    if let Some(form) = &entered {
+        match save(subject, form).await {
+            Ok(reply) => return Some(reply),
+            Err(error) => refused = Some(Refused::new(form, &error)),
+        }
+    }
+    call.settings = current(subject)
+        .ok()
+        .map(|it| form(subject.visitor, &it, refused.as_ref()));
+    if call.path == SYNC_SETTINGS {
+        // Unlike the other sections, this one works while the folder cannot start.
+        if subject.folders.site(&subject.folder.name).is_none() {
+            return Some(Reply::view(
+                "Settings",
+                SETTINGS,
+                ui::dialog("Options", None, call.settings.as_ref()?),
+            ));
+        }
+        SETTINGS.clone_into(&mut call.path);
+    }
+    None
+}
+
+fn current(subject: &Subject<'_>) -> Result<Values, Status> {
+    let mut current = subject.folders.service()?.settings(&subject.folder.name)?;
+    if let Some(label) = current.get_mut(LABEL).filter(|label| label.is_empty()) {
+        let name = &subject.folder.name;
+        label.clone_from(subject.list.device.labels.get(name).unwrap_or(name));
+    }
+    Ok(current)
+}
+
+/// All groups but the first are collapsed, unless they have unsaved edits.
+fn form(visitor: &Visitor, current: &Values, refused: Option<&Refused<'_>>) -> Markup {
+    let [(.., general), rest @ ..] = GROUPS;
+    let views = |fields: &[Field]| html! { @for it in fields { @if let Some(value) = current.get(it.key) { (it.view(value, refused)) } } };
+    let is_edited =
+        |fields: &[Field]| refused.is_some_and(|it| fields.iter().any(|field| field.is_edited(it.form)));
+    let fields = html! {
+        @if let Some(refused) = refused {
+            (ui::notice(&ui::failure(&refused.error)))
+            @if refused.faults.is_empty() && is_edited(RETENTION) {
+                label.check { input type="checkbox" name="prune" value="1"; strong { "Delete the old versions beyond these limits" } }
+            }
+        }
+        (views(general))
+        @for (title, contents, fields) in rest {
+            details.group open[is_edited(fields)] { summary { (title) " " span.hint { (contents) } } (views(fields)) }
+        }
+        div.sticky { button { "Save options" } }
+    };
+    visitor.form(SYNC_SETTINGS, &fields)
+}
+
+async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
+    let (device, changes) = (
+        subject.folders.service()?,
+        as_user(subject.visitor, changes(form)?),
+    );
+    let changed = fields::all()
+        .filter(|it| it.is_edited(form))
+        .map(|it| format!("\"{}\"", it.label));
+    let notice = listed(changed.collect()).map_or_else(
+        || "Settings saved. Nothing was changed.".to_owned(),
+        |labels| format!("Settings saved. Changed: {labels}."),
+    );
+    device
+        .edit_settings(&subject.folder.name, changes, form.get("prune").is_some())
+        .await?;
+    Ok(Reply::Done {
+        back: subject.visitor.at(SETTINGS),
+        notice,
+    })
+}
+
+/// Serves [`DEFAULTS`].
+pub(super) async fn defaults(
+    device: &dyn FolderSource,
+    visitor: &Visitor,
+    form: Option<&Query>,
+) -> Result<Reply, Status> {
+    const TITLE: &str = "Defaults for new folders";
+    let mut refused = None;
+    if let Some(form) = form {
+        match async { device.edit_defaults(as_user(visitor, changes(form)?)).await }.await {
+            Ok(()) => {
+                return Ok(Reply::Done {
+                    back: DEFAULTS.to_owned(),
+                    notice: match RETENTION.iter().any(|field| form.text(field.key) == "0") {
+                        true => ui::warning(
+                            "Defaults saved. With a limit of 0, new folders cannot restore old versions.",
+                        ),
+                        false => "Defaults saved.".to_owned(),
+                    },
+                });
+            }
+            Err(status) => refused = Some(Refused::new(form, &status)),
+        }
+    }
+    let fields = html! {
+        p.faint { "Folders that you add or join from now on start with these. Existing folders do not change." }
+        (groups(&device.defaults()?, refused.as_ref()))
+        div.sticky { (ui::submit("Save", DEVICE)) }
+    };
+    Ok(Reply::view(
+        TITLE,
+        DEVICE,
+        ui::dialog(
+            TITLE,
+            refused.as_ref().map(|it| &it.error),
+            &visitor.form(DEFAULTS, &fields),
+        ),
+    ))
+}
+
+/// Returns the fields that have a current value.
+fn groups(current: &Values, refused: Option<&Refused<'_>>) -> Markup {
+    html! {
+        @for (title, _, fields) in GROUPS {
+            @let shown: Vec<_> = fields.iter().filter_map(|it| Some(it.view(current.get(it.key)?, refused))).collect();
+            @if !shown.is_empty() { h2.group { (title) } @for field in shown { (field) } }
+        }
+    }
+}
+
+/// Returns only the edited fields, so that an outdated page does not undo a later change.
+fn changes(form: &Query) -> Result<Values, Status> {
+    let change = |field: &Field| match field.entered(form) {
+        Ok(value) => Ok((field.key.to_owned(), value)),
+        Err(why) => Err(Status::invalid_argument(format!("{}: {why}", field.key))),
+    };
+    fields::all()
+        .filter(|field| field.is_edited(form))
+        .map(change)
+        .collect()
+}
+
+impl Field {
+    fn unit_field(&self) -> String {
+        format!("{}.unit", self.key)
+    }
+
+    /// Returns the value as the configuration spells it.
+    fn entered(&self, form: &Query) -> Result<String, &'static str> {
+        match &self.input {
+            Input::Quantity(quantity) => quantity
+                .join(&form.text(self.key), &form.text(&self.unit_field()))
+                .ok_or("Enter a whole number, and choose a unit."),
+            _ => Ok(form.text(self.key)),
+        }
+    }
+
+    fn is_edited(&self, form: &Query) -> bool {
+        form.get(self.key).is_some() && self.entered(form) != Ok(form.text(&forms::original(self.key)))
+    }
+
+    fn view(&self, current: &str, refused: Option<&Refused<'_>>) -> Markup {
+        let Self {
+            key,
+            label,
+            hint,
+            input,
+        } = self;
+        let shown =
+            |field: &str, current: &str| refused.map_or_else(|| current.to_owned(), |it| it.form.text(field));
+        let fault = refused.and_then(|it| it.faults.get(key));
+        let is_faulty = fault.is_some();
+        let labelled = |control: Markup| {
+            html! {
+                label for=(key) { (label) }
+                (control)
+                @if let Some(why) = fault { p.error id={ "error." (key) } data-field=(key) { (why) } }
+                p.hint { (hint) }
+            }
+        };
+        let value = shown(key, current);
+        let control = match input {
+            Input::Text => labelled(
+                html! { input id=(key) name=(key) autofocus[is_faulty] type="text" value=(value) autocomplete="off"; },
+            ),
+            Input::Lines => labelled(
+                html! { textarea id=(key) name=(key) autofocus[is_faulty] rows="2" spellcheck="false" { (value) } },
+            ),
+            Input::Quantity(quantity) => {
+                let (number, unit) = quantity.split(current);
+                labelled(html! {
+                    div.quantity {
+                        input id=(key) name=(key) autofocus[is_faulty] type="number" min="0" value=(shown(key, &number)) required[!quantity.is_optional];
+                        select name=(self.unit_field()) aria-label={ "Unit: " (label) } {
+                            (quantity.options(&shown(&self.unit_field(), unit)))
+                        }
+                    }
+                })
+            }
+            Input::Switch => html! {
+                label.check {
+                    input id=(key) type="checkbox" name=(key) value="true" checked[value == "true"];
+                    span { (label) " " span.hint { (hint) } }
+                }
+                // The first field of a name counts, and an unticked box sends none.
+                input type="hidden" name=(key) value="false";
+            },
+            Input::Choice(options) => html! {
+                fieldset id=(key) {
+                    legend { (label) }
+                    @for &(option, name, effect) in *options {
+                        label.check {
+                            input type="radio" name=(key) value=(option) checked[value == option];
+                            span { (name) " " span.hint { (effect) } }
+                        }
+                    }
+                }
+            },
+        };
+        html! { input type="hidden" name=(forms::original(key)) value=(shown(&forms::original(key), current)); (control) }
+    }
+}

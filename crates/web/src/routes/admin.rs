@@ -1,0 +1,168 @@
+//! Routes the views and actions that administer one running folder.
+//!
+//! A destructive action has a view at the same path, which previews its effect and holds the only form that starts it.
+
+use crate::http::{Query, Refusal, Reply, page_of};
+use crate::pages::files::{self, parts};
+use crate::pages::folders::leaving;
+use crate::pages::locks;
+use crate::pages::members::{self, backlog, invites};
+use crate::pages::overview::{controls, doctor, overriding};
+use crate::pages::pending::withheld;
+use crate::pages::settings::ignoring::{self, recorded, withdrawal};
+use crate::pages::settings::{self, lock_settings, recovery, storage};
+use crate::paths::{
+    BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCKS, MEMBERS, QUESTIONS,
+    RELEASE, REVERTED, SETTINGS, WITHDRAW,
+};
+use crate::sections::{Call, limits};
+use crate::state::Site;
+use crate::ui;
+
+pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (title, place, view) = match &*call.path {
+        MEMBERS => ("Members", MEMBERS, members::view(site, visitor).await?),
+        BACKLOG => (
+            "Unconfirmed changes",
+            MEMBERS,
+            backlog::page(site, visitor, query).await?,
+        ),
+        members::LIVE => return Ok(Reply::Raw(page_of(&members::list(site, visitor).await?))),
+        "/member" => ("Member", MEMBERS, members::details(site, visitor, query).await?),
+        "/member/remove" => (
+            "Remove a member",
+            MEMBERS,
+            members::removal(site, visitor, query).await?,
+        ),
+        locks::LIVE => {
+            return Ok(Reply::Raw(page_of(&locks::current(site, visitor).await?)));
+        }
+        LOCKS => ("Locks", LOCKS, locks::view(site, visitor).await?),
+        "/locks/break" => (
+            "Break a lock",
+            LOCKS,
+            locks::breaking(site, visitor, query).await?,
+        ),
+        RELEASE => (
+            "Share",
+            QUESTIONS,
+            withheld::confirmation(site, visitor, query).await?,
+        ),
+        FORGET => (recorded::TITLE, SETTINGS, recorded::preview(site, visitor).await?),
+        WITHDRAW => (
+            withdrawal::TITLE,
+            SETTINGS,
+            withdrawal::preview(site, visitor).await?,
+        ),
+        HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
+        SETTINGS => ("Settings", SETTINGS, settings::view(site, call).await),
+        "/ignore/remove" => (
+            "Remove an ignore rule",
+            SETTINGS,
+            ignoring::removal(site, visitor, query).await,
+        ),
+        EDIT_RULES => return Ok(ignoring::editor::view(site, visitor, query).await?),
+        "/prune" => (
+            "Delete old versions",
+            SETTINGS,
+            storage::preview(site, visitor, query).await?,
+        ),
+        "/recovery" => ("Recovery phrase", SETTINGS, recovery::view(visitor)),
+        "/recovery/new" => ("New recovery phrase", SETTINGS, recovery::renewal(visitor)),
+        REVERTED => (
+            "Undone edits",
+            HEALTH,
+            doctor::reverted_edits(site, visitor).await?,
+        ),
+        "/leave-group" => (
+            "Leave the folder",
+            SETTINGS,
+            leaving::preview(site, visitor).await?,
+        ),
+        "/leave-out" => (
+            "Exclude a directory",
+            "/files",
+            parts::preview(site, visitor, query).await?,
+        ),
+        "/override" => ("Override changes", "/", overriding::preview(site, visitor).await?),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::view(title, place, view))
+}
+
+pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let listing = files::back(query);
+    let (back, outcome) = match &*call.path {
+        "/invite" => match invites::create(site, visitor, form).await {
+            Ok(view) => return Ok(Reply::view("Invite", MEMBERS, view)),
+            Err(status) => (MEMBERS, Err(status)),
+        },
+        "/invite/revoke" => (MEMBERS, invites::revoke_listed(site, visitor, query).await),
+        "/connect" => (MEMBERS, members::connect(site, form).await),
+        "/member" => (MEMBERS, members::change_role(site, query, form).await),
+        "/member/remove" => (MEMBERS, members::remove(site, query, form).await),
+        LOCKS => (LOCKS, locks::acquire(site, form).await),
+        "/locks/release" => (LOCKS, locks::release(site, query).await),
+        "/locks/break" => (LOCKS, locks::break_lock(site, query, form).await),
+        lock_settings::POLICY => (SETTINGS, lock_settings::set_policy(site, query, form).await),
+        lock_settings::VOTERS => (SETTINGS, lock_settings::set_voters(site, form).await),
+        FETCH => (&*listing, controls::fetch(site, query).await),
+        "/rename" => (SETTINGS, settings::rename(site, form).await),
+        "/ignore" if form.text("pattern").starts_with('!') => {
+            return Ok(ignoring::editor::append(site, visitor, form).await?);
+        }
+        KEEP => (QUESTIONS, withheld::keep_private(site, query).await),
+        "/ignore" => {
+            let add = async {
+                Ok(Reply::Done {
+                    notice: ignoring::add(site, form).await?,
+                    back: visitor.at(SETTINGS),
+                })
+            };
+            return Ok(match recorded::watch(site, visitor, add).await {
+                Ok(reply) => reply,
+                Err(error) => settings::refused(site, call, form, &error).await,
+            });
+        }
+        EDIT_RULES => {
+            return Ok(recorded::watch(site, visitor, ignoring::editor::submit(site, visitor, form)).await?);
+        }
+        IGNORE_PATH => ("/", ignoring::add_path(site, query).await),
+        RELEASE => (QUESTIONS, withheld::release(site, query).await),
+        "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
+
+        FORGET => (SETTINGS, recorded::forget(site).await),
+        WITHDRAW => {
+            let done = withdrawal::submit(site, form).await;
+            let is_finished = done.is_ok()
+                && withdrawal::list(site, false)
+                    .await
+                    .is_ok_and(|it| it.undelivered == 0);
+            (if is_finished { IGNORE_RULES } else { WITHDRAW }, done)
+        }
+        "/limits" => (SETTINGS, limits::save(site, form).await),
+        "/prune" => (SETTINGS, storage::prune(site, query).await),
+        "/recovery" => match recovery::show(site, visitor).await {
+            Ok(view) => return Ok(Reply::view("Recovery phrase", SETTINGS, view)),
+            Err(status) => (SETTINGS, Err(status)),
+        },
+        "/recovery/new" => match recovery::renew(site).await {
+            Ok(notice) => ("/recovery", Ok(notice)),
+            Err(status) => (SETTINGS, Err(status)),
+        },
+
+        "/recovery/confirm" => match recovery::confirm(site, form).await {
+            Ok(notice) => (SETTINGS, Ok(notice)),
+            Err(status) => ("/recovery", Err(status)),
+        },
+        "/leave-group" => ("/", leaving::leave(site, form).await),
+        "/override" => ("/", overriding::apply(site, form).await),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::Done {
+        back: visitor.at(back),
+        notice: outcome.unwrap_or_else(|status| ui::failure(&status)),
+    })
+}

@@ -1,0 +1,130 @@
+//! Routes a request among the views and actions of one folder.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use maud::html;
+use p2p_sync_proto::v1;
+
+use super::admin;
+use crate::http::{Query, Refusal, Reply, page_of};
+use crate::pages::files::{self, locks, parts, restore};
+use crate::pages::log;
+use crate::pages::overview::{self, controls, pausing};
+use crate::pages::pending::{self, conflicts};
+use crate::paths::{DASHBOARD, QUESTIONS, REWIND};
+use crate::sections::Call;
+use crate::state::site::HUNG_AFTER;
+use crate::state::{List, Now, Report, Site};
+use crate::ui;
+
+/// How long a view of one of several folders may take. A browser has only six connections for all folders.
+const VIEW_PATIENCE: Duration = Duration::from_secs(30);
+
+/// `site` is `None` while the folder is starting.
+pub(super) async fn answer(
+    site: Option<Arc<Site>>,
+    folder: &v1::Folder,
+    list: &List,
+    mut call: Call,
+) -> Result<Reply, Refusal> {
+    let unavailable = |why| {
+        Refusal::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("The folder {} {why}", folder.name),
+        )
+    };
+    if call.form.is_none() && matches!(&*call.path, "/" | "/now") {
+        return front_page(site, folder, list, &call).await;
+    }
+    let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
+    let is_limited =
+        !list.is_single() && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
+    let own = Arc::clone(&site);
+    let reply = site.run(async move {
+        match call.form.take() {
+            Some(form) => act(&own, &call, &form).await,
+            None => look(&own, &call).await,
+        }
+    });
+    if !is_limited {
+        return reply.await?;
+    }
+    let reply = tokio::time::timeout(VIEW_PATIENCE, reply).await;
+    reply.map_err(|_| unavailable("is not responding; it is very busy or its disk hangs."))??
+}
+
+async fn front_page(
+    site: Option<Arc<Site>>,
+    folder: &v1::Folder,
+    list: &List,
+    call: &Call,
+) -> Result<Reply, Refusal> {
+    let report = match site {
+        None => Report::Starting,
+        // As in `syncctl status`, a busy sole folder shows its last snapshot; systemd restarts the daemon if it hangs.
+        Some(site) if list.is_single() => {
+            let own = Arc::clone(&site);
+            Report::Answered(Arc::new(site.run(async move { Now::of(&own).await }).await??))
+        }
+        Some(site) => site.report(HUNG_AFTER).await,
+    };
+    let view = overview::view(&report, list, folder, &call.visitor);
+    if call.path == "/now" {
+        return Ok(Reply::Raw(page_of(&view)));
+    }
+    let view = html! { div data-live=(call.visitor.at("/now")) { (view) } };
+    Ok(Reply::view(report.verdict().1, "/", view))
+}
+
+async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (title, place, view) = match &*call.path {
+        path if files::VIEWS.contains(&path) => return files::look(site, call).await,
+        log::EXPORT => return Ok(Reply::Raw(log::export::csv(site, query).await?)),
+        pending::LIVE => return Ok(Reply::Raw(pending::update(site, visitor, query).await?)),
+        QUESTIONS => ("Pending", QUESTIONS, pending::view(site, visitor, query).await?),
+        "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
+        _ => return admin::look(site, call).await,
+    };
+    Ok(Reply::view(title, place, view))
+}
+
+async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (back, outcome) = match &*call.path {
+        "/pause" => ("/".to_owned(), pausing::pause(site, form).await),
+        "/resume" => ("/".to_owned(), pausing::resume(site).await),
+        "/rescan" => ("/".to_owned(), controls::rescan(site).await),
+        "/lock" => locks::lock(site, query, form).await,
+        "/unlock" => (locks::back(query), locks::unlock(site, query).await),
+        "/files/rename" => files::actions::rename(site, query, form).await,
+        "/files/move" => files::actions::relocate(site, query, form).await,
+        "/files/delete" => (
+            files::back(query),
+            files::actions::delete(site, query, form).await,
+        ),
+        "/restore" => restore::apply(site, query).await,
+        REWIND => files::rewind::apply(site, query).await,
+        files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
+        "/mkdir" => files::upload::make_directory(site, query, form).await,
+        "/unmerge" => restore::undo_merge(site, query).await,
+        "/take-in" => (parts::back(query), parts::take_in(site, query).await),
+        "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
+        "/approve" => (QUESTIONS.to_owned(), pending::approve(site, form).await),
+        "/refuse" => (QUESTIONS.to_owned(), pending::refuse(site, form).await),
+        "/deletions" => (QUESTIONS.to_owned(), pending::confirm(site, form).await),
+        "/mass" => (QUESTIONS.to_owned(), pending::review(site, form).await),
+        "/conflict" => (QUESTIONS.to_owned(), conflicts::settle(site, form).await),
+        "/held" => (QUESTIONS.to_owned(), pending::choose(site, form).await),
+        _ => return admin::act(site, call, form).await,
+    };
+    let back = match form.get(controls::FROM_DASHBOARD) {
+        Some(_) => DASHBOARD.to_owned(),
+        None => visitor.at(&back),
+    };
+    // A failure is reported in the view that has the button.
+    let notice = outcome.unwrap_or_else(|status| ui::failure(&status));
+    Ok(Reply::Done { back, notice })
+}

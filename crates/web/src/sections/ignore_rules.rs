@@ -1,0 +1,106 @@
+//! Finds, checks and changes single ignore rules.
+
+use std::path::Path;
+use std::time::Duration;
+
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules;
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::v1;
+use p2p_sync_proto::words::{escape, escape_line};
+use tonic::{Request, Status};
+
+use crate::http::Query;
+use crate::state::{Site, site};
+
+/// How long a form may wait for a search of the folder.
+pub(crate) const FORM_SEARCH: Duration = Duration::from_secs(2);
+pub(crate) const NOT_WITHDRAWN: &str = "If a file was here before its rule, members still see its name, and keep any copy until you take it back with Withdraw.";
+
+/// Returns the rule that ignores a file, or the files in a directory.
+pub(crate) async fn rule_of(site: &Site, path: &[u8], is_dir: bool) -> Option<String> {
+    // A missing path counts as a file, so the question is about an entry in the directory.
+    let paths = vec![if is_dir {
+        [path, b"/any file"].concat()
+    } else {
+        path.to_vec()
+    }];
+    let tested = site
+        .rpcs
+        .test_ignored(Request::new(v1::TestIgnoredRequest { paths }))
+        .await;
+    let verdict = tested.ok()?.into_inner().verdicts.pop().filter(|it| it.ignored)?;
+    Some(escape_line(verdict.pattern?.text.as_bytes()))
+}
+
+/// Returns the likeliest reason why a pattern matches nothing.
+pub(crate) fn advice(pattern: &str, folder: &Path) -> &'static str {
+    const BY_PART: [(&str, &str); 3] = [
+        (" #", "a comment needs a line of its own"),
+        ("{", "braces list no alternatives, so write one rule for each"),
+        ("[", "a [ in a name is written \\["),
+    ];
+    let by_part = || Some(BY_PART.iter().find(|(part, _)| pattern.contains(part))?.1);
+    doubt(pattern, folder)
+        .or_else(by_part)
+        .unwrap_or("if it should, check the spelling and letter case")
+}
+
+/// Returns why a pattern is probably a mistake.
+pub(crate) fn doubt(pattern: &str, folder: &Path) -> Option<&'static str> {
+    if pattern.starts_with("~/") || pattern.starts_with("./") || Path::new(pattern).starts_with(folder) {
+        return Some("paths start at the folder, as in /private/");
+    }
+    if pattern.starts_with("(?") || pattern.starts_with("//") {
+        return Some("this is Syncthing's syntax, and rules here are written as in .gitignore");
+    }
+    if pattern.starts_with(' ') {
+        return Some("leading spaces are part of the name");
+    }
+    pattern
+        .contains(", ")
+        .then_some("a comma does not separate rules")
+}
+
+/// Returns the rule that matches exactly this path.
+pub(crate) fn rule_for(path: &[u8]) -> Result<String, Status> {
+    let pattern = RelPath::parse(path)
+        .ok()
+        .as_ref()
+        .and_then(ignore_rules::pattern_of);
+    let pattern = pattern.ok_or_else(|| {
+        Status::invalid_argument(format!("No rule can name {}. Rename it first.", escape(path)))
+    })?;
+    Ok(pattern.trim_end_matches('/').to_owned())
+}
+
+/// Returns whether a form is about the group's rules.
+pub(crate) fn of_group(site: &Site, fields: &Query) -> Result<bool, Status> {
+    let of_group = fields.number("group") == 1;
+    if of_group && !site::may_write(site) {
+        return Err(Status::permission_denied(
+            "This device sends no changes, so it cannot change the rules of all devices.",
+        ));
+    }
+    Ok(of_group)
+}
+
+/// Returns whether anything changed.
+pub(crate) async fn change(
+    site: &Site,
+    fields: &Query,
+    add: Vec<String>,
+    remove: Vec<String>,
+) -> Result<bool, Status> {
+    let request = Request::new(v1::ChangeIgnorePatternsRequest {
+        of_group: of_group(site, fields)?,
+        add,
+        remove,
+    });
+    Ok(site
+        .rpcs
+        .change_ignore_patterns(request)
+        .await?
+        .into_inner()
+        .changed)
+}
