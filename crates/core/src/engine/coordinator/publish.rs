@@ -3,6 +3,7 @@
 use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::drafts::MAX_OVERRIDE_PASSES;
+use crate::engine::folder::publish::drafting::Drafting;
 use crate::engine::folder::publish::overriding::OverrideReport;
 use crate::engine::folder::publish::{lost, withdrawing};
 use crate::engine::global::draft::{Draft, MovedCopy};
@@ -16,9 +17,12 @@ impl Parts {
         if !self.peers.prepare_publishing(&self.global, &mut self.folder, cx) {
             return;
         }
-        let (mut draft, drafted) =
-            self.holding
-                .draft_local(&self.global, &mut self.folder, &mut self.peers, cx);
+        let (global, folder) = (&self.global, &mut self.folder);
+        let (mut drafting, mut draft) = Drafting::start(global, folder, cx);
+        let (leases, leased) = self
+            .holding
+            .add_leases(&mut draft, global, folder, &mut self.peers, cx);
+        drafting.fill(&mut draft, leased, global, folder, cx);
         let copies = std::mem::take(&mut draft.moved_copies);
         if let Some(editors) = &self.global.editors {
             editors.attribute(&mut draft, &self.joining.name, cx.store());
@@ -27,8 +31,8 @@ impl Parts {
             self.publish_draft(draft, cx);
         }
         self.publish_moved_copies(copies, cx);
-        self.holding
-            .local_published(drafted, &self.global, &mut self.folder, cx);
+        self.holding.leases_published(leases, cx.now);
+        drafting.finish(&self.global, &mut self.folder, cx);
     }
 
     pub(super) fn publish_draft(&mut self, mut draft: Draft, cx: &mut Context<'_>) {

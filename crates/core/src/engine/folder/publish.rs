@@ -7,6 +7,7 @@
 mod blocked;
 mod claim;
 mod deletions;
+pub(in crate::engine) mod drafting;
 mod hidden;
 mod interpret;
 mod joiner;
@@ -91,7 +92,7 @@ impl Folder {
     }
 
     /// Moves waiting changes into a draft until it is full, those in `locked` first. Returns the paths whose reports are outdated.
-    pub(in crate::engine) fn fill_draft(
+    fn fill_draft(
         &mut self,
         draft: &mut Draft,
         mut locked: BTreeSet<RelPath>,

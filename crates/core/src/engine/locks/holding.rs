@@ -6,7 +6,6 @@
 //! version. A lock is released after its user's last changes were scanned and published, so the next holder has those.
 
 pub(in crate::engine) mod acquiring;
-pub(in crate::engine) mod drafting;
 pub(in crate::engine) mod ending;
 mod leases;
 mod moving;

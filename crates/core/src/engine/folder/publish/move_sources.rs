@@ -106,7 +106,7 @@ pub(super) fn without_lock_mode(
 }
 
 /// Finds files that vanished from one path and appeared at another.
-pub(in crate::engine) fn find_moves(unpublished: &Unpublished, draft: &mut Draft, store: Store<'_>) {
+pub(super) fn find_moves(unpublished: &Unpublished, draft: &mut Draft, store: Store<'_>) {
     let (mut vanished, mut copies) = (BTreeMap::new(), BTreeSet::new());
     for (path, change) in unpublished.queue().iter().take(MAX_ITEMS) {
         if change.after.is_none()

@@ -28,6 +28,29 @@ const MAX_BATCH_BYTES: usize = 48 << 10;
 const MAX_WAITING: usize = 1_024;
 
 impl Holding {
+    /// Adds the granted leases, and the ends of other devices' lapsed ones, to a draft, and requests the leases that are still
+    /// missing. Returns the granted leases and their files.
+    pub(in crate::engine) fn add_leases(
+        &mut self,
+        draft: &mut Draft,
+        global: &GlobalState,
+        folder: &mut Folder,
+        peers: &mut Peers,
+        cx: &mut Context<'_>,
+    ) -> (Vec<LockNo>, BTreeSet<RelPath>) {
+        let granted = self.record_leases(draft, cx.now, global, folder, peers, cx.store());
+        let lapsed = self.ask_leases(draft, global, folder, peers, cx);
+        lapsed.into_iter().for_each(|item| draft.add(item));
+        granted
+    }
+
+    /// Notifies the lock manager that the event which records these leases was published.
+    pub(in crate::engine) fn leases_published(&mut self, leases: Vec<LockNo>, now: Now) {
+        for lock in leases {
+            self.manager.recorded(lock, now.boot);
+        }
+    }
+
     /// Completes the requests for leases, and gives up those that are over.
     pub(in crate::engine) fn advance_tries(
         &mut self,
@@ -131,7 +154,7 @@ impl Holding {
 
     /// Requests leases for changes that are about to be published, and releases the changes whose wait is over. Returns the
     /// items that record lapsed leases of other devices.
-    pub(in crate::engine) fn ask_leases(
+    fn ask_leases(
         &mut self,
         draft: &Draft,
         global: &GlobalState,
@@ -268,7 +291,7 @@ impl Holding {
 
     /// Adds the granted leases to a draft event, if all events that the voters reported for their files are present and the
     /// changes are based on the newest versions; returns the leases and their files.
-    pub(in crate::engine) fn record_leases(
+    fn record_leases(
         &mut self,
         draft: &mut Draft,
         now: Now,
