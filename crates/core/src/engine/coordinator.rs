@@ -23,6 +23,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::drafts::draft_orphans;
 use crate::engine::folder::purges::Purges;
+use crate::engine::folder::reconcile::schedule::Scheduler;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::scrub::screen::evidence::Evidence;
 use crate::engine::folder::unpublished::WaitsFor;
@@ -169,7 +170,7 @@ impl Parts {
         }
         // Before the retries, during which a path does not count as stuck.
         self.cancel_lost(cx);
-        self.peers.work_timeout(cx.now, &mut self.folder);
+        self.folder.work_timeout(cx.now.boot, &self.peers);
         self.folder.apply_ignore_rules(&self.global, cx);
         let (auto_merge, deps) = self.folder.split_auto_merge();
         auto_merge.plan_due(deps, &self.global, cx);
@@ -283,7 +284,7 @@ impl Parts {
         }
         self.folder.recheck_renames(cx);
         self.peers.settle_copies(&self.global, &mut self.folder, cx);
-        self.peers.schedule_work(&self.global, &mut self.folder, cx);
+        Scheduler::new(&mut self.folder, &self.global, &self.peers).run(cx);
         self.settle_purges(cx);
         let (mass, deps) = self.folder.split_mass();
         mass.finish_refetches(&deps, &self.global, cx);

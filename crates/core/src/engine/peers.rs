@@ -7,7 +7,6 @@
 
 mod drafts;
 pub(super) mod exchange;
-mod fetch;
 mod heads;
 pub(super) mod holders;
 mod lacking;

@@ -15,11 +15,11 @@ mod overtaken;
 mod packed;
 pub(super) mod prefetch;
 mod progress;
-pub(in crate::engine) mod ready;
+pub(super) mod ready;
 mod removals;
 mod resume;
 mod schedule;
-pub(in crate::engine) mod similar;
+pub(super) mod similar;
 pub(super) mod successors;
 pub(in crate::engine) mod urgent;
 pub(super) mod waiting;
@@ -49,7 +49,7 @@ use crate::time::{BootInstant, Now};
 pub(super) const INSTALL_GROUP: usize = 512;
 /// The number of paths that wait for an install group from which on nothing more is fetched; bounds the contents in the temporary
 /// directory.
-pub(in crate::engine) const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
+const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
 
 /// Each retry verifies the fetched content, so that delay grows by a second for this many bytes.
 const IN_USE_BYTES: u64 = 4 << 20;
@@ -109,6 +109,17 @@ pub(in crate::engine) struct Queued {
     /// The content of the temporary file that it retains.
     pub(in crate::engine) fetched: Option<ContentHash>,
     pub(in crate::engine) move_from: Option<RelPath>,
+}
+
+impl Queued {
+    /// Returns an entry that needs neither a temporary file nor a move.
+    pub(super) const fn new(path: RelPath) -> Self {
+        Self {
+            path,
+            fetched: None,
+            move_from: None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -399,6 +410,18 @@ impl Work {
         self.retry.insert((now.boot.after(wait), path.clone()));
     }
 
+    /// Makes the paths ready whose retry is due. A path without a source is retried only while a device is connected.
+    pub(super) fn retry_due(&mut self, now: BootInstant, is_connected: bool) {
+        while self.retry.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, path)) = self.retry.pop_first()
+        {
+            // The retry may have been scheduled for another reason, before the path was suspended.
+            if (is_connected || !self.unsourced.contains(&path)) && !self.given_up.contains(&path) {
+                self.resume(&path);
+            }
+        }
+    }
+
     /// Suspends a path until something changes.
     pub(super) fn give_up_for_now(&mut self, path: &RelPath, reason: &'static str) {
         if let Some(state) = self.state_mut(path) {
@@ -489,10 +512,9 @@ impl Work {
     /// count, since they would keep the file at `from` in place for as long as they are stuck.
     pub(super) fn must_stay(&self, content: &ContentHash, from: &RelPath) -> bool {
         let mut takers = self.paths_lacking(content).filter(|path| *path != from);
-        let doomed = self.removable.get(content).into_iter().flatten();
-        let mut doomed = doomed.filter(|path| *path != from);
+        let mut removals = self.removals_of(content).filter(|path| *path != from);
         takers.any(|path| !self.is_stuck(path))
-            && !doomed.any(|path| !self.is_busy(path))
+            && !removals.any(|path| !self.is_busy(path))
             && !self.held.contains_key(content)
     }
 
@@ -537,11 +559,15 @@ impl Work {
         self.state(path).map(|state| state.need)
     }
 
+    /// Returns the paths that are to be removed and have this content.
+    pub(super) fn removals_of(&self, content: &ContentHash) -> impl Iterator<Item = &RelPath> + use<'_> {
+        self.removable.get(content).into_iter().flatten()
+    }
+
     /// Takes a path that is to be removed and has this content, as the source of a move to `to`.
     pub(in crate::engine) fn move_source(&mut self, content: &ContentHash, to: &RelPath) -> Option<RelPath> {
-        let candidates = self.removable.get(content)?;
-        let path = candidates
-            .iter()
+        let path = self
+            .removals_of(content)
             .filter(|path| !self.blocks_own_move(path, to))
             .find(|path| self.ready_removes.contains(*path) || self.deferred_removes.contains(*path))?
             .clone();

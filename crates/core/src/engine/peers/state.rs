@@ -7,7 +7,7 @@ use crate::engine::folder::connections::Connections;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{Cause, FolderState, LockReport, WhyReport};
-use crate::engine::replica::versions::author_of;
+use crate::engine::replica::versions::{Want, author_of};
 use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
 
@@ -91,6 +91,21 @@ impl Connections for Peers {
 
     fn devices(&self) -> impl Iterator<Item = DeviceId> {
         self.connected().map(|(device, _)| *device)
+    }
+
+    fn sources(&self, want: &Want, global: &GlobalState) -> (Vec<DeviceId>, usize) {
+        let author = global.replica.author_device(want);
+        let mut peers: Vec<(bool, bool, DeviceId)> = self
+            .connected()
+            .filter(|(device, _)| global.replica.is_member(device))
+            .map(|(device, peer)| (Some(*device) != author, !peer.in_sync, *device))
+            .collect();
+        peers.sort();
+        let sure = peers
+            .iter()
+            .filter(|(is_other, is_behind, _)| !is_other || !is_behind);
+        let sure = sure.count();
+        (peers.into_iter().map(|(.., device)| device).collect(), sure)
     }
 
     fn is_pulling(&self) -> bool {

@@ -10,16 +10,6 @@ use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 
 impl Folder {
-    /// Returns whether a file that could be the source of a move is part of an unpublished rename, and so not at its path.
-    pub(in crate::engine) fn is_being_renamed(&self, content: &ContentHash) -> bool {
-        let sources = self
-            .work
-            .removable
-            .get(content)
-            .filter(|_| !self.renames.is_empty());
-        sources.is_some_and(|paths| paths.iter().any(|path| self.renames.covers(path)))
-    }
-
     /// Handles contents that are complete in the temporary directory.
     pub(in crate::engine) fn fetched(
         &mut self,

@@ -23,12 +23,12 @@ use crate::tree::Entry;
 
 impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
-    pub(in crate::engine) fn awaits_rename(&self, path: &RelPath) -> bool {
+    pub(super) fn awaits_rename(&self, path: &RelPath) -> bool {
         self.renames.covers(path) || self.work.incoming_moves.covers(path)
     }
 
     /// Starts the renames that are possible. If there are none, leaves the complete moves to ordinary installs.
-    pub(in crate::engine) fn start_incoming_moves(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+    pub(super) fn start_incoming_moves(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         if !self.work.incoming_moves.has_complete() || self.work.is_installing() || self.join.is_releasing() {
             return;
         }

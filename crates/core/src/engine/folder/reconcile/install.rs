@@ -25,7 +25,7 @@ use crate::tree::{Fingerprint, Installed};
 const BLOCKED: &str = "the directory contains files that this device is not allowed to publish";
 
 impl Folder {
-    pub(in crate::engine) fn start_installs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
+    pub(super) fn start_installs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         let count = self.work.queue.len().min(INSTALL_GROUP);
         let group: Vec<Queued> = self.work.queue.drain(..count).collect();
         let removes = |queued: &Queued| self.work.removes(&queued.path);
@@ -155,7 +155,7 @@ impl Folder {
         let endangered = displaced
             .filter(|have| have.entry.node.size() > 0)
             .and_then(|have| have.entry.node.content());
-        if let Some(content) = endangered.filter(|content| !self.work.removable.contains_key(content)) {
+        if let Some(content) = endangered.filter(|content| self.work.removals_of(content).next().is_none()) {
             self.work.unpack_takers(&content);
         }
         // A content in the temporary directory is safe; moving a file there instead would drop its temporary file, which other

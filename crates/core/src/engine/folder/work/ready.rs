@@ -164,7 +164,7 @@ impl Work {
 
     /// Returns whether a removal must wait for the ready puts: one of them wants the file's content, or the path is a directory
     /// that contains such a file.
-    pub(in crate::engine::folder) fn must_defer_removal(&self, path: &RelPath) -> bool {
+    pub(super) fn must_defer_removal(&self, path: &RelPath) -> bool {
         if self.ready_puts.is_empty() {
             return false;
         }

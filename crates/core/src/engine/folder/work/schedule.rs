@@ -1,25 +1,28 @@
 //! Decides which of the paths with needs are fetched and installed next.
 
 use super::ready::{Class, MAX_RECENT};
-use super::{INSTALL_GROUP, Installing, MAX_QUEUED, Work};
-use crate::engine::context::Context;
-use crate::engine::io::{InstallJob, Output};
+use super::similar::similar;
+use super::{INSTALL_GROUP, Installing, MAX_QUEUED, NeedStage, Work};
+use crate::engine::context::{Context, Store};
+use crate::engine::io::{FetchJob, InstallJob, Output};
+use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 
 impl Work {
-    /// Lets small files that were just saved overtake a backlog of other small files.
-    pub(in crate::engine) fn classify_recent(&mut self) {
+    /// Starts a round of puts, in which small files that were just saved overtake a backlog of other small files. Returns whether
+    /// the install queue is short enough for further fetches.
+    pub(in crate::engine::folder) fn prepare_puts(&mut self) -> bool {
         let recent = self.ready_puts.take_recent();
-        if self.fetching.count(Class::Small) < MAX_RECENT {
-            return;
-        }
-        let room = MAX_RECENT.saturating_sub(self.fetching.count(Class::Recent));
-        for path in recent.into_iter().take(room) {
-            self.unpack(&path);
-            if self.ready_puts.take(Class::Small, &path) {
-                self.ready_puts.insert(Class::Recent, path);
+        if self.fetching.count(Class::Small) >= MAX_RECENT {
+            let free = MAX_RECENT.saturating_sub(self.fetching.count(Class::Recent));
+            for path in recent.into_iter().take(free) {
+                self.unpack(&path);
+                if self.ready_puts.take(Class::Small, &path) {
+                    self.ready_puts.insert(Class::Recent, path);
+                }
             }
         }
+        self.queue.len() < MAX_QUEUED
     }
 
     /// Takes the next put of a class, if there is room for it.
@@ -43,6 +46,69 @@ impl Work {
             .collect();
         dirs.sort();
         dirs
+    }
+
+    pub(in crate::engine::folder) fn is_ready_in(&self, class: Class, path: &RelPath) -> bool {
+        self.ready_puts.contains(class, path)
+    }
+
+    /// Adds a path that was ready in `class` to the fetch of its content, or makes it ready again if the window is full. Returns
+    /// the job of a new fetch, to which the caller must add the sources.
+    pub(in crate::engine::folder) fn start_fetch(
+        &mut self,
+        path: RelPath,
+        class: Class,
+        (content, size): (ContentHash, u64),
+        installed: Option<ContentHash>,
+        store: Store<'_>,
+    ) -> Option<FetchJob> {
+        let class = match class {
+            Class::Recent => class,
+            _ => self.fetch_class(&path, size),
+        };
+        let is_new = !self.is_fetching(&content);
+        if is_new && !self.fetching.admits(class, size) {
+            self.ready_puts.insert(self.fetch_class(&path, size), path);
+            return None;
+        }
+        let overtaken = self.overtake(&path, content, size);
+        let bases: Vec<ContentHash> = overtaken.into_iter().chain(installed).collect();
+        let similar = bases.is_empty().then(|| similar(&path, size, store)).flatten();
+        self.set_stage(&path, NeedStage::Fetching);
+        self.fetching.add(content, size, class, Some(path));
+        is_new.then_some(FetchJob {
+            content,
+            size,
+            from: Vec::new(),
+            sure: 0,
+            bases,
+            similar,
+        })
+    }
+
+    /// Starts a round of removals; returns the length up to which they may fill the install queue. Few are queued ahead, since
+    /// any other file may still turn out to have been moved.
+    pub(in crate::engine::folder) fn prepare_removals(&mut self) -> usize {
+        if self.ready_puts.is_empty() {
+            self.ready_removes.append(&mut self.deferred_removes);
+            INSTALL_GROUP
+        } else {
+            // A backlog of fetches may never let the queue get shorter than this.
+            MAX_QUEUED
+        }
+    }
+
+    /// Takes the next removal, deepest paths first, while the install queue is shorter than `limit`. Removals overtake puts that
+    /// wait for their window, except those that want the removed content.
+    pub(in crate::engine::folder) fn next_removal(&mut self, limit: usize) -> Option<RelPath> {
+        while self.queue.len() < limit {
+            let path = self.ready_removes.pop_last()?;
+            if !self.must_defer_removal(&path) {
+                return Some(path);
+            }
+            self.deferred_removes.insert(path);
+        }
+        None
     }
 
     /// Starts jobs that restore file modes for the group that was just left.

@@ -1,0 +1,219 @@
+//! Starts the next fetches and installs.
+//!
+//! The scheduler takes ready paths from [`Work`](crate::engine::folder::work::Work), and checks each against the other parts of
+//! the folder. A path is then queued for an install, fetched first, or parked.
+
+use crate::engine::context::{Context, Store};
+use crate::engine::folder::Folder;
+use crate::engine::folder::connections::Connections;
+use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::unpublished::Unpublished;
+use crate::engine::folder::work::explain::{DELETION_HELD, JOIN_HELD};
+use crate::engine::folder::work::ready::Class;
+use crate::engine::folder::work::{NeedStage, Queued};
+use crate::engine::global::GlobalState;
+use crate::engine::io::{FetchJob, Output, SEND_ONLY_DIFFERS};
+use crate::engine::replica::versions::Want;
+use crate::file_set::IN_USE;
+use crate::ids::ContentHash;
+use crate::rel_path::RelPath;
+use crate::tree::{Installed, Node};
+
+/// One round of scheduling.
+pub(in crate::engine) struct Scheduler<'a, C> {
+    folder: &'a mut Folder,
+    global: &'a GlobalState,
+    connections: &'a C,
+}
+
+impl<'a, C: Connections> Scheduler<'a, C> {
+    pub(in crate::engine) const fn new(
+        folder: &'a mut Folder,
+        global: &'a GlobalState,
+        connections: &'a C,
+    ) -> Self {
+        Self {
+            folder,
+            global,
+            connections,
+        }
+    }
+
+    /// Starts all fetches and installs that are possible now.
+    pub(in crate::engine) fn run(mut self, cx: &mut Context<'_>) {
+        let (folder, global) = (&mut *self.folder, self.global);
+        if folder.state.paused || folder.state.halted || folder.state.phase == Phase::Removed {
+            folder.work.fetching.cancel_all();
+        }
+        if folder.state.phase != Phase::Running
+            || folder.state.is_suspended()
+            || folder.waits_for_late_changes()
+        {
+            return;
+        }
+        folder.work.unblock();
+        folder.work.look_again();
+        folder.work.release_sets(cx.store());
+        folder.work.retry_appeared(cx.now);
+        folder.start_incoming_moves(global, cx);
+        self.schedule_puts(cx);
+        // A move may have waited for a parent that cannot be installed now.
+        if self.folder.work.queue.is_empty() && self.folder.work.incoming_moves.has_complete() {
+            self.folder.start_incoming_moves(global, cx);
+            self.schedule_puts(cx);
+        }
+        self.folder.work.cancel_unneeded();
+        self.schedule_removals(cx.store());
+        let folder = self.folder;
+        if folder.work.is_empty() && !folder.work.failed.is_empty() {
+            let failed = std::mem::take(&mut folder.work.failed);
+            folder.work.unused.extend(failed);
+        }
+        folder.work.drop_unused(cx);
+        // Installs wait until the end of a join's comparison is durable. Otherwise, after a crash, the installed files would be
+        // taken for another group's.
+        if !folder.work.is_installing() && !folder.join.is_releasing() {
+            folder.start_installs(global, cx);
+            folder.work.drop_unused(cx);
+        }
+    }
+
+    /// Starts puts of every class, each as far as its window allows.
+    fn schedule_puts(&mut self, cx: &mut Context<'_>) {
+        let mut jobs = Vec::new();
+        let may_fetch = self.folder.work.prepare_puts();
+        for class in Class::ALL {
+            while let Some(path) = self.folder.work.next_put(class, may_fetch) {
+                // A directory gets its mode before a file overtakes the queue and is installed in it.
+                for dir in self.folder.work.take_ready_ancestors(&path) {
+                    self.try_put(dir, Class::Local, &mut jobs, cx);
+                }
+                self.try_put(path.clone(), class, &mut jobs, cx);
+                if self.folder.work.is_ready_in(class, &path) {
+                    break;
+                }
+            }
+        }
+        if !jobs.is_empty() {
+            cx.emit_now(Output::Fetch(jobs));
+        }
+    }
+
+    /// Starts a put unless it has to wait. A new fetch is added to `jobs`.
+    fn try_put(&mut self, path: RelPath, class: Class, jobs: &mut Vec<FetchJob>, cx: &mut Context<'_>) {
+        let (folder, global) = (&mut *self.folder, self.global);
+        // The file of a removal may have been moved here while the path waited for its window.
+        if folder.work.stage(&path) == Some(NeedStage::Installing) {
+            return;
+        }
+        if folder.awaits_rename(&path) || folder.ignoring.holds(&path) {
+            return folder.work.hold_back(&path);
+        }
+        if let Some(reason) = waits_for_answer(&folder.unpublished, &path) {
+            return folder.work.wait_for_answer(path, reason);
+        }
+        let Some(want) = global.want(&path, cx.store()) else {
+            return folder.update_need(&path, global, cx);
+        };
+        let (work, store) = (&mut folder.work, cx.store());
+        if !global.may_install(&path, store) {
+            return work.wait_for_answer(path, SEND_ONLY_DIFFERS);
+        }
+        let have = store.installed(&path);
+        if folder
+            .mass
+            .hold_if_pending(&path, have.as_ref(), &folder.dir_moves, work, store)
+        {
+            return;
+        }
+        if global.has_busy_writer(&path, have.as_ref(), cx.now, store) {
+            return work.park(&path, Some(IN_USE.to_owned()), cx.now);
+        }
+        if !work.waits_for_set(&path, store) {
+            jobs.extend(self.start_put(path, class, &want, have.as_ref(), store));
+        }
+    }
+
+    /// Queues a put whose content is available locally, and fetches the content of any other.
+    fn start_put(
+        &mut self,
+        path: RelPath,
+        class: Class,
+        want: &Want,
+        have: Option<&Installed>,
+        store: Store<'_>,
+    ) -> Option<FetchJob> {
+        let is_installed = have.is_some_and(|have| have.entry.node == want.entry.node);
+        let (content, size) = match want.entry.node {
+            Node::File { content, size } if size > 0 && !is_installed => (content, size),
+            _ => {
+                self.folder.work.enqueue(Queued::new(path));
+                return None;
+            }
+        };
+        // If a move failed because of a file above the path, the content is fetched instead, so that the source of the move is
+        // not blocked while the path waits.
+        let is_obstructed = self.folder.work.was_refused(&path) && store.is_below_file(&path);
+        if have.is_none()
+            && !is_obstructed
+            && !self.is_being_renamed(&content)
+            && let move_from @ Some(_) = self.folder.work.move_source(&content, &path)
+        {
+            self.folder.work.enqueue(Queued {
+                move_from,
+                ..Queued::new(path)
+            });
+            return None;
+        }
+        let installed = have.and_then(|have| have.entry.node.content());
+        let work = &mut self.folder.work;
+        let mut job = work.start_fetch(path, class, (content, size), installed, store)?;
+        (job.from, job.sure) = self.connections.sources(want, self.global);
+        Some(job)
+    }
+
+    /// Returns whether a file that could be the source of a move is part of an unpublished rename, and so not at its path.
+    fn is_being_renamed(&self, content: &ContentHash) -> bool {
+        let Folder { work, renames, .. } = &*self.folder;
+        !renames.is_empty() && work.removals_of(content).any(|path| renames.covers(path))
+    }
+
+    /// Queues the ready removals that need not wait.
+    fn schedule_removals(&mut self, store: Store<'_>) {
+        let folder = &mut *self.folder;
+        folder.successors.release(&mut folder.work);
+        let limit = folder.work.prepare_removals();
+        while let Some(path) = folder.work.next_removal(limit) {
+            if folder.awaits_rename(&path) {
+                folder.work.hold_back(&path);
+                continue;
+            }
+            let work = &mut folder.work;
+            if !self.global.may_install(&path, store) {
+                work.wait_for_answer(path, SEND_ONLY_DIFFERS);
+                continue;
+            }
+            let have = store.installed(&path);
+            let waits = folder
+                .mass
+                .hold_if_pending(&path, have.as_ref(), &folder.dir_moves, work, store)
+                || work.waits_for_set(&path, store)
+                || work.waits_for_origin(&path, have.as_ref())
+                || have.is_some_and(|have| folder.successors.hold(&path, &have, work, store));
+            if !waits {
+                work.enqueue(Queued::new(path));
+            }
+        }
+    }
+}
+
+/// Returns which answer of the user a path waits for.
+fn waits_for_answer(unpublished: &Unpublished, path: &RelPath) -> Option<&'static str> {
+    if unpublished.awaits_join_choice(path) {
+        Some(JOIN_HELD)
+    } else if unpublished.guard().holds(path) {
+        Some(DELETION_HELD)
+    } else {
+        None
+    }
+}
