@@ -243,7 +243,7 @@ impl SyncEngine {
     /// Returns whether the engine needs the temporary file of a content: the content is being fetched, or waits to be installed.
     #[must_use]
     pub fn uses_content(&self, content: &ContentHash) -> bool {
-        self.parts.folder.work.is_fetching(content) || self.parts.folder.work.is_holding(content)
+        self.parts.folder.work.is_fetching(content) || self.parts.folder.work.temp_files().has_users(content)
     }
 
     /// Returns the paths that lack a content.

@@ -306,8 +306,8 @@ impl Folder {
             copy_of: want.copy_of,
         });
         self.work
-            .unused
-            .extend(row.as_ref().and_then(|row| row.entry.node.content()));
+            .temp_files_mut()
+            .discard(row.as_ref().and_then(|row| row.entry.node.content()));
         self.record_installed(path, row, cx);
         // The scanner checks that the path is still a companion's, and reports a log that is missing here.
         cx.emit(Output::Rescan(vec![path.clone()]));

@@ -205,7 +205,7 @@ impl Purges {
                 |path: RelPath| global.want(&path, store).and_then(|want| want.content()) != Some(*content);
             installed == Some(*content)
                 || work.is_fetching(content)
-                || work.is_holding(content)
+                || work.temp_files().has_users(content)
                 || cx.view.path_with_content(content).is_some_and(is_outdated)
         };
         let is_durable = cx.view.event(order.log, order.seq).is_some();

@@ -21,6 +21,7 @@ mod resume;
 mod schedule;
 pub(super) mod similar;
 pub(super) mod successors;
+mod temp_files;
 pub(in crate::engine) mod urgent;
 pub(super) mod waiting;
 
@@ -35,6 +36,7 @@ use self::file_sets::Ordering;
 use self::incoming_moves::IncomingMoves;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
+use self::temp_files::TempFiles;
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::times::Times;
 use crate::engine::io::{InstallContext, InstallJob};
@@ -160,15 +162,7 @@ pub(in crate::engine) struct Work {
     pub(in crate::engine) fetching: Fetching,
     /// The bytes already fetched of incomplete contents.
     pub(in crate::engine) parts: BTreeMap<ContentHash, u64>,
-    /// Contents that may be in the temporary directory, in part or whole, though no fetch is in progress.
-    pub(in crate::engine) failed: BTreeSet<ContentHash>,
-    /// Temporary files that no path waits for, though installs in progress may read them.
-    pub(in crate::engine) unused: BTreeSet<ContentHash>,
-    /// Complete temporary files, each with the number of queued paths that use it.
-    pub(super) held: BTreeMap<ContentHash, usize>,
-    /// Durable temporary files that may be the only copy of a published version. An install copies them, because a crash can
-    /// lose a file that is being staged.
-    pub(super) flushed: BTreeSet<ContentHash>,
+    temp_files: TempFiles,
     pub(in crate::engine) queue: VecDeque<Queued>,
     pub(in crate::engine) installing: Vec<Installing>,
     pub(in crate::engine) context: InstallContext,
@@ -234,9 +228,12 @@ impl Work {
         self.fetching.contains(content)
     }
 
-    /// Returns whether a path waits with a fetched content to be installed.
-    pub(in crate::engine) fn is_holding(&self, content: &ContentHash) -> bool {
-        self.held.contains_key(content)
+    pub(in crate::engine) const fn temp_files(&self) -> &TempFiles {
+        &self.temp_files
+    }
+
+    pub(super) const fn temp_files_mut(&mut self) -> &mut TempFiles {
+        &mut self.temp_files
     }
 
     /// Returns whether an install is changing a path now.
@@ -311,7 +308,7 @@ impl Work {
         let Some(need) = need else {
             self.needs.remove(path);
             self.reasons.remove(path);
-            self.unused.extend(self.overtaken.forget(path));
+            self.temp_files.discard(self.overtaken.forget(path));
             if self.is_empty() {
                 self.backlog = Backlog::default();
             }
@@ -470,17 +467,6 @@ impl Work {
         self.queue.push_back(queued);
     }
 
-    /// Releases a path's use of a temporary file; returns the file if no path uses it any more.
-    pub(super) fn release(&mut self, content: ContentHash) -> Option<ContentHash> {
-        let count = self.held.get_mut(&content)?;
-        *count -= 1;
-        if *count > 0 {
-            return None;
-        }
-        self.held.remove(&content);
-        Some(content)
-    }
-
     /// Returns the path that lacks this content and may be given the file at `from`. If several paths lack it, none may: the user
     /// could delete the moved file, not knowing of the others, before they have copied it.
     pub(super) fn in_want_of(&self, content: &ContentHash, from: &RelPath) -> Option<RelPath> {
@@ -515,7 +501,7 @@ impl Work {
         let mut removals = self.removals_of(content).filter(|path| *path != from);
         takers.any(|path| !self.is_stuck(path))
             && !removals.any(|path| !self.is_busy(path))
-            && !self.held.contains_key(content)
+            && !self.temp_files.has_users(content)
     }
 
     /// Records that the installed content of a path changed or was removed.

@@ -19,10 +19,10 @@ impl Folder {
     ) {
         for content in contents {
             let Some(fetch) = self.work.fetching.remove(content) else {
-                self.work.unused.insert(*content);
+                self.work.temp_files_mut().discard([*content]);
                 continue;
             };
-            self.work.failed.remove(content);
+            self.work.temp_files_mut().note_fetched(content);
             let takers: Vec<RelPath> = fetch
                 .waiters
                 .into_iter()
@@ -55,9 +55,9 @@ impl Folder {
                 }
             }
             if count > 0 {
-                *self.work.held.entry(*content).or_default() += count;
+                self.work.temp_files_mut().add_users(*content, count);
             } else {
-                self.work.unused.insert(*content);
+                self.work.temp_files_mut().discard([*content]);
             }
         }
     }
@@ -76,9 +76,9 @@ impl Folder {
         let is_cancelled = fetch.is_cancelled();
         let is_needed = |path| self.work.needs(path) && !self.work.removes(path);
         if is_cancelled && !self.work.is_wanted(&content) && !fetch.waiters.iter().any(is_needed) {
-            self.work.unused.insert(content);
+            self.work.temp_files_mut().discard([content]);
         } else {
-            self.work.failed.insert(content);
+            self.work.temp_files_mut().keep(content);
         }
         for path in fetch.waiters {
             if self.work.stage(&path) != Some(NeedStage::Fetching) {

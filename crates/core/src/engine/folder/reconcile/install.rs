@@ -163,7 +163,7 @@ impl Folder {
         // program that opened the path in that moment would create an empty file.
         let gets_file = want.as_ref().is_some_and(|want| !want.entry.node.is_dir());
         let taker = endangered
-            .filter(|content| !self.work.held.contains_key(content))
+            .filter(|content| !self.work.temp_files().has_users(content))
             .and_then(|content| self.taker_of(&content, &queued.path, global, cx.store()))
             .filter(|taker| !gets_file || self.work.is_stuck(taker));
         if let Some(content) = endangered
@@ -179,13 +179,10 @@ impl Folder {
             fetched,
             move_from,
         } = queued;
-        let keep = fetched.is_some_and(|content| self.work.must_copy(&content));
-        let released = fetched.and_then(|content| self.work.release(content));
-        if let Some(content) = released
-            && (content_of(&want) != Some(content) || same)
-        {
-            self.work.unused.insert(content);
-        }
+        let temp_files = self.work.temp_files_mut();
+        let keep = fetched.is_some_and(|content| temp_files.must_copy(&content));
+        let released = fetched.filter(|content| temp_files.release(content));
+        temp_files.discard(released.filter(|content| content_of(&want) != Some(*content) || same));
         let nothing = want.is_none() && have.is_none();
         if !wanted || !usable || nothing {
             for again in [Some(path), move_from].into_iter().flatten() {
@@ -207,9 +204,8 @@ impl Folder {
         if let Some(taker) = taker
             && let Some(have) = &have
         {
-            if let Some(content) = released.filter(|content| content_of(&want) == Some(*content)) {
-                self.work.unused.insert(content);
-            }
+            let unused = released.filter(|content| content_of(&want) == Some(*content));
+            self.work.temp_files_mut().discard(unused);
             return rescue(&mut self.work, &path, have, taker, global, cx.store());
         }
         let move_from = move_from.filter(|_| movable);
@@ -333,13 +329,12 @@ impl Folder {
             rescan.extend(std::iter::once(path).chain(move_from));
             return;
         }
-        if !matches!(outcome, InstallOutcome::Done(_)) {
-            self.work.failed.extend(content_of(&want));
+        let is_done = matches!(outcome, InstallOutcome::Done(_));
+        if !is_done && let Some(content) = content_of(&want) {
+            self.work.temp_files_mut().keep(content);
         }
         let left = move_from.as_ref().or(want.is_none().then_some(&path));
-        let left = left
-            .filter(|_| matches!(outcome, InstallOutcome::Done(_)))
-            .cloned();
+        let left = left.filter(|_| is_done).cloned();
         let mut blocked = false;
         let reason = match outcome {
             InstallOutcome::Done(fingerprint) => {
@@ -460,9 +455,9 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         let removed = now_there.is_none();
-        let content = now_there.as_ref().and_then(|(want, _)| want.content());
-        let copied = content.filter(|content| self.work.flushed.remove(content));
-        self.work.unused.extend(copied);
+        if let Some(content) = now_there.as_ref().and_then(|(want, _)| want.content()) {
+            self.work.temp_files_mut().note_installed(&content);
+        }
         let author = now_there.as_ref().and_then(|(want, _)| author_of(want.dot));
         if let Some(from) = move_from {
             self.record_installed(from, None, cx);

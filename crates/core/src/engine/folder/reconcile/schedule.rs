@@ -65,9 +65,8 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         self.folder.work.cancel_unneeded();
         self.schedule_removals(cx.store());
         let folder = self.folder;
-        if folder.work.is_empty() && !folder.work.failed.is_empty() {
-            let failed = std::mem::take(&mut folder.work.failed);
-            folder.work.unused.extend(failed);
+        if folder.work.is_empty() {
+            folder.work.temp_files_mut().discard_kept();
         }
         folder.work.drop_unused(cx);
         // Installs wait until the end of a join's comparison is durable. Otherwise, after a crash, the installed files would be

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Work;
+use super::temp_files::TempFiles;
 use crate::content::CHUNK_SIZE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -46,30 +46,29 @@ impl Overtaken {
     pub(super) fn is_base(&self, content: &ContentHash) -> bool {
         self.bases.contains_key(content)
     }
-}
 
-impl Work {
     /// Records that a content is fetched for a path; returns the content that was fetched for it before.
-    pub(in crate::engine) fn overtake(
+    pub(super) fn start(
         &mut self,
         path: &RelPath,
         content: ContentHash,
         size: u64,
+        temp_files: &mut TempFiles,
     ) -> Option<ContentHash> {
-        let before = self.overtaken.fetched.get(path);
+        let before = self.fetched.get(path);
         if let Some(same) = before.filter(|before| before.content == content) {
             return same.base;
         }
         let base = before.map(|before| before.content);
-        self.unused.extend(self.overtaken.forget(path));
+        temp_files.discard(self.forget(path));
         if size > CHUNK_SIZE {
             if let Some(base) = base {
-                *self.overtaken.bases.entry(base).or_default() += 1;
+                *self.bases.entry(base).or_default() += 1;
             }
             let fetched = Fetched { content, base };
-            self.overtaken.fetched.insert(path.clone(), fetched);
+            self.fetched.insert(path.clone(), fetched);
         } else {
-            self.unused.extend(base);
+            temp_files.discard(base);
         }
         base
     }

@@ -41,27 +41,21 @@ impl Work {
         self.fetching.add_prefetch(content, size)
     }
 
-    /// Returns whether an install must leave a temporary file in place.
-    pub(in crate::engine::folder) fn must_copy(&self, content: &ContentHash) -> bool {
-        self.flushed.contains(content) || self.held.get(content).is_some_and(|count| *count > 1)
-    }
-
     /// Keeps a complete temporary file until [`Work::unpin`].
     pub(in crate::engine::folder) fn pin(&mut self, content: ContentHash) {
-        *self.held.entry(content).or_default() += 1;
+        self.temp_files.add_users(content, 1);
     }
 
     /// Releases a temporary file. If a path needs it by now, that path's fetch finds it in place.
     pub(in crate::engine::folder) fn unpin(&mut self, content: ContentHash) {
-        if self.release(content).is_none() {
+        if !self.temp_files.release(&content) {
             return;
         }
         self.unpack_takers(&content);
         if self.is_wanted(&content) {
-            self.unused.remove(&content);
-            self.failed.insert(content);
+            self.temp_files.reclaim(content);
         } else {
-            self.unused.insert(content);
+            self.temp_files.discard([content]);
         }
     }
 
@@ -72,7 +66,7 @@ impl Work {
         cx: &mut Context<'_>,
     ) {
         for (content, size) in contents {
-            self.flushed.insert(content);
+            self.temp_files.mark_durable(content);
             self.unrecorded.extend(InstallJob::flush(content, size));
         }
         self.start_unrecorded(cx);

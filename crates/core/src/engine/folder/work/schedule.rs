@@ -71,7 +71,7 @@ impl Work {
             self.ready_puts.insert(self.fetch_class(&path, size), path);
             return None;
         }
-        let overtaken = self.overtake(&path, content, size);
+        let overtaken = self.overtaken.start(&path, content, size, &mut self.temp_files);
         let bases: Vec<ContentHash> = overtaken.into_iter().chain(installed).collect();
         let similar = bases.is_empty().then(|| similar(&path, size, store)).flatten();
         self.set_stage(&path, NeedStage::Fetching);
@@ -137,19 +137,10 @@ impl Work {
 
     /// Drops unused temporary files, but not while installs are in progress, since one of them may copy the file.
     pub(in crate::engine) fn drop_unused(&mut self, cx: &mut Context<'_>) {
-        if self.unused.is_empty() || self.is_installing() {
-            return;
-        }
-        let mut unused = std::mem::take(&mut self.unused);
-        unused.retain(|content| {
-            let is_wanted = self.held.contains_key(content) || self.is_fetching(content);
-            !is_wanted && !self.overtaken.is_base(content)
-        });
-        for content in &unused {
-            self.flushed.remove(content);
-        }
-        if !unused.is_empty() {
-            cx.emit_now(Output::DropContent(unused.into_iter().collect()));
+        if !self.is_installing() {
+            let is_needed =
+                |content: &ContentHash| self.fetching.contains(content) || self.overtaken.is_base(content);
+            self.temp_files.drop_discarded(is_needed, cx);
         }
     }
 }
