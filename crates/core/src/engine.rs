@@ -231,7 +231,7 @@ impl SyncEngine {
     /// Returns whether a group of installs is in progress.
     #[must_use]
     pub fn is_installing(&self) -> bool {
-        self.parts.folder.work.is_installing()
+        self.parts.folder.work.installs().is_running()
     }
 
     /// Returns whether a content is being fetched for the engine.

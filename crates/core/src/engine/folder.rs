@@ -49,6 +49,7 @@ use self::leases::Leasing;
 use self::local_only::LocalOnly;
 use self::mass::MassChanges;
 use self::pace::Pace;
+use self::reconcile::Reconciler;
 use self::renames::Renames;
 use self::run_state::RunState;
 use self::scrub::Scrub;
@@ -77,6 +78,7 @@ pub(super) struct Folder {
     pub(super) join: JoinProgress,
     pub(super) mass: MassChanges,
     pub(super) work: Work,
+    pub(super) reconciler: Reconciler,
     successors: Successors,
     pub(super) ignoring: Ignoring,
     pub(super) selection: Selection,
@@ -118,7 +120,8 @@ impl Folder {
             local_only: LocalOnly::default(),
             join: JoinProgress::recover(settings),
             mass: MassChanges::new(config.delete_guard, settings),
-            work: Work::new(recovered.needs.clone()),
+            work: Work::default(),
+            reconciler: Reconciler::new(recovered.needs.clone()),
             successors: Successors::default(),
             ignoring: Ignoring::recover(settings),
             selection: Selection::recover(recovered),

@@ -103,7 +103,7 @@ impl SyncEngine {
 
     /// Returns the context of the [`Output::Install`] that was polled last.
     pub fn take_install_context(&mut self) -> InstallContext {
-        std::mem::take(&mut self.parts.folder.work.context)
+        self.parts.folder.reconciler.take_install_context()
     }
 
     /// Pauses until a wall-clock time in milliseconds since 1970, replacing any other pause. Replies once that is durable.

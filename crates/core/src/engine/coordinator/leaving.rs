@@ -156,7 +156,7 @@ impl Parts {
     fn refound(&mut self, left: Option<GroupId>, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
         let modes = self.global.write_bits_back(cx.store());
         self.leave_group(cx);
-        self.folder.work.restore_modes(modes, cx);
+        self.folder.work.installs_mut().restore_modes(modes, cx);
         self.global.replica.group = None;
         // Otherwise founding would count as the readmission of a removed device, which waits for a member's ledger.
         self.folder.state.phase = Phase::NoGroup;

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::Folder;
 use super::follow::came_from;
-use super::reconcile::incoming_moves::queue_incoming_moves;
 use super::run_state::Phase;
 use crate::access::Writable;
 use crate::engine::context::Context;
@@ -125,7 +124,8 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        queue_incoming_moves(&mut self.work, event, log, global, cx);
+        self.reconciler
+            .queue_moves(event, log, self.work.installs(), global, cx);
         let dirs = self
             .followers
             .record_moves(event, log, &mut self.dir_moves, &global.replica, cx);

@@ -7,6 +7,7 @@ use super::follow::Followers;
 use super::join_progress::JoinProgress;
 use super::local_only::LocalOnly;
 use super::pace::Pace;
+use super::reconcile::Reconciler;
 use super::renames::Renames;
 use super::run_state::Phase;
 use super::vanished::Vanished;
@@ -60,6 +61,7 @@ impl Folder {
             self.pace.may_publish() && !self.state.is_suspended() && self.state.phase != Phase::Removed;
         let deadlines = [
             self.work.deadline(),
+            self.reconciler.deadline(),
             self.state.pause_deadline(),
             self.mass.deadline(),
             self.ignoring.deadline(&self.state),
@@ -79,6 +81,7 @@ impl Folder {
     /// Deletes the folder's state of the group, but keeps whether it is paused.
     pub(in crate::engine) fn forget_folder(&mut self, cx: &mut Context<'_>) {
         self.work.forget();
+        self.reconciler = Reconciler::default();
         self.unpublished.clear();
         self.unsent.clear(cx);
         self.pace = Pace::default();

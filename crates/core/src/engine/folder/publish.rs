@@ -47,7 +47,7 @@ impl Folder {
         if !self.state.takes_changes() {
             return;
         }
-        reports.retain(|report| !self.work.incoming_moves.outdates(report));
+        reports.retain(|report| !self.work.installs().rename_outdates(report));
 
         // Damaged: bytes that changed with no sign of a write are replaced with the recorded content.
         let (scrub, deps) = self.split_scrub();
@@ -122,7 +122,7 @@ impl Folder {
                 } else if self.work.is_busy(&path)
                     || change.may_be_made_by_install(&path, &self.work, cx.store())
                 {
-                    self.work.rescan_after(path);
+                    self.work.installs_mut().rescan_after(path);
                 } else if change.is_outdated(&path, &self.work, cx.store()) {
                     outdated.push(path);
                 } else if !change.claims && needs_lock_first(&self.work, &path, &change, global, cx.store()) {
@@ -174,7 +174,7 @@ impl Folder {
             _ if is_outdated(&copy, &deletion) => return Some(copy),
             // The copy is restored.
             _ if !global.replica.may_write(&to) => self.replace_row(&copy, None, global, cx),
-            Some(_) if self.work.is_busy(&to) => self.work.rescan_after(copy),
+            Some(_) if self.work.is_busy(&to) => self.work.installs_mut().rescan_after(copy),
             Some(end) if is_outdated(&to, end) => return Some(copy),
             Some(end) if !needs_lock_first(&self.work, &to, end, global, cx.store()) => {
                 if self.unpublished.pairs().other_end(&to).is_none() {

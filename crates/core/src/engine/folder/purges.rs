@@ -209,7 +209,7 @@ impl Purges {
                 || cx.view.path_with_content(content).is_some_and(is_outdated)
         };
         let is_durable = cx.view.event(order.log, order.seq).is_some();
-        if !is_durable || work.is_installing() || contents.iter().any(is_busy) {
+        if !is_durable || work.installs().is_running() || contents.iter().any(is_busy) {
             return None;
         }
         let orders = &self.orders;

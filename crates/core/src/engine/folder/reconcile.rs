@@ -1,24 +1,57 @@
 //! Brings the folder to the wanted state: turns the needs in [`Work`](super::work::Work) into installs, and records the results.
 
 mod fetch;
-pub(super) mod incoming_moves;
+mod incoming_moves;
 mod install;
 mod old_ends;
 pub(in crate::engine) mod schedule;
 mod untracked;
 
-use self::incoming_moves::recover_incoming_moves;
+use std::collections::BTreeMap;
+
+use self::incoming_moves::waiting::IncomingMoves;
 use super::Folder;
 use super::connections::Connections;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
+use crate::engine::io::InstallContext;
+use crate::rel_path::RelPath;
 use crate::time::BootInstant;
+
+/// The state that only this module uses.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct Reconciler {
+    /// Paths with needs of an earlier run, to be checked once the engine runs.
+    recovered: Vec<RelPath>,
+    moves: IncomingMoves,
+    /// The untracked entries whose move has failed, by new path. Their new directory may not have been installed yet.
+    unmoved: BTreeMap<RelPath, RelPath>,
+    /// The context of the newest group of installs, until the shell takes it.
+    context: InstallContext,
+}
+
+impl Reconciler {
+    pub(super) fn new(recovered: Vec<RelPath>) -> Self {
+        Self {
+            recovered,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
+        self.moves.deadline().map(|at| (at, "apply part of a move"))
+    }
+
+    pub(in crate::engine) fn take_install_context(&mut self) -> InstallContext {
+        std::mem::take(&mut self.context)
+    }
+}
 
 impl Folder {
     /// Checks the paths with needs of an earlier run.
     pub(in crate::engine) fn recover_needs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
         self.restore_dir_inodes(cx);
-        let recovered = std::mem::take(&mut self.work.recovered);
+        let recovered = std::mem::take(&mut self.reconciler.recovered);
         self.followers
             .recover_edits(&recovered, &global.replica, cx.store());
         for path in recovered {
@@ -27,12 +60,13 @@ impl Folder {
             self.update_need(&path, global, cx);
             self.update_dirs_above(&path, global, cx);
         }
-        recover_incoming_moves(&mut self.work, &self.dir_moves, cx.store());
+        self.reconciler
+            .recover_moves(&self.work, &self.dir_moves, cx.store());
     }
 
     /// Ends the waits of paths and moves whose time has come.
     pub(in crate::engine) fn work_timeout(&mut self, now: BootInstant, connections: &impl Connections) {
-        self.work.incoming_moves.timeout(now);
+        self.reconciler.moves.timeout(now);
         self.work.retry_due(now, connections.devices().next().is_some());
     }
 

@@ -9,7 +9,7 @@ pub(super) mod dates;
 pub(in crate::engine) mod explain;
 pub(in crate::engine) mod fetching;
 mod file_sets;
-pub(super) mod incoming_moves;
+pub(super) mod installs;
 pub(super) mod origins;
 mod overtaken;
 mod packed;
@@ -26,20 +26,17 @@ pub(in crate::engine) mod urgent;
 pub(super) mod waiting;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use self::backlog::Backlog;
 use self::by_content::ByContent;
 use self::fetching::Fetching;
 use self::file_sets::Ordering;
-use self::incoming_moves::IncomingMoves;
+use self::installs::Installs;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
 use self::temp_files::TempFiles;
-use crate::engine::context::path_map::any_below;
-use crate::engine::context::times::Times;
-use crate::engine::io::{InstallContext, InstallJob};
 use crate::engine::replica::versions::Want;
 use crate::engine::timers;
 use crate::file_set::IN_USE;
@@ -55,9 +52,6 @@ const MAX_QUEUED: usize = 2 * INSTALL_GROUP;
 
 /// Each retry verifies the fetched content, so that delay grows by a second for this many bytes.
 const IN_USE_BYTES: u64 = 4 << 20;
-/// The number of installs whose end is remembered individually: those of the last groups. Reports older than these are checked
-/// again for every path.
-const MAX_DONE: usize = 16_384;
 /// The number of attempts after which a path counts as stuck.
 const STUCK_AFTER: u32 = 3;
 
@@ -124,15 +118,6 @@ impl Queued {
     }
 }
 
-#[derive(Debug)]
-pub(in crate::engine) struct Installing {
-    pub(super) path: RelPath,
-    pub(super) want: Option<Want>,
-    pub(super) move_from: Option<RelPath>,
-    /// Whether the result is not recorded: the job is one of [`Work::unrecorded`], or its group has been left since.
-    pub(super) is_unrecorded: bool,
-}
-
 /// The paths that need something, and the fetches and installs for them.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Work {
@@ -151,27 +136,14 @@ pub(in crate::engine) struct Work {
     blocked: Vec<Blocked>,
     /// Paths whose installed content changed since `blocked` was last checked.
     replaced: BTreeSet<RelPath>,
-    /// Paths that wait for another path to make room (`waiting`).
-    pub(super) waiting: Vec<Queued>,
     ordering: Ordering,
-    pub(in crate::engine) incoming_moves: IncomingMoves,
     /// Conflict copies that are removed once the file at another path has its new content, by that path.
     resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
-    /// Whether anything has changed since `waiting` was last checked.
-    pub(super) moved_on: bool,
     pub(in crate::engine) fetching: Fetching,
     /// The bytes already fetched of incomplete contents.
     pub(in crate::engine) parts: BTreeMap<ContentHash, u64>,
     temp_files: TempFiles,
-    pub(in crate::engine) queue: VecDeque<Queued>,
-    pub(in crate::engine) installing: Vec<Installing>,
-    pub(in crate::engine) context: InstallContext,
-    /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore modes after leaving the group.
-    pub(super) unrecorded: Vec<InstallJob>,
-    /// The untracked entries whose move has failed, by new path. Their new directory may not have been installed yet.
-    pub(super) unmoved: BTreeMap<RelPath, RelPath>,
-    pub(super) busy: BTreeSet<RelPath>,
-    pub(super) rescan_after: BTreeSet<RelPath>,
+    installs: Installs,
     /// Contents that no peer had and that are now in the folder, or were and may be among the old versions.
     appeared: BTreeSet<ContentHash>,
     /// The content being fetched for each path, and the one fetched before a newer version was wanted: most chunks may be the
@@ -181,23 +153,12 @@ pub(in crate::engine) struct Work {
     pub(in crate::engine) given_up: BTreeSet<RelPath>,
     /// Directories whose only need is a removal that fails because they are not empty.
     lingering: BTreeSet<RelPath>,
-    /// When the newest installs ended.
-    done: Times<MAX_DONE>,
     pub(in crate::engine) retry: BTreeSet<(BootInstant, RelPath)>,
     pub(in crate::engine) unsourced: BTreeSet<RelPath>,
     pub(super) reasons: BTreeMap<RelPath, Cow<'static, str>>,
-    /// Paths with needs of an earlier run, to be checked once the engine runs.
-    pub(super) recovered: Vec<RelPath>,
 }
 
 impl Work {
-    pub(super) fn new(recovered: Vec<RelPath>) -> Self {
-        Self {
-            recovered,
-            ..Self::default()
-        }
-    }
-
     pub(in crate::engine) fn is_empty(&self) -> bool {
         self.needs.is_empty() && self.backlog.len() == 0
     }
@@ -212,20 +173,19 @@ impl Work {
     }
 
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
-        let retry = self.retry.first().map(|(at, _)| (*at, "try a path again"));
-        let moved = self
-            .incoming_moves
-            .deadline()
-            .map(|at| (at, "apply part of a move"));
-        retry.into_iter().chain(moved).min()
-    }
-
-    pub(in crate::engine) fn is_installing(&self) -> bool {
-        !self.installing.is_empty()
+        self.retry.first().map(|(at, _)| (*at, "try a path again"))
     }
 
     pub(in crate::engine) fn is_fetching(&self, content: &ContentHash) -> bool {
         self.fetching.contains(content)
+    }
+
+    pub(in crate::engine) const fn installs(&self) -> &Installs {
+        &self.installs
+    }
+
+    pub(in crate::engine) const fn installs_mut(&mut self) -> &mut Installs {
+        &mut self.installs
     }
 
     pub(in crate::engine) const fn temp_files(&self) -> &TempFiles {
@@ -238,40 +198,12 @@ impl Work {
 
     /// Returns whether an install is changing a path now.
     pub(in crate::engine) fn is_busy(&self, path: &RelPath) -> bool {
-        self.busy.contains(path) || self.incoming_moves.is_renaming(path)
-    }
-
-    /// Returns whether an install at a path, successful or not, ended after the path was observed.
-    pub(super) fn is_outdated(&self, path: &RelPath, seen_at: BootInstant) -> bool {
-        Some(seen_at) <= self.done.last(path).max(self.incoming_moves.done_at(path))
-    }
-
-    /// Records the end of an install at a path; it may have created the directories above.
-    pub(super) fn note_done(&mut self, path: &RelPath, at: BootInstant) {
-        for path in std::iter::once(path.clone()).chain(path.ancestors()) {
-            self.done.note(path, at);
-        }
-    }
-
-    /// Requests a rescan of a path for when its install has ended.
-    pub(super) fn rescan_after(&mut self, path: RelPath) {
-        self.rescan_after.insert(path);
-    }
-
-    /// Returns whether an install is in progress below a directory.
-    pub(super) fn is_busy_below(&self, dir: &RelPath) -> bool {
-        any_below(&self.busy, dir)
-    }
-
-    /// Like [`Work::rescan_after`], for all paths below another with an install in progress.
-    pub(super) fn rescan_below_after(&mut self, path: &RelPath) {
-        let busy = self.busy.iter().filter(|busy| busy.is_below(path));
-        self.rescan_after.extend(busy.cloned());
+        self.installs.is_busy(path)
     }
 
     /// Sets the need of a path; returns whether it had one before.
     pub(super) fn set(&mut self, path: &RelPath, need: Option<Need>) -> bool {
-        self.moved_on = true;
+        self.installs.note_need_changed();
         self.release_copies_of(path);
         self.unpack(path);
         let old = self.needs.get(path).map(|state| (state.need, state.stage));
@@ -449,22 +381,27 @@ impl Work {
 
     /// Drops all needs, because the group was left.
     pub(super) fn forget(&mut self) {
-        let busy = std::mem::take(&mut self.busy);
-        let mut installing = std::mem::take(&mut self.installing);
-        installing.iter_mut().for_each(|job| job.is_unrecorded = true);
+        let installs = std::mem::take(&mut self.installs).forget();
         let mut fetching = std::mem::take(&mut self.fetching);
         fetching.cancel_all();
         *self = Self {
             fetching,
-            busy,
-            installing,
+            installs,
             ..Self::default()
         };
     }
 
     pub(in crate::engine) fn enqueue(&mut self, queued: Queued) {
         self.set_stage(&queued.path, NeedStage::Queued);
-        self.queue.push_back(queued);
+        self.installs.push(queued);
+    }
+
+    /// Adds the job for a path, and for the source of its move, to the group that is about to start.
+    pub(super) fn begin_install(&mut self, path: RelPath, want: Option<Want>, move_from: Option<RelPath>) {
+        for path in std::iter::once(&path).chain(&move_from) {
+            self.set_stage(path, NeedStage::Installing);
+        }
+        self.installs.begin(path, want, move_from);
     }
 
     /// Returns the path that lacks this content and may be given the file at `from`. If several paths lack it, none may: the user
@@ -526,7 +463,7 @@ impl Work {
             if waits && self.must_stay(content, &queued.path) {
                 self.blocked.push(blocked);
             } else {
-                self.queue.push_back(blocked.queued);
+                self.installs.push(blocked.queued);
             }
         }
     }

@@ -178,7 +178,7 @@ impl Peers {
 
     /// Advances the eviction in progress. It runs between two groups of installs, so that it sees every downloaded file.
     fn evict(&mut self, global: &GlobalState, folder: &mut Folder, cx: &mut Context<'_>) {
-        while !folder.work.is_installing()
+        while !folder.work.installs().is_running()
             && !folder.state.stopping
             && let Some(id) = folder.selection.eviction.as_ref().map(|eviction| eviction.id)
         {

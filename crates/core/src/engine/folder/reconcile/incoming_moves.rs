@@ -4,17 +4,19 @@
 //! directory and its rows get their new paths. Otherwise, or if the installer refuses, the entries are moved one by one.
 
 mod plain;
+pub(super) mod waiting;
 
 use std::collections::BTreeMap;
 
+use super::Reconciler;
 use crate::engine::context::path_map::any_below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
-use crate::engine::folder::work::incoming_moves::{awaits_parent, covers, rename_job};
-use crate::engine::folder::work::{INSTALL_GROUP, Work};
+use crate::engine::folder::work::installs::{Installs, covers};
+use crate::engine::folder::work::{INSTALL_GROUP, NeedStage, Work};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::was_full;
-use crate::engine::io::{InstallOutcome, InstallResult, Output};
+use crate::engine::io::{InstallAction, InstallJob, InstallOutcome, InstallResult, Output};
 use crate::engine::replica::dir_moves::{DirMoves, Recorded};
 use crate::engine::timers;
 use crate::ledger::{DirMove, LogState, VerifiedEvent};
@@ -24,19 +26,22 @@ use crate::tree::Entry;
 impl Folder {
     /// Returns whether installs at a path wait for a rename, of this device or another.
     pub(super) fn awaits_rename(&self, path: &RelPath) -> bool {
-        self.renames.covers(path) || self.work.incoming_moves.covers(path)
+        self.renames.covers(path) || self.reconciler.moves.covers(path, self.work.installs())
     }
 
     /// Starts the renames that are possible. If there are none, leaves the complete moves to ordinary installs.
     pub(super) fn start_incoming_moves(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
-        if !self.work.incoming_moves.has_complete() || self.work.is_installing() || self.join.is_releasing() {
+        if !self.reconciler.moves.has_complete()
+            || self.work.installs().is_running()
+            || self.join.is_releasing()
+        {
             return;
         }
         let (mut jobs, mut entries) = (Vec::new(), BTreeMap::new());
-        let mut waiting = std::mem::take(&mut self.work.incoming_moves.waiting);
+        let mut waiting = std::mem::take(&mut self.reconciler.moves.waiting);
         let mut lacks_parent = false;
         waiting.retain(|(moved, until)| {
-            let busy = &self.work.incoming_moves.busy;
+            let busy = self.work.installs().renaming();
             let overlaps = |end| covers(busy, end) || any_below(busy, end);
             if until.is_some() || jobs.len() == INSTALL_GROUP || overlaps(&moved.from) || overlaps(&moved.to)
             {
@@ -50,7 +55,16 @@ impl Folder {
                 return true;
             };
             entries.insert(moved.from.clone(), found);
-            jobs.push(rename_job(&mut self.work, moved, top));
+            self.work.installs_mut().begin_rename(moved);
+            jobs.push(InstallJob {
+                path: moved.to.clone(),
+                expect: None,
+                action: InstallAction::Move {
+                    from: moved.from.clone(),
+                    from_expect: top.fingerprint,
+                    entry: top.entry,
+                },
+            });
             false
         });
         // One rename can make another one plain.
@@ -62,12 +76,12 @@ impl Folder {
         let ends = waiting
             .iter()
             .flat_map(|(moved, _)| [moved.from.clone(), moved.to.clone()]);
-        self.work.incoming_moves.ends = ends.collect();
-        self.work.incoming_moves.waiting = waiting;
+        self.reconciler.moves.ends = ends.collect();
+        self.reconciler.moves.waiting = waiting;
         if !jobs.is_empty() {
-            self.work.context = self.install_context(&jobs, cx.store());
-            self.work.context.moved_entries = entries;
-            self.work.context.rules = Some(self.ignoring.rules());
+            self.reconciler.context = self.install_context(&jobs, cx.store());
+            self.reconciler.context.moved_entries = entries;
+            self.reconciler.context.rules = Some(self.ignoring.rules());
             cx.emit(Output::Install(jobs));
         }
     }
@@ -83,10 +97,9 @@ impl Folder {
         if matches!(result.outcome, InstallOutcome::Done(_)) {
             self.move_rows(from, &result.path, result.date_ns, global, cx);
         }
-        self.work.incoming_moves.finish([from, &result.path], cx.now.boot);
-        for end in [from, &result.path] {
-            self.work.note_done(end, cx.now.boot);
-        }
+        self.work
+            .installs_mut()
+            .end_rename([from, &result.path], cx.now.boot);
         self.work.resume_within([from, &result.path]);
     }
 
@@ -137,34 +150,46 @@ impl Folder {
     }
 }
 
-/// Queues the directory moves of an applied event.
-pub(in crate::engine::folder) fn queue_incoming_moves(
-    work: &mut Work,
-    event: &VerifiedEvent,
-    log: &LogState,
-    global: &GlobalState,
-    cx: &Context<'_>,
-) {
-    if event.header.author == global.replica.me || !global.replica.mode.receives() {
-        return;
+impl Reconciler {
+    /// Queues the directory moves of an applied event.
+    pub(in crate::engine::folder) fn queue_moves(
+        &mut self,
+        event: &VerifiedEvent,
+        log: &LogState,
+        installs: &Installs,
+        global: &GlobalState,
+        cx: &Context<'_>,
+    ) {
+        if event.header.author == global.replica.me || !global.replica.mode.receives() {
+            return;
+        }
+        let is_full = was_full(event);
+        for moved in global.replica.authorized_moves(event, log) {
+            let continues = is_full && global.want(&moved.from, cx.store()).is_some();
+            let until = continues.then(|| cx.now.boot.after(timers::DIR_MOVE_NEXT_EVENT));
+            self.moves.add(moved, until, installs, cx.store());
+        }
     }
-    let is_full = was_full(event);
-    for moved in global.replica.authorized_moves(event, log) {
-        let goes_on = is_full && global.want(&moved.from, cx.store()).is_some();
-        let until = goes_on.then(|| cx.now.boot.after(timers::DIR_MOVE_NEXT_EVENT));
-        work.incoming_moves.add(moved, until, cx.store());
+
+    /// Queues the moves that the last run has not applied.
+    pub(super) fn recover_moves(&mut self, work: &Work, dir_moves: &DirMoves, store: Store<'_>) {
+        let newest: BTreeMap<_, _> = dir_moves.all().map(|moved| (&moved.from, moved)).collect();
+        let mut moves: Vec<&Recorded> = newest.into_values().collect();
+        moves.sort_by_key(|moved| moved.at.1);
+        for Recorded { from, to, .. } in moves {
+            if work.removes(from) || self.moves.covers(from, work.installs()) {
+                let (from, to) = (from.clone(), to.clone());
+                self.moves.add(DirMove { from, to }, None, work.installs(), store);
+            }
+        }
     }
 }
 
-/// Queues the moves that the last run has not applied.
-pub(super) fn recover_incoming_moves(work: &mut Work, dir_moves: &DirMoves, store: Store<'_>) {
-    let newest: BTreeMap<_, _> = dir_moves.all().map(|moved| (&moved.from, moved)).collect();
-    let mut moves: Vec<&Recorded> = newest.into_values().collect();
-    moves.sort_by_key(|moved| moved.at.1);
-    for Recorded { from, to, .. } in moves {
-        if work.removes(from) || work.incoming_moves.covers(from) {
-            let (from, to) = (from.clone(), to.clone());
-            work.incoming_moves.add(DirMove { from, to }, None, store);
-        }
-    }
+/// Returns whether a directory above a path is about to be created.
+fn awaits_parent(work: &Work, path: &RelPath, store: Store<'_>) -> bool {
+    !store.is_below_file(path)
+        && path.ancestors().any(|dir| {
+            matches!(work.stage(&dir), Some(NeedStage::Ready | NeedStage::Queued))
+                && store.installed(&dir).is_none()
+        })
 }

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use super::old_ends::{moved_saves, resume_emptied, resume_unmoved};
+use super::old_ends::{moved_saves, resume_emptied};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::work::dates::with_date_in_time;
+use crate::engine::folder::work::installs::Installing;
 use crate::engine::folder::work::origins::origins;
 use crate::engine::folder::work::prefetch::temporary_content;
 use crate::engine::folder::work::waiting::must_wait;
-use crate::engine::folder::work::{INSTALL_GROUP, Installing, NeedStage, Queued, Work, content_of};
+use crate::engine::folder::work::{NeedStage, Queued, Work, content_of};
 use crate::engine::global::{GlobalState, IMPLIED_DIR};
 use crate::engine::io::{
     InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, Notification, Output,
@@ -26,8 +27,7 @@ const BLOCKED: &str = "the directory contains files that this device is not allo
 
 impl Folder {
     pub(super) fn start_installs(&mut self, global: &GlobalState, cx: &mut Context<'_>) {
-        let count = self.work.queue.len().min(INSTALL_GROUP);
-        let group: Vec<Queued> = self.work.queue.drain(..count).collect();
+        let group = self.work.installs_mut().take_queued();
         let removes = |queued: &Queued| self.work.removes(&queued.path);
         let (removals, mut put): (Vec<Queued>, Vec<Queued>) = group.into_iter().partition(removes);
         // Directories are installed before their entries, but entries are removed before their directory becomes something else.
@@ -40,14 +40,12 @@ impl Folder {
         }
         if !jobs.is_empty() {
             self.renames.note_install_dirs(&jobs, cx.store());
-            self.work.context = self.install_context(&jobs, cx.store());
-            self.work.context.locked = global.locked_among(&jobs, cx.store());
-            self.work.context.moved_saves = moved_saves(&jobs, global, cx.store());
+            let mut context = self.install_context(&jobs, cx.store());
+            context.locked = global.locked_among(&jobs, cx.store());
+            context.moved_saves = moved_saves(&jobs, global, cx.store());
             // A file that was found at a join has no version either.
-            self.work
-                .context
-                .reverted
-                .retain(|path| !global.replica.may_write(path));
+            context.reverted.retain(|path| !global.replica.may_write(path));
+            self.reconciler.context = context;
             cx.emit(Output::Install(jobs));
         }
     }
@@ -148,7 +146,7 @@ impl Folder {
             && at_hand
             && must_wait(&self.work, &queued, want, have.as_ref(), cx.store())
         {
-            self.work.waiting.push(queued);
+            self.work.installs_mut().add_obstructed(queued);
             return None;
         }
         let displaced = have.as_ref().filter(|_| wanted && !same);
@@ -226,16 +224,7 @@ impl Folder {
                 keep,
             },
         };
-        for busy in [Some(&path), move_from.as_ref()].into_iter().flatten() {
-            self.work.busy.insert(busy.clone());
-            self.work.set_stage(busy, NeedStage::Installing);
-        }
-        self.work.installing.push(Installing {
-            path: path.clone(),
-            want,
-            move_from,
-            is_unrecorded: false,
-        });
+        self.work.begin_install(path.clone(), want, move_from);
         Some(InstallJob { path, expect, action })
     }
 
@@ -262,10 +251,7 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let installing = std::mem::take(&mut self.work.installing);
-        self.work.busy.clear();
-        self.work.moved_on = true;
-        let mut rescan: BTreeSet<RelPath> = std::mem::take(&mut self.work.rescan_after);
+        let (installing, mut rescan) = self.work.installs_mut().end_group();
         for (mut job, mut result) in installing.into_iter().zip(results) {
             debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
             if let Some(content) = temporary_content(&job.path) {
@@ -277,11 +263,12 @@ impl Folder {
             }
             if !job.is_unrecorded {
                 for (dir, fingerprint) in std::mem::take(&mut result.made) {
-                    resume_unmoved(&mut self.work, &dir);
+                    self.reconciler.resume_unmoved(&dir, &mut self.work);
                     self.made_dir(&dir, fingerprint, global, cx);
                 }
             }
-            if let Some(from) = job.move_from.take_if(|_| self.work.incoming_moves.is_busy()) {
+            let is_rename = !self.work.installs().renaming().is_empty();
+            if let Some(from) = job.move_from.take_if(|_| is_rename) {
                 self.dir_renamed(&from, &result, global, cx);
                 rescan.extend([from, job.path]);
                 continue;
@@ -291,7 +278,7 @@ impl Folder {
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan.into_iter().collect()));
         }
-        self.work.start_unrecorded(cx);
+        self.work.installs_mut().start_unrecorded(cx);
     }
 
     fn install_done(
@@ -313,7 +300,7 @@ impl Folder {
         let has_begun =
             !matches!(&outcome, InstallOutcome::Failed(reason) if reason == InstallContext::DIR_CHANGED);
         for path in std::iter::once(&path).chain(&move_from).filter(|_| has_begun) {
-            self.work.note_done(path, cx.now.boot);
+            self.work.installs_mut().note_done(path, cx.now.boot);
         }
         if is_unrecorded {
             if let (Some(from), InstallOutcome::Done(_)) = (&move_from, outcome) {
@@ -324,7 +311,7 @@ impl Folder {
                     self.ignoring.follow_rename(&old, &new, cx);
                 }
             } else if let Some(from) = &move_from {
-                self.work.unmoved.insert(path.clone(), from.clone());
+                self.reconciler.unmoved.insert(path.clone(), from.clone());
             }
             rescan.extend(std::iter::once(path).chain(move_from));
             return;
@@ -338,7 +325,7 @@ impl Folder {
         let mut blocked = false;
         let reason = match outcome {
             InstallOutcome::Done(fingerprint) => {
-                resume_unmoved(&mut self.work, &path);
+                self.reconciler.resume_unmoved(&path, &mut self.work);
                 self.installed(&path, want.zip(fingerprint), move_from.as_ref(), cx);
                 None
             }
@@ -513,16 +500,7 @@ fn rescue(
         from_expect: have.fingerprint,
         entry: want.entry.clone(),
     };
-    for busy in [&taker, path] {
-        work.busy.insert(busy.clone());
-        work.set_stage(busy, NeedStage::Installing);
-    }
-    work.installing.push(Installing {
-        path: taker.clone(),
-        want: Some(want),
-        move_from: Some(path.clone()),
-        is_unrecorded: false,
-    });
+    work.begin_install(taker.clone(), Some(want), Some(path.clone()));
     Some(InstallJob {
         path: taker,
         expect: None,

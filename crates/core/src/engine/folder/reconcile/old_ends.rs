@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::Reconciler;
 use crate::engine::context::Store;
 use crate::engine::context::path_map::below;
 use crate::engine::folder::work::Work;
@@ -39,12 +40,14 @@ pub(super) fn resume_emptied(work: &mut Work, left: &RelPath) {
     }
 }
 
-/// Retries the failed moves of untracked entries into a directory that has just been installed.
-pub(super) fn resume_unmoved(work: &mut Work, dir: &RelPath) {
-    let targets: Vec<RelPath> = below(&work.unmoved, dir).map(|(to, _)| to.clone()).collect();
-    for to in targets {
-        if let Some(from) = work.unmoved.remove(&to) {
-            work.untracked_moved(&from);
+impl Reconciler {
+    /// Retries the failed moves of untracked entries into a directory that has just been installed.
+    pub(super) fn resume_unmoved(&mut self, dir: &RelPath, work: &mut Work) {
+        let targets: Vec<RelPath> = below(&self.unmoved, dir).map(|(to, _)| to.clone()).collect();
+        for to in targets {
+            if let Some(from) = self.unmoved.remove(&to) {
+                work.untracked_moved(&from);
+            }
         }
     }
 }

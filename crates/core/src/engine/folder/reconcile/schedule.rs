@@ -52,13 +52,13 @@ impl<'a, C: Connections> Scheduler<'a, C> {
             return;
         }
         folder.work.unblock();
-        folder.work.look_again();
+        folder.work.installs_mut().requeue_obstructed();
         folder.work.release_sets(cx.store());
         folder.work.retry_appeared(cx.now);
         folder.start_incoming_moves(global, cx);
         self.schedule_puts(cx);
         // A move may have waited for a parent that cannot be installed now.
-        if self.folder.work.queue.is_empty() && self.folder.work.incoming_moves.has_complete() {
+        if self.folder.work.installs().queue_len() == 0 && self.folder.reconciler.moves.has_complete() {
             self.folder.start_incoming_moves(global, cx);
             self.schedule_puts(cx);
         }
@@ -71,7 +71,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         folder.work.drop_unused(cx);
         // Installs wait until the end of a join's comparison is durable. Otherwise, after a crash, the installed files would be
         // taken for another group's.
-        if !folder.work.is_installing() && !folder.join.is_releasing() {
+        if !folder.work.installs().is_running() && !folder.join.is_releasing() {
             folder.start_installs(global, cx);
             folder.work.drop_unused(cx);
         }

@@ -93,8 +93,8 @@ impl Folder {
                 && global.want(&to, store).is_none();
             if stays_ignored || stays_refused || self.ignoring.is_withheld(from) {
                 self.work
-                    .unrecorded
-                    .push(InstallJob::move_untracked(from.clone(), to));
+                    .installs_mut()
+                    .add_unrecorded(InstallJob::move_untracked(from.clone(), to));
             }
         }
     }

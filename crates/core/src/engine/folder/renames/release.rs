@@ -193,7 +193,8 @@ impl Renames {
         self.last_report_at = cx.now.boot;
         self.deadline = Some(cx.now.boot.after(timers::RENAME_QUIET));
         let (busy, idle): (Vec<_>, Vec<_>) = stale.into_iter().partition(|path| work.is_busy(path));
-        busy.into_iter().for_each(|path| work.rescan_after(path));
+        busy.into_iter()
+            .for_each(|path| work.installs_mut().rescan_after(path));
         cx.emit(Output::Rescan(idle));
         true
     }

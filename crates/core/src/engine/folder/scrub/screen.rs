@@ -71,7 +71,7 @@ impl Scrub {
             return;
         };
         let path = &change.path;
-        if deps.work.is_busy(path) || deps.work.is_outdated(path, change.seen_at) {
+        if deps.work.is_busy(path) || deps.work.installs().is_outdated(path, change.seen_at) {
             // The report will be discarded.
             return;
         }

@@ -209,7 +209,7 @@ impl Selection {
             .removing
             .iter()
             .map(|(path, _, fingerprint)| (path.clone(), *fingerprint));
-        work.start_removals(entries, cx);
+        work.installs_mut().start_removals(entries, cx);
         !eviction.removing.is_empty()
     }
 }

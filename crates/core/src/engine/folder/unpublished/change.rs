@@ -73,7 +73,9 @@ impl Change {
     /// Returns whether a change was observed before an install at its path had ended. A joiner's file that an install gave way to
     /// stays valid: if it were reported again, it would be taken for an edit.
     pub(in crate::engine) fn is_outdated(&self, path: &RelPath, work: &Work, store: Store<'_>) -> bool {
-        let outdated = self.seen_at.is_some_and(|at| work.is_outdated(path, at));
+        let outdated = self
+            .seen_at
+            .is_some_and(|at| work.installs().is_outdated(path, at));
         outdated && !(self.import && store.installed(path).is_none())
     }
 
@@ -87,7 +89,7 @@ impl Change {
         let is_read_only = |row: Installed| row.entry.node.is_dir() && row.entry.mode & 0o200 == 0;
         self.is_dir()
             && !self.import
-            && work.is_busy_below(path)
+            && work.installs().is_busy_below(path)
             && store.installed(path).is_none_or(is_read_only)
     }
 }

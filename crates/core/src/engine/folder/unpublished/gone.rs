@@ -100,7 +100,7 @@ impl Unpublished {
         work: &mut Work,
         cx: &mut Context<'_>,
     ) {
-        work.rescan_below_after(path);
+        work.installs_mut().rescan_below_after(path);
         let mut missed = self.missed_below(path, seen_at, cx);
         missed.retain(|path| !self.guard.holds(path));
         for path in missed {
@@ -116,7 +116,7 @@ impl Unpublished {
         work: &mut Work,
         cx: &mut Context<'_>,
     ) {
-        work.rescan_below_after(path);
+        work.installs_mut().rescan_below_after(path);
         let paths = self.missed_below(path, seen_at, cx);
         if !paths.is_empty() {
             cx.emit_now(Output::Rescan(paths));

@@ -278,7 +278,7 @@ impl Unpublished {
         if guard.before.is_none() || guard.arrived.len() >= MAX_ARRIVED {
             return;
         }
-        if work.is_busy(path) || seen_at.is_some_and(|at| work.is_outdated(path, at)) {
+        if work.is_busy(path) || seen_at.is_some_and(|at| work.installs().is_outdated(path, at)) {
             return;
         }
         let known = store.installed(path);
@@ -493,7 +493,7 @@ fn hold_above(sure: &mut Vec<(RelPath, BootInstant)>, doubtful: &mut Vec<(RelPat
 
 /// Returns whether a path was scanned while an install was changing it, so that it has to be scanned again.
 fn is_unsettled(work: &Work, path: &RelPath, seen_at: BootInstant) -> bool {
-    work.is_busy(path) || work.is_outdated(path, seen_at)
+    work.is_busy(path) || work.installs().is_outdated(path, seen_at)
 }
 
 /// Requests a rescan of paths; those with an install in progress are rescanned when it has ended.
@@ -502,7 +502,8 @@ fn rescan(work: &mut Work, paths: &[(RelPath, BootInstant)], cx: &mut Context<'_
         .iter()
         .map(|(path, _)| path.clone())
         .partition(|path| work.is_busy(path));
-    busy.into_iter().for_each(|path| work.rescan_after(path));
+    busy.into_iter()
+        .for_each(|path| work.installs_mut().rescan_after(path));
     if !settled.is_empty() {
         cx.emit(Output::Rescan(settled));
     }

@@ -36,7 +36,7 @@ impl Work {
 
     /// Returns whether nothing is being fetched or installed.
     pub(in crate::engine) fn is_idle(&self) -> bool {
-        self.fetching.is_empty() && !self.is_installing()
+        self.fetching.is_empty() && !self.installs.is_running()
     }
 
     /// Returns the number of stuck paths.

@@ -67,8 +67,10 @@ impl Work {
     ) {
         for (content, size) in contents {
             self.temp_files.mark_durable(content);
-            self.unrecorded.extend(InstallJob::flush(content, size));
+            if let Some(job) = InstallJob::flush(content, size) {
+                self.installs.add_unrecorded(job);
+            }
         }
-        self.start_unrecorded(cx);
+        self.installs.start_unrecorded(cx);
     }
 }

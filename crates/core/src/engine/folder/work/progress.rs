@@ -51,10 +51,8 @@ impl Work {
     /// Returns the number of needed bytes that are already here: all bytes of paths that only wait to be installed, and the
     /// fetched part for the others.
     fn bytes_at_hand(&self) -> u64 {
-        let blocked = self.blocked.iter().map(|blocked| &blocked.queued);
-        let queued = self.queue.iter().chain(&self.waiting).chain(blocked);
-        let queued = queued.map(|queued| &queued.path);
-        let complete = queued.chain(self.installing.iter().map(|job| &job.path));
+        let blocked = self.blocked.iter().map(|blocked| &blocked.queued.path);
+        let complete = self.installs.paths().chain(blocked);
         let complete = complete.filter(|path| self.is_complete(path));
         let complete: u64 = complete.map(|path| self.bytes_needed(path)).sum();
         let parts = self.parts.iter().flat_map(|(content, here)| {

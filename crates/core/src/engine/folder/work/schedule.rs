@@ -2,9 +2,9 @@
 
 use super::ready::{Class, MAX_RECENT};
 use super::similar::similar;
-use super::{INSTALL_GROUP, Installing, MAX_QUEUED, NeedStage, Work};
+use super::{INSTALL_GROUP, MAX_QUEUED, NeedStage, Work};
 use crate::engine::context::{Context, Store};
-use crate::engine::io::{FetchJob, InstallJob, Output};
+use crate::engine::io::FetchJob;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 
@@ -22,7 +22,7 @@ impl Work {
                 }
             }
         }
-        self.queue.len() < MAX_QUEUED
+        self.installs.queue_len() < MAX_QUEUED
     }
 
     /// Takes the next put of a class, if there is room for it.
@@ -30,7 +30,7 @@ impl Work {
         self.unpack_next();
         let size = self.bytes_needed(self.ready_puts.peek(class)?);
         let has_room = match class {
-            Class::Local => self.queue.len() < MAX_QUEUED,
+            Class::Local => self.installs.queue_len() < MAX_QUEUED,
             _ => may_fetch && self.fetching.admits(class, size),
         };
         has_room.then(|| self.ready_puts.pop(class))?
@@ -101,7 +101,7 @@ impl Work {
     /// Takes the next removal, deepest paths first, while the install queue is shorter than `limit`. Removals overtake puts that
     /// wait for their window, except those that want the removed content.
     pub(in crate::engine::folder) fn next_removal(&mut self, limit: usize) -> Option<RelPath> {
-        while self.queue.len() < limit {
+        while self.installs.queue_len() < limit {
             let path = self.ready_removes.pop_last()?;
             if !self.must_defer_removal(&path) {
                 return Some(path);
@@ -111,33 +111,9 @@ impl Work {
         None
     }
 
-    /// Starts jobs that restore file modes for the group that was just left.
-    pub(in crate::engine) fn restore_modes(&mut self, jobs: Vec<InstallJob>, cx: &mut Context<'_>) {
-        self.unrecorded = jobs;
-        self.start_unrecorded(cx);
-    }
-
-    pub(in crate::engine::folder) fn start_unrecorded(&mut self, cx: &mut Context<'_>) {
-        let count = self.unrecorded.len().min(INSTALL_GROUP);
-        if count == 0 || self.is_installing() {
-            return;
-        }
-        let jobs: Vec<InstallJob> = self.unrecorded.drain(..count).collect();
-        for job @ InstallJob { path, .. } in &jobs {
-            self.busy.insert(path.clone());
-            self.installing.push(Installing {
-                path: path.clone(),
-                want: None,
-                move_from: job.untracked_source().cloned(),
-                is_unrecorded: true,
-            });
-        }
-        cx.emit(Output::Install(jobs));
-    }
-
     /// Drops unused temporary files, but not while installs are in progress, since one of them may copy the file.
     pub(in crate::engine) fn drop_unused(&mut self, cx: &mut Context<'_>) {
-        if !self.is_installing() {
+        if !self.installs.is_running() {
             let is_needed =
                 |content: &ContentHash| self.fetching.contains(content) || self.overtaken.is_base(content);
             self.temp_files.drop_discarded(is_needed, cx);

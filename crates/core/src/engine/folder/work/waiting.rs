@@ -14,9 +14,6 @@ use crate::lock::Resource;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
-/// The maximum number of paths that wait, each with its temporary file.
-const MAX_WAITING: usize = 4096;
-
 impl Work {
     /// Returns a path that a resource covers and that needs something.
     pub(in crate::engine::folder) fn needed_in(&self, resource: &Resource) -> Option<RelPath> {
@@ -33,13 +30,6 @@ impl Work {
         let at = self.needs(path).then(|| path.clone());
         at.into_iter()
             .chain(lower.into_iter().flatten().map(|(path, _)| path))
-    }
-
-    /// Queues the waiting paths again if anything has changed.
-    pub(in crate::engine) fn look_again(&mut self) {
-        if std::mem::take(&mut self.moved_on) {
-            self.queue.extend(self.waiting.drain(..));
-        }
     }
 
     /// Returns whether an install of a path has failed before.
@@ -92,7 +82,7 @@ pub(in crate::engine::folder) fn must_wait(
     have: Option<&Installed>,
     store: Store<'_>,
 ) -> bool {
-    if queued.move_from.is_some() || work.waiting.len() >= MAX_WAITING {
+    if queued.move_from.is_some() || !work.installs.admits_obstructed() {
         return false;
     }
     let path = &queued.path;
