@@ -8,17 +8,21 @@ use super::{begun, check, first_word};
 use crate::source::{self, none};
 
 /// The types whose fields only their own module can reach.
-const ENCAPSULATED: [&str; 10] = [
+const ENCAPSULATED: [&str; 14] = [
     "DeletionGuard",
     "Followers",
     "Ignoring",
+    "Installs",
     "LocalOnly",
     "MassChanges",
     "Pace",
+    "Reconciler",
     "Renames",
     "Restoring",
     "Scrub",
+    "TempFiles",
     "Unpublished",
+    "Work",
 ];
 
 #[test]

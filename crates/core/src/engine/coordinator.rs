@@ -140,7 +140,8 @@ impl Parts {
                 }
                 self.folder.fetched(&contents, &self.global, cx);
             }
-            Input::FetchFailed { content, .. } if self.folder.work.take_stale_failure(&content) => {}
+            Input::FetchFailed { content, .. }
+                if self.folder.work.fetching_mut().take_stale_failure(&content) => {}
             Input::FetchFailed { content, reason } => {
                 self.folder
                     .mass

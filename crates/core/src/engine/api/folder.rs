@@ -125,7 +125,7 @@ impl SyncEngine {
 
     /// Returns the changes to fetches in progress. Call it whenever [`poll_output`](Self::poll_output) has been drained.
     pub fn poll_fetch_changes(&mut self) -> FetchChanges {
-        std::mem::take(&mut self.parts.folder.work.fetching.changes)
+        self.parts.folder.work.fetching_mut().take_changes()
     }
 
     /// Fetches the files at and below a path before all others; returns what remains to be done there.

@@ -100,11 +100,11 @@ struct NeedState {
 }
 
 #[derive(Debug, Clone)]
-pub(in crate::engine) struct Queued {
-    pub(in crate::engine) path: RelPath,
+pub(super) struct Queued {
+    pub(super) path: RelPath,
     /// The content of the temporary file that it retains.
-    pub(in crate::engine) fetched: Option<ContentHash>,
-    pub(in crate::engine) move_from: Option<RelPath>,
+    pub(super) fetched: Option<ContentHash>,
+    pub(super) move_from: Option<RelPath>,
 }
 
 impl Queued {
@@ -125,11 +125,11 @@ pub(in crate::engine) struct Work {
     needs: BTreeMap<RelPath, Box<NeedState>>,
     backlog: Backlog,
     bytes: u64,
-    pub(in crate::engine) ready_puts: ReadyPuts,
-    pub(super) ready_removes: BTreeSet<RelPath>,
+    ready_puts: ReadyPuts,
+    ready_removes: BTreeSet<RelPath>,
     /// Ready removals that wait until no put is ready, because one needs their content.
-    pub(super) deferred_removes: BTreeSet<RelPath>,
-    pub(super) removable: BTreeMap<ContentHash, BTreeSet<RelPath>>,
+    deferred_removes: BTreeSet<RelPath>,
+    removable: BTreeMap<ContentHash, BTreeSet<RelPath>>,
     /// Paths that lack a content, by content.
     wanted: ByContent,
     /// Paths with a file whose content others lack; they wait until that is in the temporary directory.
@@ -139,9 +139,9 @@ pub(in crate::engine) struct Work {
     ordering: Ordering,
     /// Conflict copies that are removed once the file at another path has its new content, by that path.
     resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
-    pub(in crate::engine) fetching: Fetching,
+    fetching: Fetching,
     /// The bytes already fetched of incomplete contents.
-    pub(in crate::engine) parts: BTreeMap<ContentHash, u64>,
+    parts: BTreeMap<ContentHash, u64>,
     temp_files: TempFiles,
     installs: Installs,
     /// Contents that no peer had and that are now in the folder, or were and may be among the old versions.
@@ -150,12 +150,12 @@ pub(in crate::engine) struct Work {
     /// same.
     overtaken: Overtaken,
     /// Paths that are not retried until the folder changes.
-    pub(in crate::engine) given_up: BTreeSet<RelPath>,
+    given_up: BTreeSet<RelPath>,
     /// Directories whose only need is a removal that fails because they are not empty.
     lingering: BTreeSet<RelPath>,
-    pub(in crate::engine) retry: BTreeSet<(BootInstant, RelPath)>,
-    pub(in crate::engine) unsourced: BTreeSet<RelPath>,
-    pub(super) reasons: BTreeMap<RelPath, Cow<'static, str>>,
+    retry: BTreeSet<(BootInstant, RelPath)>,
+    unsourced: BTreeSet<RelPath>,
+    reasons: BTreeMap<RelPath, Cow<'static, str>>,
 }
 
 impl Work {
@@ -178,6 +178,14 @@ impl Work {
 
     pub(in crate::engine) fn is_fetching(&self, content: &ContentHash) -> bool {
         self.fetching.contains(content)
+    }
+
+    pub(super) const fn ready_puts_mut(&mut self) -> &mut ReadyPuts {
+        &mut self.ready_puts
+    }
+
+    pub(in crate::engine) const fn fetching_mut(&mut self) -> &mut Fetching {
+        &mut self.fetching
     }
 
     pub(in crate::engine) const fn installs(&self) -> &Installs {
@@ -280,7 +288,7 @@ impl Work {
         old.is_some()
     }
 
-    pub(in crate::engine) fn make_ready(&mut self, path: &RelPath) {
+    pub(super) fn make_ready(&mut self, path: &RelPath) {
         let Some(state) = self.state_mut(path) else {
             return;
         };
@@ -300,7 +308,7 @@ impl Work {
         }
     }
 
-    pub(in crate::engine) fn set_stage(&mut self, path: &RelPath, stage: NeedStage) {
+    pub(super) fn set_stage(&mut self, path: &RelPath, stage: NeedStage) {
         if let Some(state) = self.state_mut(path) {
             state.stage = stage;
         }
@@ -316,7 +324,7 @@ impl Work {
     }
 
     /// Schedules a retry of a path, with a longer delay each time.
-    pub(in crate::engine) fn park(&mut self, path: &RelPath, reason: Option<String>, now: Now) {
+    pub(super) fn park(&mut self, path: &RelPath, reason: Option<String>, now: Now) {
         let Some(state) = self.state_mut(path) else {
             return;
         };
@@ -391,8 +399,13 @@ impl Work {
         };
     }
 
-    pub(in crate::engine) fn enqueue(&mut self, queued: Queued) {
-        self.set_stage(&queued.path, NeedStage::Queued);
+    /// Queues a path for an install. A fetched content ends any reason for being stuck, except that the file is in use.
+    pub(super) fn enqueue(&mut self, queued: Queued) {
+        let path = &queued.path;
+        if queued.fetched.is_some() && self.reasons.get(path).is_some_and(|reason| reason != IN_USE) {
+            self.reasons.remove(path);
+        }
+        self.set_stage(path, NeedStage::Queued);
         self.installs.push(queued);
     }
 
@@ -449,7 +462,7 @@ impl Work {
     }
 
     /// Queues the blocked paths whose content is safe elsewhere, or no longer there.
-    pub(in crate::engine) fn unblock(&mut self) {
+    pub(super) fn unblock(&mut self) {
         let replaced = std::mem::take(&mut self.replaced);
         for blocked in std::mem::take(&mut self.blocked) {
             let Blocked {
@@ -488,7 +501,7 @@ impl Work {
     }
 
     /// Takes a path that is to be removed and has this content, as the source of a move to `to`.
-    pub(in crate::engine) fn move_source(&mut self, content: &ContentHash, to: &RelPath) -> Option<RelPath> {
+    pub(super) fn move_source(&mut self, content: &ContentHash, to: &RelPath) -> Option<RelPath> {
         let path = self
             .removals_of(content)
             .filter(|path| !self.blocks_own_move(path, to))

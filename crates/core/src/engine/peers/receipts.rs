@@ -50,7 +50,7 @@ fn tagged(heads: [u8; 32]) -> [u8; 32] {
 /// Returns the paths for which no source was found, and that are not being tried again right now.
 fn unsourced(folder: &Folder) -> impl Iterator<Item = &RelPath> {
     let work = &folder.work;
-    work.unsourced
+    work.unsourced()
         .iter()
         .filter(|path| work.stage(path) == Some(NeedStage::Parked))
 }
@@ -64,7 +64,7 @@ impl Receipt {
     /// Returns whether the folder's needs are all known, and either fit a receipt or have stalled.
     pub(super) fn is_possible(folder: &Folder) -> bool {
         let is_known = !folder.state.halted && !folder.ignoring.is_walking() && folder.is_all_published();
-        let is_stalled = folder.work.is_idle() && !folder.work.unsourced.is_empty();
+        let is_stalled = folder.work.is_idle() && !folder.work.unsourced().is_empty();
         is_known && (is_stalled || (1..=MAX_FILES_ASKED).contains(&folder.work.outstanding()))
     }
 
@@ -214,7 +214,7 @@ pub(in crate::engine) fn stuck_here_too(
     global: &GlobalState,
     store: Store<'_>,
 ) -> BTreeMap<RelPath, Vec<Option<ContentHash>>> {
-    if folder.work.unsourced.is_empty() {
+    if folder.work.unsourced().is_empty() {
         return BTreeMap::new();
     }
     let heads = peers.digest(global);

@@ -178,7 +178,7 @@ fn lost_version(
     let winner = state.winner()?;
     let lost = match state.copies()[..] {
         [copy] if held.iter().all(|it| *it == content(winner)) => copy,
-        _ if held.contains(&content(winner)) || !folder.work.unsourced.contains(path) => return None,
+        _ if held.contains(&content(winner)) || !folder.work.unsourced().contains(path) => return None,
         _ => winner,
     };
     (lost.dot.device == global.replica.me.short() && may_change(path, global, store)).then(|| lost.clone())

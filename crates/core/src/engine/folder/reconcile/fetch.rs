@@ -5,7 +5,6 @@ use crate::engine::folder::Folder;
 use crate::engine::folder::work::{NeedStage, Queued};
 use crate::engine::global::GlobalState;
 use crate::engine::io::{FetchFailure, Notification};
-use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 
@@ -18,7 +17,7 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         for content in contents {
-            let Some(fetch) = self.work.fetching.remove(content) else {
+            let Some(fetch) = self.work.fetching_mut().remove(content) else {
                 self.work.temp_files_mut().discard([*content]);
                 continue;
             };
@@ -36,14 +35,6 @@ impl Folder {
                     == Some(*content)
                 {
                     count += 1;
-                    if self
-                        .work
-                        .reasons
-                        .get(&path)
-                        .is_some_and(|reason| reason != IN_USE)
-                    {
-                        self.work.reasons.remove(&path);
-                    }
                     self.work.enqueue(Queued {
                         path,
                         fetched: Some(*content),
@@ -70,7 +61,7 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
-        let Some(fetch) = self.work.fetching.remove(&content) else {
+        let Some(fetch) = self.work.fetching_mut().remove(&content) else {
             return;
         };
         let is_cancelled = fetch.is_cancelled();

@@ -43,7 +43,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
     pub(in crate::engine) fn run(mut self, cx: &mut Context<'_>) {
         let (folder, global) = (&mut *self.folder, self.global);
         if folder.state.paused || folder.state.halted || folder.state.phase == Phase::Removed {
-            folder.work.fetching.cancel_all();
+            folder.work.fetching_mut().cancel_all();
         }
         if folder.state.phase != Phase::Running
             || folder.state.is_suspended()
@@ -84,11 +84,11 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         for class in Class::ALL {
             while let Some(path) = self.folder.work.next_put(class, may_fetch) {
                 // A directory gets its mode before a file overtakes the queue and is installed in it.
-                for dir in self.folder.work.take_ready_ancestors(&path) {
+                for dir in self.folder.work.ready_puts_mut().take_ancestors(&path) {
                     self.try_put(dir, Class::Local, &mut jobs, cx);
                 }
                 self.try_put(path.clone(), class, &mut jobs, cx);
-                if self.folder.work.is_ready_in(class, &path) {
+                if self.folder.work.ready_puts_mut().contains(class, &path) {
                     break;
                 }
             }

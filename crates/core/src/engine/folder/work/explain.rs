@@ -1,6 +1,7 @@
 //! The reasons why a path is not in sync yet.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use super::{Need, NeedStage, Work};
 use crate::engine::io::{Cause, RestoreFailure};
@@ -84,6 +85,11 @@ impl Work {
         self.retry.insert((BootInstant::from_millis(whole), path.clone()));
         self.unsourced.insert(path.clone());
         self.reasons.insert(path.clone(), Cow::Borrowed(NO_SOURCE));
+    }
+
+    /// Returns the paths whose content no connected device had.
+    pub(in crate::engine) const fn unsourced(&self) -> &BTreeSet<RelPath> {
+        &self.unsourced
     }
 
     /// Retries the paths without a source. After a new connection, they are not stuck unless that member lacks their content too.

@@ -58,7 +58,7 @@ pub(in crate::engine) struct Fetching {
     fetches: BTreeMap<ContentHash, Fetch>,
     /// The number of fetches and their bytes, by class.
     load: [(usize, u64); Class::ALL.len()],
-    pub(in crate::engine) changes: FetchChanges,
+    changes: FetchChanges,
     /// Whether a need has changed that a fetch may have served.
     pub(super) needs_review: bool,
 }
@@ -88,19 +88,13 @@ impl Fetching {
     }
 
     /// Returns whether a class has room for another content.
-    pub(in crate::engine) const fn admits(&self, class: Class, size: u64) -> bool {
+    pub(super) const fn admits(&self, class: Class, size: u64) -> bool {
         let ((files, bytes), (max_files, max_bytes)) = (self.load[class as usize], window(class));
         files < MIN_FILES || (files < max_files && bytes.saturating_add(size) <= max_bytes)
     }
 
     /// Adds a path to the fetch of a content, which starts in this class unless it is in progress.
-    pub(in crate::engine) fn add(
-        &mut self,
-        content: ContentHash,
-        size: u64,
-        class: Class,
-        path: Option<RelPath>,
-    ) {
+    pub(super) fn add(&mut self, content: ContentHash, size: u64, class: Class, path: Option<RelPath>) {
         let fetch = self.fetches.entry(content).or_insert_with(|| {
             let (files, bytes) = &mut self.load[class as usize];
             (*files, *bytes) = (*files + 1, bytes.saturating_add(size));
@@ -123,7 +117,7 @@ impl Fetching {
     }
 
     /// Registers a fetch that a restore waits for; returns whether it has to be requested.
-    pub(super) fn add_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
+    pub(in crate::engine::folder) fn add_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
         let is_new = match self.fetches.get_mut(&content) {
             Some(fetch) if fetch.is_cancelled() => {
                 (fetch.state, fetch.is_urgent) = (State::Restarted, false);
@@ -172,20 +166,24 @@ impl Fetching {
         }
     }
 
-    pub(in crate::engine) fn cancel_all(&mut self) {
+    /// Returns whether a failure only answers the cancellation of a fetch that has been restarted since.
+    pub(in crate::engine) fn take_stale_failure(&mut self, content: &ContentHash) -> bool {
+        let fetch = self.fetches.get_mut(content);
+        let restarted = fetch.filter(|fetch| fetch.state == State::Restarted);
+        restarted.map(|fetch| fetch.state = State::Running).is_some()
+    }
+
+    pub(in crate::engine) fn take_changes(&mut self) -> FetchChanges {
+        std::mem::take(&mut self.changes)
+    }
+
+    pub(in crate::engine::folder) fn cancel_all(&mut self) {
         let contents: Vec<ContentHash> = self.fetches.keys().copied().collect();
         contents.iter().for_each(|content| self.cancel(content));
     }
 }
 
 impl Work {
-    /// Returns whether a failure only answers the cancellation of a fetch that has been restarted since.
-    pub(in crate::engine) fn take_stale_failure(&mut self, content: &ContentHash) -> bool {
-        let fetch = self.fetching.fetches.get_mut(content);
-        let restarted = fetch.filter(|fetch| fetch.state == State::Restarted);
-        restarted.map(|fetch| fetch.state = State::Running).is_some()
-    }
-
     /// Cancels the fetches that no path needs any more.
     pub(in crate::engine) fn cancel_unneeded(&mut self) {
         if !std::mem::take(&mut self.fetching.needs_review) {

@@ -36,11 +36,6 @@ impl InstallJob {
 }
 
 impl Work {
-    /// Registers a fetch; returns `false` if the content is already being fetched.
-    pub(in crate::engine::folder) fn start_prefetch(&mut self, content: ContentHash, size: u64) -> bool {
-        self.fetching.add_prefetch(content, size)
-    }
-
     /// Keeps a complete temporary file until [`Work::unpin`].
     pub(in crate::engine::folder) fn pin(&mut self, content: ContentHash) {
         self.temp_files.add_users(content, 1);

@@ -17,7 +17,7 @@ pub(super) const MAX_RECENT: usize = 32;
 
 /// A scheduling class.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::engine) enum Class {
+pub(in crate::engine::folder) enum Class {
     /// Probably needs no new fetch: a directory, a link, metadata, or a move.
     Local,
     /// Somebody is waiting for it.
@@ -30,7 +30,7 @@ pub(in crate::engine) enum Class {
 }
 
 impl Class {
-    pub(in crate::engine) const ALL: [Self; 6] = [
+    pub(in crate::engine::folder) const ALL: [Self; 6] = [
         Self::Local,
         Self::Urgent,
         Self::Recent,
@@ -59,14 +59,14 @@ struct Queue {
 
 /// The puts in [`NeedStage::Ready`].
 #[derive(Debug, Default)]
-pub(in crate::engine) struct ReadyPuts {
+pub(in crate::engine::folder) struct ReadyPuts {
     queues: [Queue; Class::ALL.len()],
     /// Small files that became needed since the last round; at most one more than [`MAX_RECENT`].
     recent: Vec<RelPath>,
 }
 
 impl ReadyPuts {
-    pub(in crate::engine::folder) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.queues.iter().all(|queue| queue.paths.is_empty())
     }
 
@@ -74,11 +74,11 @@ impl ReadyPuts {
         self.queues[class as usize].paths.len()
     }
 
-    pub(in crate::engine) fn contains(&self, class: Class, path: &RelPath) -> bool {
+    pub(in crate::engine::folder) fn contains(&self, class: Class, path: &RelPath) -> bool {
         self.queues[class as usize].paths.contains(path)
     }
 
-    pub(in crate::engine) fn insert(&mut self, class: Class, path: RelPath) {
+    pub(super) fn insert(&mut self, class: Class, path: RelPath) {
         self.remove(&path);
         self.queues[class as usize].paths.insert(path);
     }
@@ -115,6 +115,17 @@ impl ReadyPuts {
         Some(path)
     }
 
+    /// Takes the ready directories above a path, topmost first.
+    pub(in crate::engine::folder) fn take_ancestors(&mut self, path: &RelPath) -> Vec<RelPath> {
+        if self.peek(Class::Local).is_none() {
+            return Vec::new();
+        }
+        let ancestors = path.ancestors();
+        let mut dirs: Vec<RelPath> = ancestors.filter(|dir| self.take(Class::Local, dir)).collect();
+        dirs.sort();
+        dirs
+    }
+
     /// Records that a path has a new need.
     pub(super) fn note_new(&mut self, path: &RelPath, need: Need) {
         if matches!(need, Need::Put { bytes: 1..=SMALL, .. }) && self.recent.len() <= MAX_RECENT {
@@ -134,7 +145,7 @@ impl ReadyPuts {
 
 impl Work {
     /// Returns the class in which a path's content is fetched.
-    pub(in crate::engine) fn fetch_class(&self, path: &RelPath, size: u64) -> Class {
+    pub(super) fn fetch_class(&self, path: &RelPath, size: u64) -> Class {
         if self.is_urgent(path) {
             Class::Urgent
         } else {

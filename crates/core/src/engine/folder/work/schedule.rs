@@ -26,7 +26,7 @@ impl Work {
     }
 
     /// Takes the next put of a class, if there is room for it.
-    pub(in crate::engine) fn next_put(&mut self, class: Class, may_fetch: bool) -> Option<RelPath> {
+    pub(in crate::engine::folder) fn next_put(&mut self, class: Class, may_fetch: bool) -> Option<RelPath> {
         self.unpack_next();
         let size = self.bytes_needed(self.ready_puts.peek(class)?);
         let has_room = match class {
@@ -34,22 +34,6 @@ impl Work {
             _ => may_fetch && self.fetching.admits(class, size),
         };
         has_room.then(|| self.ready_puts.pop(class))?
-    }
-
-    pub(in crate::engine) fn take_ready_ancestors(&mut self, path: &RelPath) -> Vec<RelPath> {
-        if self.ready_puts.peek(Class::Local).is_none() {
-            return Vec::new();
-        }
-        let ancestors = path.ancestors();
-        let mut dirs: Vec<RelPath> = ancestors
-            .filter(|dir| self.ready_puts.take(Class::Local, dir))
-            .collect();
-        dirs.sort();
-        dirs
-    }
-
-    pub(in crate::engine::folder) fn is_ready_in(&self, class: Class, path: &RelPath) -> bool {
-        self.ready_puts.contains(class, path)
     }
 
     /// Adds a path that was ready in `class` to the fetch of its content, or makes it ready again if the window is full. Returns
@@ -112,7 +96,7 @@ impl Work {
     }
 
     /// Drops unused temporary files, but not while installs are in progress, since one of them may copy the file.
-    pub(in crate::engine) fn drop_unused(&mut self, cx: &mut Context<'_>) {
+    pub(in crate::engine::folder) fn drop_unused(&mut self, cx: &mut Context<'_>) {
         if !self.installs.is_running() {
             let is_needed =
                 |content: &ContentHash| self.fetching.contains(content) || self.overtaken.is_base(content);

@@ -10,7 +10,7 @@ const MAX_LOOKED_AT: usize = 64;
 
 /// Returns the content of an installed file in the same directory whose name differs from that of `path` only in digits: the last
 /// one before it. A content of one chunk is sent whole anyway.
-pub(in crate::engine) fn similar(path: &RelPath, size: u64, store: Store<'_>) -> Option<ContentHash> {
+pub(in crate::engine::folder) fn similar(path: &RelPath, size: u64, store: Store<'_>) -> Option<ContentHash> {
     if size <= CHUNK_SIZE {
         return None;
     }

@@ -263,7 +263,7 @@ impl MassChanges {
             let size = put.entry.node.size();
             run.fetching.insert(content);
             run.unflushed.insert(content, size);
-            if deps.work.start_prefetch(content, size) {
+            if deps.work.fetching_mut().add_prefetch(content, size) {
                 bytes = bytes.saturating_add(size);
                 let installed = cx.store().installed(&put.path);
                 let bases = installed
