@@ -132,20 +132,8 @@ impl Parts {
                 self.folder.pace.persisted(no);
                 self.folder.unpublished.persisted(installed, cx.now.boot);
             }
-            Input::Fetched(contents) => {
-                for content in &contents {
-                    self.folder
-                        .mass
-                        .restore_fetched(*content, Ok(()), &mut self.folder.work);
-                }
-                self.folder.fetched(&contents, &self.global, cx);
-            }
-            Input::FetchFailed { content, .. }
-                if self.folder.work.fetching_mut().take_stale_failure(&content) => {}
+            Input::Fetched(contents) => self.folder.fetched(&contents, &self.global, cx),
             Input::FetchFailed { content, reason } => {
-                self.folder
-                    .mass
-                    .restore_fetched(content, Err(&reason), &mut self.folder.work);
                 self.folder.fetch_failed(content, reason, &self.global, cx);
             }
             Input::Parts(parts) => self.folder.work.set_parts(parts),

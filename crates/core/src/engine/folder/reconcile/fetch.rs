@@ -17,6 +17,9 @@ impl Folder {
         cx: &mut Context<'_>,
     ) {
         for content in contents {
+            self.mass.restore_fetched(*content, Ok(()), &mut self.work);
+        }
+        for content in contents {
             let Some(fetch) = self.work.fetching_mut().remove(content) else {
                 self.work.temp_files_mut().discard([*content]);
                 continue;
@@ -61,6 +64,10 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) {
+        if self.work.fetching_mut().take_stale_failure(&content) {
+            return;
+        }
+        self.mass.restore_fetched(content, Err(&reason), &mut self.work);
         let Some(fetch) = self.work.fetching_mut().remove(&content) else {
             return;
         };

@@ -167,7 +167,7 @@ impl Fetching {
     }
 
     /// Returns whether a failure only answers the cancellation of a fetch that has been restarted since.
-    pub(in crate::engine) fn take_stale_failure(&mut self, content: &ContentHash) -> bool {
+    pub(in crate::engine::folder) fn take_stale_failure(&mut self, content: &ContentHash) -> bool {
         let fetch = self.fetches.get_mut(content);
         let restarted = fetch.filter(|fetch| fetch.state == State::Restarted);
         restarted.map(|fetch| fetch.state = State::Running).is_some()
