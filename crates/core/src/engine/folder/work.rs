@@ -8,7 +8,7 @@ mod by_content;
 pub(super) mod dates;
 pub(in crate::engine) mod explain;
 pub(in crate::engine) mod fetching;
-mod file_sets;
+pub(super) mod file_sets;
 pub(super) mod installs;
 pub(super) mod origins;
 mod overtaken;
@@ -32,7 +32,6 @@ use std::time::Duration;
 use self::backlog::Backlog;
 use self::by_content::ByContent;
 use self::fetching::Fetching;
-use self::file_sets::Ordering;
 use self::installs::Installs;
 use self::overtaken::Overtaken;
 use self::ready::ReadyPuts;
@@ -136,7 +135,6 @@ pub(in crate::engine) struct Work {
     blocked: Vec<Blocked>,
     /// Paths whose installed content changed since `blocked` was last checked.
     replaced: BTreeSet<RelPath>,
-    ordering: Ordering,
     /// Conflict copies that are removed once the file at another path has its new content, by that path.
     resolved_copies: BTreeMap<RelPath, BTreeSet<RelPath>>,
     fetching: Fetching,

@@ -53,7 +53,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         }
         folder.work.unblock();
         folder.work.installs_mut().requeue_obstructed();
-        folder.work.release_sets(cx.store());
+        folder.reconciler.set_order.release(&mut folder.work, cx.store());
         folder.work.retry_appeared(cx.now);
         folder.start_incoming_moves(global, cx);
         self.schedule_puts(cx);
@@ -128,7 +128,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         if global.has_busy_writer(&path, have.as_ref(), cx.now, store) {
             return work.park(&path, Some(IN_USE.to_owned()), cx.now);
         }
-        if !work.waits_for_set(&path, store) {
+        if !folder.reconciler.set_order.hold(&path, work, store) {
             jobs.extend(self.start_put(path, class, &want, have.as_ref(), store));
         }
     }
@@ -196,7 +196,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
             let waits = folder
                 .mass
                 .hold_if_pending(&path, have.as_ref(), &folder.dir_moves, work, store)
-                || work.waits_for_set(&path, store)
+                || folder.reconciler.set_order.hold(&path, work, store)
                 || work.waits_for_origin(&path, have.as_ref())
                 || have.is_some_and(|have| folder.successors.hold(&path, &have, work, store));
             if !waits {
