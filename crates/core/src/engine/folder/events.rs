@@ -109,7 +109,7 @@ impl Folder {
     ) {
         let waiting = resources
             .iter()
-            .flat_map(|resource| self.work.all_needed_in(resource));
+            .flat_map(|resource| self.work.needed_in(resource));
         let waiting: Vec<RelPath> = waiting.collect();
         for path in waiting {
             self.update_need(&path, global, cx);

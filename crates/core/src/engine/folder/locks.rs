@@ -139,7 +139,7 @@ impl Folder {
         }
         let missing = missing_copy(&self.work, resource.path(), store);
         let winner = || {
-            let path = self.work.needed_in(resource)?;
+            let path = self.work.needed_in(resource).next()?;
             let state = store.path_state(&path).unwrap_or_default();
             Some(state.winner().map(|winner| winner.dot))
         };
@@ -160,6 +160,7 @@ pub(in crate::engine) fn prioritize_locked(work: &mut Work, resource: &Resource,
     // This runs for every input until the lock is recorded, so a large tree is walked only when it has new needs.
     if work
         .needed_in(resource)
+        .next()
         .is_some_and(|first| !work.is_urgent(&first))
     {
         work.prioritize_below(resource.path());

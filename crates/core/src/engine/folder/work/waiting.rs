@@ -15,13 +15,8 @@ use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
 impl Work {
-    /// Returns a path that a resource covers and that needs something.
-    pub(in crate::engine::folder) fn needed_in(&self, resource: &Resource) -> Option<RelPath> {
-        self.all_needed_in(resource).next()
-    }
-
-    /// Returns all such paths.
-    pub(in crate::engine::folder) fn all_needed_in<'w>(
+    /// Returns the paths that a resource covers and that need something.
+    pub(in crate::engine::folder) fn needed_in<'w>(
         &'w self,
         resource: &'w Resource,
     ) -> impl Iterator<Item = RelPath> {
