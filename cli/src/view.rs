@@ -8,6 +8,7 @@ pub(crate) mod policy;
 pub(crate) mod reach;
 pub(crate) mod version;
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 pub(crate) use p2p_sync_proto::words::{device_text, folder_state, listed, role};
 use serde::Serialize;
@@ -234,7 +235,7 @@ impl From<v1::FolderStatus> for FolderJson {
 }
 
 pub(crate) fn is_ejected(status: &v1::Status) -> bool {
-    (status.warnings.iter()).any(|warning| warning.code == "FOLDER_EJECTED")
+    (status.warnings.iter()).any(|warning| warning.code == Code::FOLDER_EJECTED)
 }
 
 /// Returns a peer's state as JSON spells it.

@@ -1,57 +1,22 @@
 //! Classifies, orders and counts findings. `status`, `doctor`, the web UI and the metrics all use these functions, so that
 //! "problem" means the same everywhere.
 
+mod codes;
+
 use std::cmp::Reverse;
 
+pub use self::codes::{Code, Entry, TABLE};
 use crate::v1::{Finding, Severity, Warning};
 
 /// The code of a folder that has accepted an offer, and waits for its sender.
-pub const JOIN_QUEUED: &str = "JOIN_QUEUED";
+pub const JOIN_QUEUED: &str = Code::JOIN_QUEUED.name();
 
-/// Status warnings that mean that some changes do not sync until the user acts.
-const BLOCKING: &[&str] = &[
-    "DAMAGE_UNREPAIRED",
-    "DATABASE_REBUILDING",
-    "DELETIONS_HELD",
-    "GROUP_RULES_MISSING",
-    "JOIN_FAILED",
-    "JOIN_HELD",
-    "MASS_CHANGES",
-    "PATH_STUCK",
-    "SAMBA_BRIDGE_DOWN",
-    "STATE_LOST",
-    "STATE_OLD",
-];
-/// Codes that can wait. With nothing else, all is well.
-const RECOMMENDATIONS: &[&str] = &[
-    "BLOCKED_ELSEWHERE",
-    "CHANGES_LOST",
-    "CHANGES_REJECTED",
-    "DEVICE_PAUSED",
-    "EDIT_HIDDEN",
-    "EDIT_REVERTED",
-    "FILES_REMOVED",
-    "FILES_REVERTED",
-    "FOLDER_PUT_BACK",
-    "FOLDER_RESET",
-    "FOLDER_SHARED",
-    "IGNORED_BUT_RECORDED",
-    "LONE_OWNER",
-    "PAUSED_ELSEWHERE",
-    "RECOVERY_MISSING",
-    "RECOVERY_UNREAD",
-    "SAVES_NOT_KEPT",
-    "SHORT_RETENTION",
-    "VOTER_REMOVED",
-];
-/// Codes that repeat the folder's state, which every display shows anyway.
-const STATES: &[&str] = &["FOLDER_PAUSED", "FOLDER_STARTING"];
 /// Pairs of a code and another that covers it, so that one cause is one problem.
-const COVERED_BY: &[(&str, &str)] = &[
-    ("DISK_UNAVAILABLE", "FOLDER_FAILED"),
-    ("PATH_STUCK", "FOLDER_FAILED"),
-    ("LOCKS_UNAVAILABLE", "ALL_PEERS_OFFLINE"),
-    ("LOCKS_UNAVAILABLE", "LOCKS_BLOCKED"),
+const COVERED_BY: &[(Code, Code)] = &[
+    (Code::DISK_UNAVAILABLE, Code::FOLDER_FAILED),
+    (Code::PATH_STUCK, Code::FOLDER_FAILED),
+    (Code::LOCKS_UNAVAILABLE, Code::ALL_PEERS_OFFLINE),
+    (Code::LOCKS_UNAVAILABLE, Code::LOCKS_BLOCKED),
 ];
 /// The start of the fix for a warning that names no command.
 const SEE_MANUAL: &str = "look up ";
@@ -72,20 +37,17 @@ impl Kind {
     /// Classifies a finding. An unknown code is a problem.
     #[must_use]
     pub fn of(finding: &Finding) -> Self {
-        match &*finding.code {
-            code if finding.severity() < Severity::Warning || STATES.contains(&code) => Self::Information,
-            code if RECOMMENDATIONS.contains(&code) => Self::Recommendation,
-            _ => Self::Problem,
+        match finding.severity() < Severity::Warning {
+            true => Self::Information,
+            false => Entry::of(&finding.code).kind,
         }
     }
 
     /// Classifies one of a folder's findings. A consequence of another problem is not counted again.
     #[must_use]
     pub fn among(finding: &Finding, all: &[Finding]) -> Self {
-        if all
-            .iter()
-            .any(|it| COVERED_BY.contains(&(&finding.code, &it.code)))
-        {
+        let mut causes = COVERED_BY.iter().filter(|(code, _)| finding.code == *code);
+        if causes.any(|(_, cause)| all.iter().any(|it| it.code == *cause)) {
             return Self::Information;
         }
         Self::of(finding)
@@ -118,10 +80,12 @@ impl Kind {
 /// Returns whether a finding may only mean that other devices are switched off.
 #[must_use]
 pub fn is_about_absence(finding: &Finding) -> bool {
-    matches!(
-        &*finding.code,
-        "ALL_PEERS_OFFLINE" | "LOCKS_UNAVAILABLE" | JOIN_QUEUED
-    )
+    let codes = [
+        Code::ALL_PEERS_OFFLINE,
+        Code::LOCKS_UNAVAILABLE,
+        Code::JOIN_QUEUED,
+    ];
+    codes.into_iter().any(|code| finding.code == code)
 }
 
 /// Puts the most urgent findings first.
@@ -145,7 +109,7 @@ pub fn of_warning(Warning { code, message }: &Warning) -> Finding {
     let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
     let (message, fix) = match before_command.rfind(". ").max(before_command.rfind("; ")) {
         Some(at) => (&message[..at], message[at + 2..].to_owned()),
-        None if code == "PATH_STUCK" => (
+        None if *code == Code::PATH_STUCK => (
             &message[..],
             "list the paths and causes: syncctl status".to_owned(),
         ),
@@ -154,14 +118,9 @@ pub fn of_warning(Warning { code, message }: &Warning) -> Finding {
             format!("{SEE_MANUAL}{code} in the manual (troubleshooting.md)"),
         ),
     };
-    let severity = if BLOCKING.contains(&code.as_str()) {
-        Severity::Error
-    } else {
-        Severity::Warning
-    };
     Finding {
         check: "status".to_owned(),
-        severity: severity.into(),
+        severity: Entry::of(code).severity.into(),
         code: code.clone(),
         message: message.to_owned(),
         fix,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::counted;
 use serde::Serialize;
@@ -42,7 +43,7 @@ pub(crate) async fn run(
     if status
         .warnings
         .iter()
-        .any(|warning| warning.code == "RECOVERY_UNREAD")
+        .any(|warning| warning.code == Code::RECOVERY_UNREAD)
     {
         session.warn(if yes {
             "the group's recovery phrase was never backed up, and leaving erases it"
@@ -50,7 +51,7 @@ pub(crate) async fn run(
             "the group's recovery phrase is not backed up, and leaving erases it; first run: syncctl recovery show"
         });
     }
-    if let Some(withheld) = status.warnings.iter().find(|it| it.code == "FILES_WITHHELD") {
+    if let Some(withheld) = status.warnings.iter().find(|it| it.code == Code::FILES_WITHHELD) {
         session.warn(&prose(&withheld.message));
     }
     let last_copies = last_copies::warn(session).await;

@@ -1,5 +1,6 @@
 //! `syncctl member`.
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
@@ -122,7 +123,7 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
         session.warn(&warning);
     }
     let warnings = queries::status(session).await.unwrap_or_default().warnings;
-    if let Some(served) = warnings.iter().find(|it| it.code == "FORMER_MEMBER_SERVED") {
+    if let Some(served) = warnings.iter().find(|it| it.code == Code::FORMER_MEMBER_SERVED) {
         session.warn(&crate::output::prose(&served.message));
     }
     warn_about_invites(session).await;

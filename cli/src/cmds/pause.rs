@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_platform::fs::stat_path;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::device_pause_service_client::DevicePauseServiceClient;
 use p2p_sync_proto::v1::transfer_service_client::TransferServiceClient;
@@ -172,7 +173,7 @@ pub(crate) async fn resume(session: &mut Session<'_>) -> Result<(), Stop> {
         true => v1::Status::default(),
         false => status(session).await.unwrap_or_default(),
     };
-    for paused in status.warnings.iter().filter(|it| it.code == "DEVICE_PAUSED") {
+    for paused in status.warnings.iter().filter(|it| it.code == Code::DEVICE_PAUSED) {
         session.warn(&crate::output::prose(&paused.message));
     }
     let text = match is_ejected(&status) {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_platform::ext::{OpenOptionsExt as _, OsStrExt as _, PermissionsExt as _};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::read_version_response::Part;
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
@@ -148,7 +149,7 @@ async fn held_changes(session: &mut Session<'_>) -> Vec<v1::Warning> {
     };
     let status = tokio::time::timeout(STATUS_PATIENCE, ask).await.ok().flatten();
     let mut warnings = status.unwrap_or_default().warnings;
-    warnings.retain(|warning| warning.code == "MASS_CHANGES");
+    warnings.retain(|warning| warning.code == Code::MASS_CHANGES);
     warnings
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 use p2p_sync_platform::users::user_name;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{Finding, Severity};
 
 use super::shares;
@@ -29,7 +30,12 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
     };
     let mut shares = match shares::list() {
         Err(error) if status.shared => {
-            return vec![finding(severity, "SAMBA_SHARE", error.to_string(), "testparm")];
+            return vec![finding(
+                severity,
+                Code::SAMBA_SHARE,
+                error.to_string(),
+                "testparm",
+            )];
         }
         shares => shares.unwrap_or_default(),
     };
@@ -44,7 +50,7 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
         found.push(if missing.is_empty() {
             finding(
                 Severity::Ok,
-                "",
+                None,
                 format!("The share [{name}] is configured correctly"),
                 "",
             )
@@ -55,7 +61,7 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
             );
             finding(
                 severity,
-                "SAMBA_SHARE",
+                Code::SAMBA_SHARE,
                 format!("The share [{name}] lacks settings"),
                 &fix,
             )
@@ -65,7 +71,7 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
         let message = "The daemon runs as root, so SMB clients can write to locked files";
         found.push(finding(
             severity,
-            "SAMBA_OWNER",
+            Code::SAMBA_OWNER,
             message,
             "use the system service, or run it as another user",
         ));
@@ -75,25 +81,25 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
             file.display()
         );
         let fix = format!("sudo chown -R {user}: {}", shell(&status.path));
-        found.push(finding(Severity::Warning, "SAMBA_OWNER", message, &fix));
+        found.push(finding(Severity::Warning, Code::SAMBA_OWNER, message, &fix));
     }
     found.push(if status.bridge_connected {
-        finding(Severity::Ok, "", "The bridge reports open files", "")
+        finding(Severity::Ok, None, "The bridge reports open files", "")
     } else {
         let message =
             "The bridge is not reporting, so files that SMB clients open are neither locked nor protected";
         let fix =
             "sudo systemctl enable --now p2p-sync-samba\nif it is running, see: journalctl -u p2p-sync-samba";
-        finding(severity, "SAMBA_BRIDGE_DOWN", message, fix)
+        finding(severity, Code::SAMBA_BRIDGE_DOWN, message, fix)
     });
     found
 }
 
-fn finding(severity: Severity, code: &str, message: impl Into<String>, fix: &str) -> Finding {
+fn finding(severity: Severity, code: impl Into<Option<Code>>, message: impl Into<String>, fix: &str) -> Finding {
     Finding {
         check: "samba".to_owned(),
         severity: severity.into(),
-        code: code.to_owned(),
+        code: code.into().map_or("", Code::name).to_owned(),
         message: message.into(),
         fix: fix.to_owned(),
     }

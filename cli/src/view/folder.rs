@@ -1,5 +1,6 @@
 //! The daemon's folders and offers, as text and JSON.
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
@@ -95,7 +96,8 @@ pub(crate) fn render(list: &v1::ListFoldersResponse, problems: &[u64]) -> String
         {
             v1::FolderState::InSync if peers.total == 0 => "not shared yet".to_owned(),
             v1::FolderState::InSync
-                if peers.connected == 0 && status.warnings.iter().any(|it| it.code == "DEVICE_PAUSED") =>
+                if peers.connected == 0
+                    && status.warnings.iter().any(|it| it.code == Code::DEVICE_PAUSED) =>
             {
                 "peers paused".to_owned()
             }

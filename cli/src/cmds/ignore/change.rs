@@ -1,5 +1,6 @@
 //! `syncctl ignore add` and `syncctl ignore remove`.
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::ignore_match_service_client::IgnoreMatchServiceClient;
 use p2p_sync_proto::v1::ignore_service_client::IgnoreServiceClient;
@@ -133,7 +134,7 @@ async fn send(session: &mut Session<'_>, request: v1::ChangeIgnorePatternsReques
     };
     let changed = session.call_on(CALL_TIMEOUT, call).await?.changed;
     let warnings = queries::status(session).await.unwrap_or_default().warnings;
-    for warning in warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
+    for warning in warnings.iter().filter(|it| it.code == Code::BAD_PATTERN) {
         session.warn(&prose(&warning.message));
     }
     Ok(changed)

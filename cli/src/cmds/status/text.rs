@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
-use p2p_sync_proto::findings::{Kind, sentence};
+use p2p_sync_proto::findings::{Code, Kind, sentence};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::{FolderState, Progress};
 pub(crate) use p2p_sync_proto::words::state;
@@ -59,7 +59,7 @@ pub(super) fn render(
     if status
         .warnings
         .iter()
-        .all(|warning| warning.code != "SEND_ONLY_DIFFERS")
+        .all(|warning| warning.code != Code::SEND_ONLY_DIFFERS)
     {
         rows.add("Download", &to_go(&folder, *progress));
     }
@@ -245,7 +245,7 @@ fn finding_lines<'a>(findings: impl Iterator<Item = &'a v1::Finding>) -> Vec<Str
     }
     let lines = codes.into_iter().map(|(finding, more)| match more {
         // Its fix is to read the next row.
-        _ if finding.code == "PATH_STUCK" => prose(&finding.message),
+        _ if finding.code == Code::PATH_STUCK => prose(&finding.message),
         0 => prose(&sentence(finding)),
         more => format!(
             "{} (and {more} more like this: syncctl doctor)",

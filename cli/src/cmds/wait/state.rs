@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::watch_response::Change;
 
@@ -53,7 +54,7 @@ fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
     let refused = status
         .warnings
         .iter()
-        .find(|warning| warning.code == "JOIN_FAILED");
+        .find(|warning| warning.code == Code::JOIN_FAILED);
     let (reason, text, hint) = match (folder.state(), condition) {
         (v1::FolderState::Starting, Condition::InSync) => {
             let text = refused?.message.clone();
@@ -95,10 +96,7 @@ fn what_is_missing(condition: Condition, status: &v1::Status) -> &'static str {
 }
 
 fn is_queued(status: &v1::Status) -> bool {
-    status
-        .warnings
-        .iter()
-        .any(|it| it.code == p2p_sync_proto::findings::JOIN_QUEUED)
+    status.warnings.iter().any(|it| it.code == Code::JOIN_QUEUED)
 }
 
 fn is_met(condition: Condition, status: &v1::Status) -> bool {

@@ -7,7 +7,7 @@ pub(crate) mod overriding;
 pub(crate) mod pausing;
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::{JOIN_QUEUED, Kind};
+use p2p_sync_proto::findings::{Code, Kind};
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
 use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, size, speed};
 
@@ -44,7 +44,9 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         && !now.overview.peers.iter().any(|it| it.online_elsewhere);
     let rows_of = |kind| -> Vec<Markup> {
         now.findings(kind)
-            .filter(|it| it.code != JOIN_QUEUED && !(is_only_offline && it.code == "ALL_PEERS_OFFLINE"))
+            .filter(|it| {
+                it.code != Code::JOIN_QUEUED && !(is_only_offline && it.code == Code::ALL_PEERS_OFFLINE)
+            })
             .map(|it| attention::finding(visitor, None, it))
             .collect()
     };

@@ -9,6 +9,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use axum::body::Body;
 use axum::http::{Response, StatusCode};
 use maud::{Markup, html};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, short};
 use tonic::{Request, Status};
@@ -23,19 +24,22 @@ use crate::ui;
 pub(crate) const LIVE: &str = "/questions/now";
 
 /// The warnings that accepting a listed change ends.
-const APPLIED: [&str; 2] = ["MASS_CHANGE_APPLIED", "FILES_REVERTED"];
+const APPLIED: [Code; 2] = [Code::MASS_CHANGE_APPLIED, Code::FILES_REVERTED];
 
 /// Returns the folder's status, and whether an applied mass change has yet to be accepted.
 async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
     let status = site.rpcs.get_status(Request::new(v1::GetStatusRequest {}));
     let status = status.await?.into_inner().status.unwrap_or_default();
-    let has_applied = status.warnings.iter().any(|it| APPLIED.contains(&&*it.code));
+    let has_applied = status
+        .warnings
+        .iter()
+        .any(|it| APPLIED.iter().any(|code| it.code == *code));
     Ok((status.folder.unwrap_or_default(), has_applied))
 }
 
 fn withheld_warning(site: &Site) -> Option<String> {
     let mut warnings = site.rpcs.last_status().warnings.into_iter();
-    Some(warnings.find(|it| it.code == "FILES_WITHHELD")?.message)
+    Some(warnings.find(|it| it.code == Code::FILES_WITHHELD)?.message)
 }
 
 /// Returns the view.

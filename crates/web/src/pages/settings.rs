@@ -10,6 +10,7 @@ pub(crate) mod storage;
 pub(crate) mod sync_settings;
 
 use maud::{Markup, html};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
@@ -118,7 +119,7 @@ fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
     };
     html! {
         details { summary { "Use another device name in this folder" } (visitor.form("/rename", &fields)) }
-        @if status.warnings.iter().any(|warning| warning.code == "RECOVERY_UNREAD") {
+        @if status.warnings.iter().any(|warning| warning.code == Code::RECOVERY_UNREAD) {
             div.acts { a.button.quiet href=(visitor.at("/recovery")) { (ui::icon("key")) "Back up the recovery phrase" } }
         } @else if status.role() == v1::Role::Owner {
             div.acts { a.button.quiet href=(visitor.at("/recovery/new")) { (ui::icon("key")) "New recovery phrase\u{2026}" } }

@@ -1,56 +1,16 @@
 //! Presents a folder's findings, each with a button that leads to its remedy.
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::{Kind, is_about_absence, sentence};
+use p2p_sync_proto::findings::{Code, Entry, Kind, is_about_absence, sentence};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape_line};
 
 use super::manual;
 use crate::auth::Visitor;
-use crate::paths::{
-    DEVICE, FORGET, IGNORE_RULES, LOCKING, LOCKS, MEMBERS, MOVE, OLD_VERSIONS, QUESTIONS, REVERTED, WITHDRAW,
-};
+use crate::paths::{DEVICE, MOVE, QUESTIONS, REVERTED};
 use crate::state::Now;
 use crate::state::failure::RESTORED;
 use crate::ui::{self, Mood};
-
-/// Returns the view in which a finding can be resolved, and the label of its button.
-fn remedy(code: &str) -> Option<(&'static str, &'static str)> {
-    Some(match code {
-        "JOIN_REQUESTED"
-        | "DELETIONS_HELD"
-        | "MASS_CHANGES"
-        | "MASS_CHANGE_APPLIED"
-        | "JOIN_HELD"
-        | "FILES_WITHHELD"
-        | "CONFLICTS" => (QUESTIONS, "Review"),
-        "SEND_ONLY_DIFFERS" => ("/override", "Review"),
-        "RECOVERY_UNREAD" => ("/recovery", "Back up"),
-        "LONE_OWNER" | "ALL_PEERS_OFFLINE" | "DEVICE_ABSENT" | "PAUSED_ELSEWHERE" | "BLOCKED_ELSEWHERE"
-        | "RELAY_DOWN" => (MEMBERS, "Members"),
-        "PORT_UNAVAILABLE" | "NOT_LISTENING" | "WEB_UNAVAILABLE" => (DEVICE, "Device settings"),
-        "DEVICE_PAUSED" => (MEMBERS, "Resume\u{2026}"),
-        "BAD_PATTERN" | "PATTERN_MOVED" => (IGNORE_RULES, "Edit rules"),
-        // Its conflict is what Pending counts.
-        "SAVED_UNDER_LOCK" => ("/questions#", "Compare"),
-        "RECOVERY_MISSING" => ("/recovery/new", "Create one"),
-        "CHANGES_LOST" => ("/log", "Show the log"),
-        "FILES_REMOVED" => ("/deleted", "Show deleted files"),
-        "FILES_REVERTED" => ("/questions#", "Review"),
-        "EDIT_REVERTED" => (REVERTED, "Get it back"),
-        "PATH_STUCK" => ("/#stuck", "Show why"),
-        "FOLDER_FAILED" | "DEVICE_REMOVED" | "JOIN_QUEUED" | "FOLDER_PAUSED" => ("/", "Overview"),
-        "DISK_FULL" | "DISK_LOW" => (OLD_VERSIONS, "Free space"),
-        "SAVES_NOT_KEPT" | "SHORT_RETENTION" => (OLD_VERSIONS, "Change"),
-        "LOCK_BROKEN" | "LOCKS_UNAVAILABLE" => (LOCKS, "Locks"),
-        "LOCKS_BLOCKED" | "VOTER_REMOVED" => (LOCKING, "Lock settings"),
-        "IGNORED_BUT_RECORDED" => (FORGET, "Keep private\u{2026}"),
-        "IGNORED_BUT_QUEUED" => (WITHDRAW, "Withdraw\u{2026}"),
-        "LOCAL_ONLY" => ("/files", "Show files"),
-        "LEAVE_UNFINISHED" => ("/leave-group", "Finish"),
-        _ => return None,
-    })
-}
 
 fn mood(finding: &v1::Finding) -> Mood {
     match (Kind::of(finding), finding.severity()) {
@@ -64,7 +24,7 @@ fn mood(finding: &v1::Finding) -> Mood {
 
 /// Returns whether a finding is answered in the Pending view.
 pub(super) fn is_question(code: &str) -> bool {
-    remedy(code).is_some_and(|(to, _)| to == QUESTIONS)
+    Entry::of(code).button.is_some_and(|(to, _)| to == QUESTIONS)
 }
 
 /// Returns a finding's row. A button replaces the commands of its fix.
@@ -73,22 +33,24 @@ pub(crate) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
         true if finding.message.contains(RESTORED) => Some((MOVE, "Finish restore")),
         true => Some((MOVE, "Locate folder")),
         // A row without a title is on the overview already.
-        false => remedy(&finding.code).filter(|(to, _)| *to != "/" || title.is_some()),
+        false => Entry::of(&finding.code)
+            .button
+            .filter(|(to, _)| *to != "/" || title.is_some()),
     };
     let mood = mood(finding);
     let text = match remedy {
         // The daemon counts attempts, so one new file can be several changes.
-        _ if finding.code == "CHANGES_REJECTED"
+        _ if finding.code == Code::CHANGES_REJECTED
             && let Some((_, why)) = finding.message.split_once(": ") =>
         {
             format!("Changes made here are not sent, because {why}")
         }
-        _ if finding.code == "LOCKS_UNAVAILABLE" => {
+        _ if finding.code == Code::LOCKS_UNAVAILABLE => {
             format!("{}. You can still edit files that need no lock.", finding.message)
         }
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         // Such a message ends with its own advice.
-        _ if finding.code == "FOLDER_FAILED" && finding.message.contains(" resumes ") => {
+        _ if finding.code == Code::FOLDER_FAILED && finding.message.contains(" resumes ") => {
             finding.message.clone()
         }
         _ => sentence(finding),

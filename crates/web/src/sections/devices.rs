@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_daemon_api::backlog::Backlog;
 use p2p_sync_daemon_support::address::host_port;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, Holds};
 use p2p_sync_proto::words::{self, counted, escape, left, number, size, speed};
 
@@ -86,7 +87,7 @@ impl Standing {
             Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Waiting for your decision"),
             Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Has different files"),
             _ if details.is_some_and(|it| it.folder_blocked)
-                && now.finding("IGNORED_BUT_QUEUED").is_some() =>
+                && now.finding(Code::IGNORED_BUT_QUEUED).is_some() =>
             {
                 (Mood::Look, "Waiting for files ignored here")
             }

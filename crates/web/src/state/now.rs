@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
-use p2p_sync_proto::findings::{JOIN_QUEUED, Kind, is_about_absence};
+use p2p_sync_proto::findings::{Code, Kind, is_about_absence};
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
 use p2p_sync_proto::words::{counted, device_text, listed};
 use tonic::{Request, Status};
@@ -63,7 +63,7 @@ fn name_conflicts(findings: &mut [v1::Finding], first: &v1::ListConflictsRespons
         .map(|it| String::from_utf8_lossy(&it.path).into_owned())
         .collect();
     names.extend((!first.next_page_token.is_empty()).then(|| "\u{2026}".to_owned()));
-    if let Some(finding) = findings.iter_mut().find(|it| it.code == "CONFLICTS")
+    if let Some(finding) = findings.iter_mut().find(|it| it.code == Code::CONFLICTS)
         && !names.is_empty()
     {
         finding.message = format!("{}: {}", finding.message, names.join(", "));
@@ -160,13 +160,13 @@ impl Now {
         self.findings(Kind::Problem).any(|it| !is_about_absence(it))
     }
 
-    pub(crate) fn finding(&self, code: &str) -> Option<&v1::Finding> {
+    pub(crate) fn finding(&self, code: Code) -> Option<&v1::Finding> {
         self.overview.findings.iter().find(|it| it.code == code)
     }
 
     /// Returns "Waiting for DEVICE" if the folder has accepted the offer of an offline device.
     pub(crate) fn queued_join(&self) -> Option<&str> {
-        Some(self.finding(JOIN_QUEUED)?.message.rsplit_once(": ")?.0)
+        Some(self.finding(Code::JOIN_QUEUED)?.message.rsplit_once(": ")?.0)
     }
 
     pub(crate) fn details(&self, progress: &v1::DeviceProgress) -> Option<&v1::PeerDetails> {
@@ -364,7 +364,7 @@ impl Now {
     pub(crate) fn downloads(&self) -> Option<v1::Amount> {
         // A send-only folder counts the paths that differ, but never downloads them.
         let mut warnings = self.status.warnings.iter();
-        let differs = warnings.any(|warning| warning.code == "SEND_ONLY_DIFFERS");
+        let differs = warnings.any(|warning| warning.code == Code::SEND_ONLY_DIFFERS);
         self.progress
             .folder
             .filter(|own| own.files_to_go > 0 && !differs && self.progress.state() != FolderState::Paused)

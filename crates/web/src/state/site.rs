@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use p2p_sync_daemon_api::folder::{FolderApi, run_on};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::FolderState;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -85,7 +86,7 @@ impl Site {
 
     pub(crate) fn is_running(&self) -> bool {
         let status = self.rpcs.last_status();
-        status.warnings.iter().all(|it| it.code != "FOLDER_EJECTED")
+        status.warnings.iter().all(|it| it.code != Code::FOLDER_EJECTED)
             && status.folder.is_some_and(|it| it.state() != FolderState::Failed)
     }
 

@@ -2,6 +2,7 @@
 
 use futures::StreamExt as _;
 use maud::{Markup, html};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::restore_request::Pick;
 use p2p_sync_proto::words::{counted, escape, number};
@@ -33,7 +34,10 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
         .get_status(Request::new(v1::GetStatusRequest {}))
         .await?;
     let warnings = status.into_inner().status.unwrap_or_default().warnings;
-    let held: Vec<_> = warnings.iter().filter(|it| it.code == "MASS_CHANGES").collect();
+    let held: Vec<_> = warnings
+        .iter()
+        .filter(|it| it.code == Code::MASS_CHANGES)
+        .collect();
     Ok(html! {
         (ui::heading(&format!("Restore {}", name(path)), &format!("As of {}", time::exact(at)), &html! {}))
         @if !held.is_empty() {

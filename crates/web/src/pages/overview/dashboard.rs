@@ -3,7 +3,7 @@
 mod summary;
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::{self, Kind};
+use p2p_sync_proto::findings::{self, Code, Kind};
 use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::{counted, escape, size};
 
@@ -128,7 +128,7 @@ impl Row<'_> {
     fn problems(&self) -> Vec<(&Self, v1::Finding)> {
         let hung = matches!(self.report, Report::Hung).then(|| v1::Finding {
             severity: v1::Severity::Error.into(),
-            code: "NOT_RESPONDING".to_owned(),
+            code: Code::NOT_RESPONDING.name().to_owned(),
             message: now::HUNG.to_owned(),
             ..v1::Finding::default()
         });

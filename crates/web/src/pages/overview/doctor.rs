@@ -1,7 +1,7 @@
 //! The Health view: the findings of `syncctl doctor`, the most serious first.
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::{Kind, is_about_absence, sort};
+use p2p_sync_proto::findings::{Code, Kind, is_about_absence, sort};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
 use tonic::{Request, Status};
@@ -27,7 +27,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let mut findings = checked.into_inner().findings;
     sort(&mut findings);
     let about = match Kind::Problem.count(&findings) {
-        0 if findings.iter().any(|it| it.code == "BLOCKED_ELSEWHERE") => {
+        0 if findings.iter().any(|it| it.code == Code::BLOCKED_ELSEWHERE) => {
             "This device is fine, but another one needs attention.".to_owned()
         }
         0 => "No problems found.".to_owned(),

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::{counted, escape};
 use tonic::{Request, Status};
@@ -83,7 +84,7 @@ pub(crate) async fn set_all(folders: &Folders, list: &List, paused: bool, form: 
         .into_iter()
         .flat_map(|site| site.rpcs.last_status().warnings);
     let notice = match failed.join(", ") {
-        names if names.is_empty() && !paused && warnings.any(|it| it.code == "DEVICE_PAUSED") => {
+        names if names.is_empty() && !paused && warnings.any(|it| it.code == Code::DEVICE_PAUSED) => {
             ui::warning("All folders resumed, but a device is still paused.")
         }
         names if names.is_empty() => format!("All folders {verb}d{}.", length(form)),

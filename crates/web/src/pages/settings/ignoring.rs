@@ -10,6 +10,7 @@ use std::time::Duration;
 use maud::{Markup, html};
 use p2p_sync_daemon_api::matches::{self, Matches};
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, IgnoreSource};
 use p2p_sync_proto::words::{counted, device_text, escape, escape_line, listed};
 use tonic::{Request, Status};
@@ -49,7 +50,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
     Ok(html! {
         p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " (NOT_WITHDRAWN) }
         (recorded::notice(site, visitor).await)
-        @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == "BAD_PATTERN") {
+        @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == Code::BAD_PATTERN) {
             p.notice.look { span { (ui::message(&escape_line(warning.message.as_bytes()))) } }
         }
         @if !own.is_empty() {

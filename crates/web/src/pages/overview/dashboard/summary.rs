@@ -1,6 +1,7 @@
 //! The dashboard's answer to "Is everything fine?".
 
 use maud::{Markup, html};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{Elsewhere, FolderState, Role};
 use p2p_sync_proto::words::{counted, listed};
 
@@ -57,7 +58,7 @@ pub(super) fn view(rows: &[Row<'_>], devices: &[Shared], problems: u64, offers: 
             folders(|now| {
                 !now.needs_attention()
                     && now.status.role() > Role::Viewer
-                    && now.finding("LOCKS_UNAVAILABLE").is_some()
+                    && now.finding(Code::LOCKS_UNAVAILABLE).is_some()
             }),
         ),
     ];
