@@ -95,7 +95,12 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
     found
 }
 
-fn finding(severity: Severity, code: impl Into<Option<Code>>, message: impl Into<String>, fix: &str) -> Finding {
+fn finding(
+    severity: Severity,
+    code: impl Into<Option<Code>>,
+    message: impl Into<String>,
+    fix: &str,
+) -> Finding {
     Finding {
         check: "samba".to_owned(),
         severity: severity.into(),

@@ -2,6 +2,7 @@
 
 use p2p_sync_core::engine::{CommandError, PairError, RefuseReason, VotersError};
 use p2p_sync_core::lock::LockError;
+use p2p_sync_daemon_api::status::Cause;
 pub(crate) use p2p_sync_daemon_api::status::{invalid, not_permitted, refused, with_reason};
 use p2p_sync_proto::reason;
 use tonic::{Code, Status};
@@ -47,7 +48,13 @@ pub(super) fn with_message(error: &ControlError, message: impl Into<String>) -> 
         ControlError::TimedOut => (Code::DeadlineExceeded, reason::TIMEOUT),
         ControlError::Stopping => (Code::Unavailable, reason::STOPPING),
     };
-    with_reason(code, reason, message)
+    let status = with_reason(code, reason, message);
+    match error {
+        ControlError::Command(CommandError::Refused(RefuseReason::BadInvite)) => {
+            Cause::BadInvite.attach(status)
+        }
+        _ => status,
+    }
 }
 
 /// Returns the status for a caller that may only read, and asks for more.

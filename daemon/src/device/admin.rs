@@ -354,7 +354,7 @@ impl Device {
             return plan::prepare(&to).map(|()| (to, true));
         }
         if !is_at(plan.path()) && has_entries(&to) {
-            return refused(unrecognized(plan, &to));
+            return Err(unrecognized(plan, &to));
         }
         if !is_at(plan.path()) {
             return refused(format!(
@@ -505,16 +505,12 @@ fn accept_replacement(plan: &Plan) -> Result<bool, FolderError> {
     if states::id_of_folder(path).is_none() && has_synced_files(state, path) {
         return Ok(true);
     }
-    refused(unrecognized(plan, path))
+    Err(unrecognized(plan, path))
 }
 
-fn unrecognized(plan: &Plan, path: &Path) -> String {
-    format!(
-        "{} is not recognized as {}. If it is a copy, confirm that under Locate folder in the web UI, or restore it \
-         with its hidden directory .p2p-sync",
-        path.display(),
-        plan.label()
-    )
+fn unrecognized(plan: &Plan, path: &Path) -> FolderError {
+    let (path, label) = (path.to_owned(), plan.label().to_owned());
+    FolderError::Unrecognized { path, label }
 }
 
 fn rename(plan: &Plan, to: &Path) -> Result<(), FolderError> {

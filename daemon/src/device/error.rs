@@ -30,6 +30,18 @@ pub enum FolderError {
     /// A name, path or device is not usable; the text has the reason and the remedy.
     #[error("{0}")]
     Refused(String),
+    /// A directory may be a copy of a folder, but lacks its identity.
+    #[error(
+        "{} is not recognized as {label}. If it is a copy, confirm that under Locate folder in the web UI, or restore it \
+         with its hidden directory .p2p-sync",
+        path.display()
+    )]
+    Unrecognized {
+        /// The directory.
+        path: PathBuf,
+        /// The folder's label.
+        label: String,
+    },
     /// The daemon cannot write to a directory.
     #[error("Cannot use {}: {error}{remedy}", path.display())]
     Unreachable {

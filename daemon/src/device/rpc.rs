@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_daemon_api::status::{Cause, refused};
 use p2p_sync_daemon_web::IfMissing;
 use p2p_sync_folder::{error_chain, stignore};
 use p2p_sync_item_messages::role_to_proto;
@@ -33,6 +34,9 @@ pub(super) fn status_of(error: &FolderError) -> Status {
         FolderError::Unknown { .. } | FolderError::NoFolders => (Code::NotFound, reason::NO_SUCH_FOLDER),
         FolderError::Ambiguous(_) => (Code::InvalidArgument, reason::FOLDER_AMBIGUOUS),
         FolderError::Starting(_) => (Code::Unavailable, reason::STOPPING),
+        FolderError::Unrecognized { .. } => {
+            return Cause::UnrecognizedDirectory.attach(refused(reason::FOLDER_REFUSED, error.to_string()));
+        }
         FolderError::Refused(_) | FolderError::Daemon(_) => {
             (Code::FailedPrecondition, reason::FOLDER_REFUSED)
         }

@@ -7,6 +7,7 @@ use std::sync::Weak;
 
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_daemon_api::status::Cause;
 use tonic::Code;
 
 use super::outbox::INTERVAL;
@@ -125,7 +126,7 @@ impl Device {
         if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
             return None;
         }
-        if error.message().contains("was revoked") {
+        if Cause::BadInvite.is_in(&error) {
             return self.drop_offer(sender, &invite).ok();
         }
         tracing::warn!(

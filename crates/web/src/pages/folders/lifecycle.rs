@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::status::Cause;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, short};
 use tonic::{Request, Status};
@@ -38,9 +39,7 @@ impl Subject<'_> {
             None => None,
         };
         if let Some(form) = form
-            && error
-                .iter()
-                .any(|it| it.message().contains(missing::UNRECOGNIZED))
+            && error.iter().any(|it| Cause::UnrecognizedDirectory.is_in(it))
             && self.failure().is_some()
             && let Ok(to) = adding::folder_path(form)
         {

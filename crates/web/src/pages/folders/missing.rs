@@ -15,9 +15,7 @@ use crate::paths::{ADD, MOVE};
 use crate::state::folders::IfMissing;
 use crate::ui;
 
-/// Part of the refusal of a directory that may be a copy of the folder.
-pub(super) const UNRECOGNIZED: &str = " is not recognized as ";
-/// The field that confirms such a directory.
+/// The field that confirms a directory as a copy of the folder.
 pub(super) const ANYWAY: &str = "anyway";
 /// The field with the answer to [`confirm_adding`], and two of its values.
 pub(super) const CHOICE: &str = "missing";

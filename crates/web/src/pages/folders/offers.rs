@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use maud::html;
+use p2p_sync_daemon_api::status::Cause;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
@@ -108,10 +109,7 @@ pub(crate) async fn accept(
     };
     let ticket = current().await?;
     let added = adding::add(folders, list, visitor, form, Some(ticket.clone())).await;
-    if added
-        .as_ref()
-        .is_err_and(|error| error.message().contains("was revoked"))
-    {
+    if added.as_ref().is_err_and(|error| Cause::BadInvite.is_in(error)) {
         // A new offer may have replaced it meanwhile.
         if current().await.is_ok_and(|now| now == ticket) {
             decline(folders, list, query).await?;
