@@ -14,7 +14,7 @@ pub(crate) mod thumbnails;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tonic::Status;
+use tonic::{Request, Status};
 
 pub(crate) use self::folders::{Folders, List};
 pub(crate) use self::now::Now;
@@ -30,4 +30,9 @@ pub(crate) async fn blocking<T: Send + 'static>(
 ) -> Result<T, Status> {
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|_| Status::unavailable("The request was interrupted; try again."))
+}
+
+/// Returns a request without arguments.
+pub(crate) fn empty<T: Default>() -> Request<T> {
+    Request::new(T::default())
 }

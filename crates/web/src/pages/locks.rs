@@ -11,7 +11,7 @@ use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::paths::{LOCKING, LOCKS, SUGGESTED_PATHS};
 use crate::sections::{locks, suggestions};
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::time;
 use crate::ui::{self, Mood, icon};
 
@@ -25,11 +25,7 @@ const DURATIONS: [(u32, &str); 4] = [
 ];
 
 async fn list(site: &Site) -> Result<v1::ListLocksResponse, Status> {
-    Ok(site
-        .rpcs
-        .list_locks(Request::new(v1::ListLocksRequest {}))
-        .await?
-        .into_inner())
+    Ok(site.rpcs.list_locks(empty()).await?.into_inner())
 }
 
 fn address(to: &str, lock: &v1::Lock) -> String {

@@ -16,7 +16,7 @@ use crate::http::{Query, link};
 use crate::paths::MEMBERS;
 use crate::sections::devices::{self, Standing, last_error};
 use crate::sections::sharing::{self, ROLES};
-use crate::state::{Now, Site, group};
+use crate::state::{Now, Site, empty, group};
 use crate::ui::{self, Mood};
 
 /// The part that the script refreshes.
@@ -216,11 +216,7 @@ pub(crate) async fn change_role(site: &Site, query: &Query, form: &Query) -> Res
 pub(crate) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     let (member, device) = find(site, query).await?;
     let name = device_text(&device);
-    let locks = site
-        .rpcs
-        .list_locks(Request::new(v1::ListLocksRequest {}))
-        .await?
-        .into_inner();
+    let locks = site.rpcs.list_locks(empty()).await?.into_inner();
     let is_it = |other: &v1::Device| other.id == device.id;
     let held = locks
         .locks

@@ -18,7 +18,7 @@ use crate::auth::Visitor;
 use crate::http::{Query, page_of};
 use crate::paths::SETTINGS;
 use crate::sections::sharing;
-use crate::state::{Site, site};
+use crate::state::{Site, empty, site};
 use crate::ui;
 
 pub(crate) const LIVE: &str = "/questions/now";
@@ -28,7 +28,7 @@ const APPLIED: [Code; 2] = [Code::MASS_CHANGE_APPLIED, Code::FILES_REVERTED];
 
 /// Returns the folder's status, and whether an applied mass change has yet to be accepted.
 async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
-    let status = site.rpcs.get_status(Request::new(v1::GetStatusRequest {}));
+    let status = site.rpcs.get_status(empty());
     let status = status.await?.into_inner().status.unwrap_or_default();
     let has_applied = status
         .warnings

@@ -6,7 +6,7 @@ use p2p_sync_proto::v1::{self, LockPolicy};
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
 
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::ui;
 
 pub(crate) const POLICIES: [(LockPolicy, &str, &str); 3] = [
@@ -85,10 +85,7 @@ pub(crate) fn describe(it: &v1::PathPolicy) -> String {
 
 /// Returns a note if locks are required in a directory.
 pub(crate) async fn requirement(site: &Site, dir: &[u8]) -> Markup {
-    let listed = site
-        .rpcs
-        .list_policies(Request::new(v1::ListPoliciesRequest {}))
-        .await;
+    let listed = site.rpcs.list_policies(empty()).await;
     let policies = listed.into_iter().flat_map(|it| it.into_inner().policies);
     let above = policies
         .filter(|it| it.path.is_empty() || matches!(dir.strip_prefix(&it.path[..]), Some([] | [b'/', ..])));

@@ -6,7 +6,7 @@ use p2p_sync_proto::words::{device_text, role};
 use tonic::{Request, Status};
 
 use crate::http::Query;
-use crate::state::{Folders, List, Site};
+use crate::state::{Folders, List, Site, empty};
 
 pub(crate) const ROLES: [(v1::Role, &str, &str); 4] = [
     (v1::Role::Viewer, "Viewer", "read-only"),
@@ -33,10 +33,7 @@ pub(crate) fn role_of(form: &Query) -> i32 {
 
 /// Lists the invites that can still be used, including those behind offers.
 pub(crate) async fn open(site: &Site) -> Result<Vec<v1::Invite>, Status> {
-    let listed = site
-        .rpcs
-        .list_invites(Request::new(v1::ListInvitesRequest {}))
-        .await?;
+    let listed = site.rpcs.list_invites(empty()).await?;
     let mut open = listed.into_inner().invites;
     open.retain(|invite| invite.state() == v1::InviteState::Open);
     Ok(open)

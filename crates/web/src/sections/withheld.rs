@@ -5,18 +5,15 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::link;
 use crate::paths::{KEEP, RELEASE};
-use crate::state::Site;
+use crate::state::{Site, empty};
 
 pub(crate) async fn list(site: &Site) -> Result<v1::ListWithheldResponse, Status> {
-    let listed = site
-        .rpcs
-        .list_withheld(Request::new(v1::ListWithheldRequest {}))
-        .await?;
+    let listed = site.rpcs.list_withheld(empty()).await?;
     Ok(listed.into_inner())
 }
 

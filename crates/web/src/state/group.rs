@@ -3,16 +3,13 @@
 use std::collections::BTreeMap;
 
 use p2p_sync_proto::v1;
-use tonic::{Request, Status};
+use tonic::Status;
 
-use super::{Folders, Site};
+use super::{Folders, Site, empty};
 
 /// Lists current and former members.
 pub(crate) async fn members(site: &Site) -> Result<Vec<v1::Member>, Status> {
-    let listed = site
-        .rpcs
-        .list_members(Request::new(v1::ListMembersRequest {}))
-        .await?;
+    let listed = site.rpcs.list_members(empty()).await?;
     Ok(listed.into_inner().members)
 }
 

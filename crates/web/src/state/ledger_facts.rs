@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use tonic::Request;
 
 use super::changes::LastChange;
-use super::locked;
+use super::{empty, locked};
 
 /// How long a page waits. A later result appears with the next refresh.
 const PATIENCE: Duration = Duration::from_millis(100);
@@ -108,22 +108,20 @@ impl FactsCache {
 }
 
 async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
-    let listed = rpcs.list_parts(Request::new(v1::ListPartsRequest::default()));
+    let listed = rpcs.list_parts(empty());
     let listed = listed.await.ok()?.into_inner();
     let sizes = listed.parts.iter().map(|part| part.bytes);
     let conflicts = rpcs.list_conflicts(Request::new(v1::ListConflictsRequest {
         page_size: NAMED_CONFLICTS,
         ..Default::default()
     }));
-    let patterns = rpcs
-        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
-        .await;
+    let patterns = rpcs.list_ignore_patterns(empty()).await;
     let patterns = patterns
         .into_iter()
         .flat_map(|listed| listed.into_inner().patterns);
     let local = rpcs.local_size().await.ok()?;
     let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
-    let invites = rpcs.list_invites(Request::new(v1::ListInvitesRequest {})).await;
+    let invites = rpcs.list_invites(empty()).await;
     let invites = invites.into_iter().flat_map(|listed| listed.into_inner().invites);
     Some(LedgerFacts {
         invites: invites.filter(|it| it.state() == v1::InviteState::Open).collect(),

@@ -8,11 +8,11 @@ use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
 use p2p_sync_proto::findings::{Code, Kind, is_about_absence};
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
 use p2p_sync_proto::words::{counted, device_text, listed};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::ledger_facts::{Basis, LedgerFacts};
 use super::samples::Graph;
-use super::{Report, Site, folders, locked};
+use super::{Report, Site, empty, folders, locked};
 use crate::time;
 use crate::ui::Mood;
 
@@ -75,9 +75,9 @@ impl Now {
     pub(crate) async fn of(site: &Site) -> Result<Self, Status> {
         let rpcs = &site.rpcs;
         let (status, peers, progress) = futures::future::try_join3(
-            rpcs.get_status(Request::new(v1::GetStatusRequest {})),
-            rpcs.list_peers(Request::new(v1::ListPeersRequest {})),
-            rpcs.get_progress(Request::new(v1::GetProgressRequest {})),
+            rpcs.get_status(empty()),
+            rpcs.list_peers(empty()),
+            rpcs.get_progress(empty()),
         )
         .await?;
         let status = status.into_inner().status.unwrap_or_default();
@@ -85,16 +85,13 @@ impl Now {
             peers.into_inner().peers,
             progress.into_inner().progress.unwrap_or_default(),
         );
-        let mut overview = rpcs
-            .get_overview(Request::new(v1::GetOverviewRequest {}))
-            .await?
-            .into_inner();
+        let mut overview = rpcs.get_overview(empty()).await?.into_inner();
         let limits = if status.limits.is_some_and(|it| it.of_devices) {
             current_limits(site).await.unwrap_or_default()
         } else {
             v1::Limits::default()
         };
-        let locks = rpcs.list_locks(Request::new(v1::ListLocksRequest {})).await;
+        let locks = rpcs.list_locks(empty()).await;
         let facts = site.facts.get(rpcs, Basis::of(&status, &peers, &overview)).await;
         let current = facts
             .as_ref()
@@ -402,9 +399,6 @@ pub(crate) fn headline(problems: u64) -> String {
 }
 
 pub(crate) async fn current_limits(site: &Site) -> Result<v1::Limits, Status> {
-    let listed = site
-        .rpcs
-        .get_limits(Request::new(v1::GetLimitsRequest {}))
-        .await?;
+    let listed = site.rpcs.get_limits(empty()).await?;
     Ok(listed.into_inner().limits.unwrap_or_default())
 }

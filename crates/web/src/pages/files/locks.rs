@@ -10,7 +10,7 @@ use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::pages::files;
 use crate::sections::locks;
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::ui::{Mood, icon};
 
 /// The locks that are held.
@@ -20,7 +20,7 @@ pub(crate) struct Locks(Vec<v1::Lock>);
 impl Locks {
     /// Asks for them; a device without a group knows of none.
     pub(crate) async fn held(site: &Site) -> Self {
-        let listed = site.rpcs.list_locks(Request::new(v1::ListLocksRequest {})).await;
+        let listed = site.rpcs.list_locks(empty()).await;
         Self(listed.map(|listed| listed.into_inner().locks).unwrap_or_default())
     }
 

@@ -12,7 +12,7 @@ use super::{bytes, path_of};
 use crate::auth::Visitor;
 use crate::http::{Query, Refusal, link};
 use crate::paths::QUESTIONS;
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::time;
 use crate::ui::{self, Mood};
 
@@ -29,10 +29,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
     let path = bytes(dir.as_ref());
     let url = |view: &str| link(&link(view, "path", path), "at", at.to_string().as_bytes());
     let more = preview.recreated + preview.reverted - preview.examples.len() as u64;
-    let status = site
-        .rpcs
-        .get_status(Request::new(v1::GetStatusRequest {}))
-        .await?;
+    let status = site.rpcs.get_status(empty()).await?;
     let warnings = status.into_inner().status.unwrap_or_default().warnings;
     let held: Vec<_> = warnings
         .iter()

@@ -9,7 +9,7 @@ use tonic::{Request, Status};
 use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::paths::SETTINGS;
-use crate::state::{Site, group};
+use crate::state::{Site, empty, group};
 use crate::ui;
 
 /// Last copies that are named.
@@ -60,10 +60,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
 
 /// Returns a list item about the deleted files that only this device can restore, if there are any.
 pub(super) async fn last_copies(site: &Site, visitor: &Visitor) -> Markup {
-    let found = site
-        .rpcs
-        .list_last_copies(Request::new(v1::ListLastCopiesRequest {}))
-        .await;
+    let found = site.rpcs.list_last_copies(empty()).await;
     let found = found.map(tonic::Response::into_inner).unwrap_or_default();
     let more = found.total.saturating_sub(NAMED as u64);
     html! {

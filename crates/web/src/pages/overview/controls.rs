@@ -9,7 +9,7 @@ use crate::auth::Visitor;
 use crate::http::Query;
 use crate::paths::{JOIN_HERE, REMOVE};
 use crate::sections::pause_buttons;
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::ui::icon;
 
 /// The form field that leads back to the overview of all folders.
@@ -48,9 +48,7 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
 }
 
 pub(crate) async fn rescan(site: &Site) -> Result<String, Status> {
-    site.rpcs
-        .rescan(Request::new(v1::RescanRequest::default()))
-        .await?;
+    site.rpcs.rescan(empty()).await?;
     Ok("Rescan started.".to_owned())
 }
 

@@ -4,13 +4,13 @@ use maud::{Markup, html};
 use p2p_sync_proto::findings::{Code, Kind, is_about_absence, sort};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::link;
 use crate::paths::HEALTH;
 use crate::sections::attention;
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::ui::{self, icon};
 
 const SECTIONS: [(Kind, &str); 3] = [
@@ -20,10 +20,7 @@ const SECTIONS: [(Kind, &str); 3] = [
 ];
 
 pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let checked = site
-        .rpcs
-        .run_checks(Request::new(v1::RunChecksRequest {}))
-        .await?;
+    let checked = site.rpcs.run_checks(empty()).await?;
     let mut findings = checked.into_inner().findings;
     sort(&mut findings);
     let about = match Kind::Problem.count(&findings) {
@@ -50,10 +47,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
 
 /// Lists the files of the finding `EDIT_REVERTED`.
 pub(crate) async fn reverted_edits(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let overview = site
-        .rpcs
-        .get_overview(Request::new(v1::GetOverviewRequest {}))
-        .await?;
+    let overview = site.rpcs.get_overview(empty()).await?;
     let content = html! {
         p { "Each edit was kept as an old version. Open a file, and download the version that was replaced before it was synced." }
         ul.effects {

@@ -9,7 +9,7 @@ use tonic::{Request, Status};
 
 use crate::http::{Query, Reply, response};
 use crate::paths::DASHBOARD;
-use crate::state::{Folders, List, Site};
+use crate::state::{Folders, List, Site, empty};
 use crate::ui;
 
 pub(crate) const PAUSE_ALL: &str = "/folders/pause";
@@ -33,7 +33,7 @@ fn length(form: &Query) -> String {
 
 pub(crate) async fn pause(site: &Site, form: &Query) -> Result<String, Status> {
     match duration(form) {
-        None => drop(site.rpcs.pause(Request::new(v1::PauseRequest {})).await?),
+        None => drop(site.rpcs.pause(empty()).await?),
         duration => drop(
             site.rpcs
                 .pause_for(Request::new(v1::PauseForRequest { duration }))
@@ -44,7 +44,7 @@ pub(crate) async fn pause(site: &Site, form: &Query) -> Result<String, Status> {
 }
 
 pub(crate) async fn resume(site: &Site) -> Result<String, Status> {
-    site.rpcs.resume(Request::new(v1::ResumeRequest {})).await?;
+    site.rpcs.resume(empty()).await?;
     Ok("Sync resumed.".to_owned())
 }
 

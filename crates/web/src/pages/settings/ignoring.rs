@@ -13,24 +13,21 @@ use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, IgnoreSource};
 use p2p_sync_proto::words::{counted, device_text, escape, escape_line, listed};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::paths::{EDIT_RULES, SETTINGS};
 use crate::sections::ignore_rules::{FORM_SEARCH, NOT_WITHDRAWN};
 use crate::sections::withheld;
-use crate::state::{Site, site};
+use crate::state::{Site, empty, site};
 use crate::{sections, ui};
 
 /// How long the folder is searched for the settings page, and for a form.
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
 
 pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> Result<Markup, Status> {
-    let listed = site
-        .rpcs
-        .list_ignore_patterns(Request::new(v1::ListIgnorePatternsRequest {}))
-        .await?;
+    let listed = site.rpcs.list_ignore_patterns(empty()).await?;
     let is_built_in = |pattern: &v1::IgnorePattern| pattern.source() == IgnoreSource::BuiltIn;
     let (built_in, own): (Vec<_>, Vec<_>) = listed.into_inner().patterns.into_iter().partition(is_built_in);
     let texts = own.iter().map(|it| it.text.clone()).collect();

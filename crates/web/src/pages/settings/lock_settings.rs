@@ -8,7 +8,7 @@ use tonic::{Request, Status};
 use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::sections::locks::{self, POLICIES};
-use crate::state::{Site, group};
+use crate::state::{Site, empty, group};
 use crate::ui;
 
 pub(crate) const POLICY: &str = "/locks/policy";
@@ -27,17 +27,8 @@ fn names(voters: &v1::ListVotersResponse) -> String {
 }
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let policies = site
-        .rpcs
-        .list_policies(Request::new(v1::ListPoliciesRequest {}))
-        .await?
-        .into_inner()
-        .policies;
-    let voters = site
-        .rpcs
-        .list_voters(Request::new(v1::ListVotersRequest {}))
-        .await?
-        .into_inner();
+    let policies = site.rpcs.list_policies(empty()).await?.into_inner().policies;
+    let voters = site.rpcs.list_voters(empty()).await?.into_inner();
     let is_owner = site.rpcs.last_status().role() == v1::Role::Owner;
     let reset = html! { button.quiet name="policy" value=(i32::from(LockPolicy::Auto)) { "Make optional" } };
     Ok(html! {

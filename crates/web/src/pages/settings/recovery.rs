@@ -4,23 +4,19 @@
 
 use bip39::{Language, Mnemonic};
 use maud::{Markup, html};
-use p2p_sync_proto::v1;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
 use crate::paths::SETTINGS;
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::ui;
 
 /// The numbers of the words that are asked for.
 const ASKED: [usize; 3] = [4, 13, 24];
 
 async fn words(site: &Site) -> Result<Vec<&'static str>, Status> {
-    let shown = site
-        .rpcs
-        .show_recovery(Request::new(v1::ShowRecoveryRequest {}))
-        .await?;
+    let shown = site.rpcs.show_recovery(empty()).await?;
     let phrase = Mnemonic::from_entropy_in(Language::English, &shown.into_inner().secret);
     let phrase = phrase.map_err(|_| Status::internal("The stored recovery key is invalid."))?;
     Ok(phrase.words().collect())
@@ -50,9 +46,7 @@ pub(crate) fn renewal(visitor: &Visitor) -> Markup {
 }
 
 pub(crate) async fn renew(site: &Site) -> Result<String, Status> {
-    site.rpcs
-        .renew_recovery(Request::new(v1::RenewRecoveryRequest {}))
-        .await?;
+    site.rpcs.renew_recovery(empty()).await?;
     Ok("Created a recovery phrase.".to_owned())
 }
 
@@ -83,8 +77,6 @@ pub(crate) async fn confirm(site: &Site, form: &Query) -> Result<String, Status>
             return Err(Status::invalid_argument(why));
         }
     }
-    site.rpcs
-        .forget_recovery(Request::new(v1::ForgetRecoveryRequest {}))
-        .await?;
+    site.rpcs.forget_recovery(empty()).await?;
     Ok("Erased the recovery phrase from this device. Keep your copy in a safe place.".to_owned())
 }

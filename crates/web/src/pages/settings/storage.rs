@@ -9,15 +9,11 @@ use crate::auth::Visitor;
 use crate::http::Query;
 use crate::paths::SETTINGS;
 use crate::sections::facts::{self, DAY};
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::ui;
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let usage = site
-        .rpcs
-        .get_version_usage(Request::new(v1::GetVersionUsageRequest {}))
-        .await?
-        .into_inner();
+    let usage = site.rpcs.get_version_usage(empty()).await?.into_inner();
     let own = Request::new(v1::GetOwnSaveUsageRequest {});
     let own = site.rpcs.get_own_save_usage(own).await?.into_inner();
     let kept = facts::period(usage.keep_seconds);

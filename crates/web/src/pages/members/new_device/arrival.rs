@@ -1,12 +1,11 @@
 //! Shows on an invite's page whether a device has used it.
 
 use maud::{Markup, html};
-use p2p_sync_proto::v1::{self, InviteState};
-use tonic::Request;
+use p2p_sync_proto::v1::InviteState;
 
 use crate::http::{Query, Reply, link, page_of};
 use crate::state::folders::ask;
-use crate::state::{Folders, List};
+use crate::state::{Folders, List, empty};
 use crate::ui::{self, Mood};
 
 pub(crate) const LIVE: &str = "/add-device/now";
@@ -20,11 +19,7 @@ pub(crate) fn watch<'a>(keys: impl Iterator<Item = &'a str>) -> Markup {
 pub(crate) async fn update(folders: &Folders, list: &List, query: &Query) -> Reply {
     let rows = list.folders.iter().map(|folder| async move {
         let site = folders.site(&folder.name)?;
-        let listed = ask(Some(
-            site.rpcs.list_invites(Request::new(v1::ListInvitesRequest {})),
-        ))
-        .await
-        .ok()?;
+        let listed = ask(Some(site.rpcs.list_invites(empty()))).await.ok()?;
         let invite = listed
             .get_ref()
             .invites

@@ -8,12 +8,11 @@ use p2p_sync_daemon_api::matches;
 use p2p_sync_daemon_api::rule_files::RuleEdit;
 use p2p_sync_daemon_api::walk::{self, Walk};
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, escape_line, number};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::sections::ignore_rules::{FORM_SEARCH, NOT_WITHDRAWN, advice};
-use crate::state::Site;
+use crate::state::{Site, empty};
 
 /// Files that are named; the rest is counted.
 const MAX_NAMED: usize = 2_000;
@@ -93,11 +92,7 @@ impl Preview {
 pub(super) async fn view(site: &Site, edit: &RuleEdit) -> Result<Preview, Status> {
     let (old, new) = site.rpcs.preview_rules(edit.clone()).await?;
     let problems = new.problems().to_vec();
-    let withheld = site
-        .rpcs
-        .list_withheld(Request::new(v1::ListWithheldRequest {}))
-        .await?
-        .into_inner();
+    let withheld = site.rpcs.list_withheld(empty()).await?.into_inner();
     let (folder, added) = (site.rpcs.root(), edit.added());
     let (effect, counts) = futures::join!(
         walk::within(folder.clone(), FORM_SEARCH, move |walk| Effect::of(

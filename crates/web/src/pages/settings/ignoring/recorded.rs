@@ -7,7 +7,7 @@ use std::sync::Arc;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, number};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::{PAGE_SEARCH, withdrawal};
 use crate::auth::Visitor;
@@ -15,7 +15,7 @@ use crate::http::{Reply, link};
 use crate::paths::{DASHBOARD, FORGET, SETTINGS, WITHDRAW};
 use crate::sections::Call;
 use crate::sections::ignore_rules::FORM_SEARCH;
-use crate::state::{Folders, List, Site};
+use crate::state::{Folders, List, Site, empty};
 use crate::ui;
 
 pub(crate) const TITLE: &str = "Keep ignored files private";
@@ -23,9 +23,7 @@ pub(crate) const TITLE: &str = "Keep ignored files private";
 type Recorded = v1::ListRecordedFilesResponse;
 
 async fn list(site: &Site) -> Result<Recorded, Status> {
-    let listed = site
-        .rpcs
-        .list_recorded_files(Request::new(v1::ListRecordedFilesRequest {}));
+    let listed = site.rpcs.list_recorded_files(empty());
     Ok(listed.await?.into_inner())
 }
 
@@ -141,9 +139,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
 /// Fails if a member has joined and can read the files. Sending the form twice resets the ledger once.
 pub(crate) async fn forget(site: &Site) -> Result<String, Status> {
     if list(site).await?.total > 0 {
-        site.rpcs
-            .reset_ledger(Request::new(v1::ResetLedgerRequest {}))
-            .await?;
+        site.rpcs.reset_ledger(empty()).await?;
     }
     Ok("The ignored files stay private.".to_owned())
 }
