@@ -13,6 +13,7 @@ mod authority;
 mod availability;
 mod caller;
 mod choosing;
+mod client;
 mod conflicts;
 mod convert;
 mod deadline;

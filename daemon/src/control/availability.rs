@@ -6,6 +6,7 @@ use p2p_sync_proto::v1::availability_service_server::AvailabilityService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert::peer_device;
 use super::history::MAX_LIMIT;
 use super::service::Rpcs;
@@ -30,7 +31,9 @@ impl AvailabilityService for Rpcs {
             let message = format!("Expected at most {MAX_LIMIT} hashes of 32 bytes each");
             invalid(reason::INVALID_ARGUMENT, message)
         })?;
-        let found = self.read_files(|reply| FilesCommand::Locate(contents, reply));
+        let found = self
+            .client
+            .read_files(|reply| FilesCommand::Locate(contents, reply));
         let found = found.await?;
         Ok(Response::new(v1::LocateContentsResponse {
             locations: found.contents.into_iter().map(location).collect(),
@@ -42,7 +45,7 @@ impl AvailabilityService for Rpcs {
         &self,
         _: Request<v1::ListLastCopiesRequest>,
     ) -> Result<Response<v1::ListLastCopiesResponse>, Status> {
-        let found = self.read_files(FilesCommand::LastCopies).await?;
+        let found = self.client.read_files(FilesCommand::LastCopies).await?;
         let total = found.files.len() as u64;
         let files = found
             .files
@@ -80,10 +83,14 @@ fn location(((hash, _), location): (Content, Location)) -> v1::ContentLocation {
 }
 
 /// Returns the status for a failure to read a version. For a missing one, it names another that is available.
-pub(super) async fn read_failure(rpcs: Rpcs, (path, pick): (RelPath, Pick), error: ControlError) -> Status {
+pub(super) async fn read_failure(
+    client: LoopClient,
+    (path, pick): (RelPath, Pick),
+    error: ControlError,
+) -> Status {
     let explain = |reply| FilesCommand::ExplainMissing(path, pick, reply);
     if matches!(error, ControlError::NotAtHand)
-        && let Ok(message) = rpcs.read_files(explain).await
+        && let Ok(message) = client.read_files(explain).await
     {
         return with_message(&error, message);
     }

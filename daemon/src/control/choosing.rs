@@ -9,6 +9,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::service::Rpcs;
 use super::status::invalid;
 use super::{convert, history};
@@ -28,6 +29,7 @@ impl ChooseService for Rpcs {
     ) -> Result<Response<v1::ListPartsResponse>, Status> {
         let dir = convert::rel_path(request.into_inner().path)?;
         let parts = self
+            .client
             .ask(|reply| ControlCommand::Choice(ChoiceCommand::List(dir, reply)))
             .await?;
         Ok(Response::new(v1::ListPartsResponse {
@@ -44,7 +46,8 @@ impl ChooseService for Rpcs {
     ) -> Result<Response<Self::LeaveOutStream>, Status> {
         let dirs = dirs(request.into_inner().paths)?;
         let (steps, inbox) = mpsc::channel(history::STREAM_QUEUE);
-        self.hand_over(ControlCommand::Choice(ChoiceCommand::LeaveOut(dirs, steps)))
+        self.client
+            .hand_over(ControlCommand::Choice(ChoiceCommand::LeaveOut(dirs, steps)))
             .await?;
         Ok(Response::new(history::stream(inbox, step)))
     }
@@ -63,7 +66,7 @@ impl ChooseService for Rpcs {
             ControlError::LeftOutAbove { above, .. } => Some(format!("{error}; include {above} instead")),
             _ => None,
         };
-        let taken = self.ask_explaining(command, explain).await?;
+        let taken = self.client.ask_explaining(command, explain).await?;
         Ok(Response::new(v1::TakeInResponse {
             files: taken.amount.files,
             bytes: taken.amount.bytes,
@@ -73,14 +76,17 @@ impl ChooseService for Rpcs {
     }
 }
 
+pub(super) struct SelectionRpcs(pub(super) LoopClient);
+
 #[tonic::async_trait]
-impl SelectionService for Rpcs {
+impl SelectionService for SelectionRpcs {
     async fn set_opt_in(
         &self,
         request: Request<v1::SetOptInRequest>,
     ) -> Result<Response<v1::SetOptInResponse>, Status> {
         let is_opt_in = request.into_inner().opt_in;
         let changed = self
+            .0
             .ask_loop(|reply| LoopRequest::SetOptIn(is_opt_in, reply))
             .await?;
         Ok(Response::new(v1::SetOptInResponse { changed }))

@@ -30,11 +30,12 @@ impl ConflictService for Rpcs {
             None => ConflictsWanted::After(read_token(&request.page_token)?, limit(request.page_size)?),
         };
         let page = self
+            .client
             .ask(|reply| ControlCommand::Conflict(ConflictCommand::List(wanted, reply)))
             .await?;
         let last = page.conflicts.last().filter(|_| page.more);
         let next_page_token = last.map(|last| write_token(&last.path)).unwrap_or_default();
-        let names = self.backend.status.borrow().clone();
+        let names = self.client.status().clone();
         let conflicts = page.conflicts.into_iter().map(|each| conflict(each, &names));
         Ok(Response::new(v1::ListConflictsResponse {
             conflicts: conflicts.collect(),
@@ -48,12 +49,14 @@ impl ConflictService for Rpcs {
     ) -> Result<Response<v1::MergeConflictResponse>, Status> {
         let path = history::path(request.into_inner().path)?;
         let merged = self
+            .client
             .ask(|reply| ControlCommand::Conflict(ConflictCommand::Merge(path, reply)))
             .await?;
         let Some((program, choice)) = merged else {
             return Ok(Response::new(v1::MergeConflictResponse::default()));
         };
-        self.ask(|reply| ControlCommand::Conflict(ConflictCommand::Settle(choice, reply)))
+        self.client
+            .ask(|reply| ControlCommand::Conflict(ConflictCommand::Settle(choice, reply)))
             .await?;
         Ok(Response::new(v1::MergeConflictResponse { program }))
     }
@@ -64,6 +67,7 @@ impl ConflictService for Rpcs {
     ) -> Result<Response<v1::SettleConflictResponse>, Status> {
         let choice = choice(request.into_inner())?;
         let own = self
+            .client
             .ask(|reply| ControlCommand::Conflict(ConflictCommand::Settle(choice, reply)))
             .await?;
         let own = own.into_iter().map(|own| v1::OwnFile {

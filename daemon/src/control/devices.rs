@@ -1,4 +1,4 @@
-//! Leaving the group, automatic lock voters, and the messages that name voters.
+//! Leaving the group, and the messages that name voters.
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{LeaveError, LockStatus};
@@ -7,33 +7,20 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::client::LoopClient;
 use super::naming;
 use super::permission::Requirement;
-use super::service::Rpcs;
 use super::status::{from_error, invalid, refused};
 use crate::sync::api::{ControlCommand, DeviceCommand, LoopRequest, missing_voters};
 
-impl Rpcs {
+impl LoopClient {
     /// Sends a command and waits for its reply, without a time limit: the engine has its own.
-    async fn ask_devices<T>(
+    pub(super) async fn ask_devices<T>(
         &self,
         command: impl FnOnce(oneshot::Sender<T>) -> DeviceCommand,
     ) -> Result<T, Status> {
         let answer = self.send(|reply| LoopRequest::Device(command(reply))).await?;
         answer.ok_or_else(|| from_error(&self.no_answer()))
-    }
-
-    pub(super) async fn lock_state(&self) -> Option<LockStatus> {
-        self.ask_devices(DeviceCommand::LockStatus).await.ok()
-    }
-
-    pub(super) async fn automate_voters(&self, is_forced: bool) -> Result<(), Status> {
-        let command = |reply| DeviceCommand::AutomateVoters { is_forced, reply };
-        let Err(error) = self.ask_devices(command).await? else {
-            return Ok(());
-        };
-        let requirement = Requirement::new("change the lock voters", Role::Owner);
-        Err(self.explain_lock_error(&error, &requirement).await)
     }
 
     pub(super) async fn leave_group(&self, request: v1::LeaveRequest) -> Result<v1::LeaveResponse, Status> {
@@ -49,7 +36,7 @@ impl Rpcs {
         };
         if request.force || self.requests.is_none() {
             let still_listed = {
-                let engine = &self.backend.status.borrow().engine;
+                let engine = &self.status().engine;
                 engine.role.is_some() && engine.peers.iter().filter(|peer| peer.role.is_some()).count() > 1
             };
             let group = self.ask(|reply| ControlCommand::Leave { reply }).await?;

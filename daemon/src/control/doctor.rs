@@ -94,7 +94,7 @@ impl OverviewService for Rpcs {
 
 impl Rpcs {
     async fn findings(&self) -> (Vec<Finding>, Vec<Disk>) {
-        let snapshot = self.backend.status.borrow().clone();
+        let snapshot = self.client.status().clone();
         let disks = match &self.health {
             Some(health) if snapshot.ejection().is_none() => health.disks().await.into(),
             _ => Vec::new(),

@@ -15,7 +15,7 @@ use crate::sync::progress::Holds;
 impl Rpcs {
     /// Returns the peers and relays of the newest snapshot.
     pub(super) fn peer_list(&self) -> v1::ListPeersResponse {
-        let snapshot = self.backend.status.borrow().clone();
+        let snapshot = self.client.status().clone();
         peer_list(&snapshot, &self.health_report())
     }
 

@@ -20,6 +20,7 @@ use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert;
 use super::service::Rpcs;
 use super::status::{cannot_run, from_error, invalid, refused};
@@ -41,7 +42,8 @@ impl IgnoreService for Rpcs {
         &self,
         _request: Request<v1::ListIgnorePatternsRequest>,
     ) -> Result<Response<v1::ListIgnorePatternsResponse>, Status> {
-        let patterns = self.rules().await?.patterns().iter().map(to_proto).collect();
+        let rules = self.rules.current().await?;
+        let patterns = rules.patterns().iter().map(to_proto).collect();
         Ok(Response::new(v1::ListIgnorePatternsResponse { patterns }))
     }
 
@@ -51,8 +53,8 @@ impl IgnoreService for Rpcs {
     ) -> Result<Response<v1::TestIgnoredResponse>, Status> {
         let paths = rel_paths(request.into_inner().paths)?;
         let paths: Vec<RelPath> = paths.into_iter().flatten().collect();
-        let rules = self.rules().await?;
-        let folder = self.backend.status.borrow().folder.clone();
+        let rules = self.rules.current().await?;
+        let folder = self.client.status().folder.clone();
         let judge = move || paths.iter().map(|path| verdict(&rules, &folder, path)).collect();
         let verdicts = tokio::task::spawn_blocking(judge).await;
         let verdicts = verdicts.map_err(|error| cannot_run(&error.to_string()))?;
@@ -70,7 +72,10 @@ impl IgnoreService for Rpcs {
         } = request.into_inner();
         let (added, removed) = (add.clone(), remove.clone());
         let write = move |folder: &Path| ignore_rules::change(folder, of_group, &add, &remove);
-        let changed = self.edit_rules(of_group, &added, &removed, write).await?;
+        let changed = self
+            .rules
+            .edit(&self.locks, of_group, &added, &removed, write)
+            .await?;
         Ok(Response::new(v1::ChangeIgnorePatternsResponse { changed }))
     }
 
@@ -78,7 +83,7 @@ impl IgnoreService for Rpcs {
         &self,
         _request: Request<v1::ListWithheldRequest>,
     ) -> Result<Response<v1::ListWithheldResponse>, Status> {
-        let (paths, total) = listed(&self.ask_rules(RulesCommand::Withheld).await?);
+        let (paths, total) = listed(&self.rules.ask_rules(RulesCommand::Withheld).await?);
         Ok(Response::new(v1::ListWithheldResponse { paths, total }))
     }
 
@@ -90,6 +95,7 @@ impl IgnoreService for Rpcs {
         let paths = rel_paths(request.into_inner().paths)?.into_iter().collect();
         let (paths, total) = listed(
             &self
+                .rules
                 .ask_rules(|reply| RulesCommand::Release(paths, reply))
                 .await?,
         );
@@ -100,17 +106,15 @@ impl IgnoreService for Rpcs {
 #[tonic::async_trait]
 impl RuleFiles for Rpcs {
     async fn rule_text(&self, of_group: bool) -> Result<String, Status> {
-        let folder = self.backend.status.borrow().folder.clone();
-        let file = read(move || RuleFile::read(&folder, of_group)).await?;
-        Ok(String::from_utf8_lossy(&file.text()).into_owned())
+        self.rules.text(of_group).await
     }
 
     async fn preview_rules(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status> {
-        let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
+        let (source, moved) = self.rules.ask_rules(RulesCommand::Source).await?;
         let folder = source.folder().to_owned();
         let file = read(move || RuleFile::read(&folder, edit.of_group)).await?;
         let edited = read(move || source.read_edited(Some((&file, &edit.new)))?.following(&moved)).await?;
-        Ok((self.rules().await?, edited))
+        Ok((self.rules.current().await?, edited))
     }
 
     async fn save_rules(&self, edit: RuleEdit) -> Result<(), Status> {
@@ -122,13 +126,20 @@ impl RuleFiles for Rpcs {
             }
             file.replace(edit.new.as_bytes())
         };
-        self.edit_rules(of_group, &added, &removed, write).await.map(drop)
+        self.rules
+            .edit(&self.locks, of_group, &added, &removed, write)
+            .await
+            .map(drop)
     }
 }
 
-impl Rpcs {
+/// Reads and edits the ignore files, and has the engine apply them.
+#[derive(Debug, Clone)]
+pub(super) struct RuleEditor(pub(super) LoopClient);
+
+impl RuleEditor {
     /// Runs `write`, which adds and removes these patterns, and applies the result. Returns whether anything changed.
-    async fn write_rules(
+    async fn write(
         &self,
         of_group: bool,
         added: &[String],
@@ -140,12 +151,12 @@ impl Rpcs {
             ignore_rules::check(pattern).map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
         }
         // A folder that does not run must refuse before the file is changed.
-        self.rules().await?;
-        let folder = self.backend.status.borrow().folder.clone();
+        self.current().await?;
+        let folder = self.0.status().folder.clone();
         let path = own_dir::resolve(&folder, if of_group { GROUP_FILE } else { IGNORE_FILE });
         if of_group && path.symlink_metadata().is_err() {
             // A new file would end those rules on the other devices, which would then publish what they ignore.
-            let status = self.backend.status.borrow();
+            let status = self.0.status();
             if let Some(warning) = status.warnings.iter().find(|it| it.code == GROUP_RULES_UNKNOWN) {
                 return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
             }
@@ -160,12 +171,10 @@ impl Rpcs {
         let changed = tokio::task::spawn_blocking(change).await;
         let changed = changed.map_err(|error| cannot_run(&error.to_string()))?;
         let changed = changed.map_err(|source| from_error(&ControlError::Write { path, source }))?;
-        let rules = self
-            .apply_rules(if changed { waived } else { Vec::new() })
-            .await?;
+        let rules = self.apply(if changed { waived } else { Vec::new() }).await?;
         if changed {
             let path = None;
-            self.ask(|reply| ControlCommand::Rescan { path, reply }).await?;
+            self.0.ask(|reply| ControlCommand::Rescan { path, reply }).await?;
         }
         let applies = |text: &&String| {
             rules
@@ -188,7 +197,7 @@ impl Rpcs {
             .filter(|_| changed && of_group && !added.is_empty())
         {
             // Only a published rule outlasts the deletion of its file. A paused device cannot publish it.
-            while Instant::now() < deadline && !self.rules().await?.has_group_version(&file) {
+            while Instant::now() < deadline && !self.current().await?.has_group_version(&file) {
                 tokio::time::sleep(PUBLISH_POLL).await;
             }
         }
@@ -196,7 +205,7 @@ impl Rpcs {
     }
 
     /// Reads the patterns, and returns once the engine applies them. `waived` are those whose end is consent.
-    pub(super) async fn apply_rules(&self, waived: Vec<Rules>) -> Result<Arc<Rules>, Status> {
+    pub(super) async fn apply(&self, waived: Vec<Rules>) -> Result<Arc<Rules>, Status> {
         let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
         let read_at = Instant::now();
         let rules = Arc::new(read(move || source.read()?.following(&moved)).await?);
@@ -214,11 +223,17 @@ impl Rpcs {
     }
 
     async fn ask_rules<T>(&self, command: impl FnOnce(ReplyTo<T>) -> RulesCommand) -> Result<T, Status> {
-        self.ask_loop(|reply| LoopRequest::Rules(command(reply))).await
+        self.0.ask_loop(|reply| LoopRequest::Rules(command(reply))).await
     }
 
-    async fn rules(&self) -> Result<Arc<Rules>, Status> {
-        self.ask(|reply| ControlCommand::IgnoreRules { reply }).await
+    async fn current(&self) -> Result<Arc<Rules>, Status> {
+        self.0.ask(|reply| ControlCommand::IgnoreRules { reply }).await
+    }
+
+    async fn text(&self, of_group: bool) -> Result<String, Status> {
+        let folder = self.0.status().folder.clone();
+        let file = read(move || RuleFile::read(&folder, of_group)).await?;
+        Ok(String::from_utf8_lossy(&file.text()).into_owned())
     }
 }
 

@@ -15,23 +15,23 @@ use p2p_sync_daemon_api::files::{
 };
 use p2p_sync_daemon_api::folder::{FolderApi, LocalSize, Queries};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::v1::lock_service_server::LockService as _;
-use p2p_sync_proto::words::{device_text, escape};
+use p2p_sync_proto::words::device_text;
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::client::LoopClient;
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::{convert, from_error, history};
+use super::{convert, history};
 use crate::sync::api::files::{FilesCommand, UploadError, UploadReply};
-use crate::sync::api::{ControlCommand, LoopRequest, ReplyTo};
+use crate::sync::api::{ControlCommand, LoopRequest};
 
 impl FolderApi for Rpcs {}
 
 #[tonic::async_trait]
 impl Queries for Rpcs {
     fn last_status(&self) -> v1::Status {
-        self.backend.status.borrow().to_proto()
+        self.client.status().to_proto()
     }
 
     fn last_peers(&self) -> v1::ListPeersResponse {
@@ -39,15 +39,15 @@ impl Queries for Rpcs {
     }
 
     fn root(&self) -> PathBuf {
-        self.backend.status.borrow().folder.clone()
+        self.client.status().folder.clone()
     }
 
     fn device_name(&self) -> String {
-        self.backend.status.borrow().name.clone()
+        self.client.status().name.clone()
     }
 
     fn role(&self) -> Option<Role> {
-        self.own_role()
+        self.client.own_role()
     }
 
     fn is_receive_only(&self) -> bool {
@@ -63,48 +63,53 @@ impl Queries for Rpcs {
     }
 
     fn keeps_deleted(&self) -> bool {
-        self.versions_backend()
+        self.versions
+            .backend()
             .is_ok_and(|versions| versions.keeps_deleted())
     }
 
     fn joining_devices(&self) -> Vec<DeviceId> {
-        let requests = &self.backend.status.borrow().engine.join_requests;
+        let requests = &self.client.status().engine.join_requests;
         requests.iter().map(|request| request.device).collect()
     }
 
     fn author(&self, log: ShortId) -> Option<v1::Device> {
-        history::author(log, &self.backend.status.borrow()).0
+        history::author(log, &self.client.status()).0
     }
 
     async fn wait_for_status(&self) {
-        if self.backend.status.borrow().failure.is_none() {
+        if self.client.status().failure.is_none() {
             let (reply, refreshed) = oneshot::channel();
-            let _stopped = self.hand_over(ControlCommand::Refresh { reply }).await;
+            let _stopped = self.client.hand_over(ControlCommand::Refresh { reply }).await;
             let _stopped = refreshed.await;
         }
     }
 
     async fn default_role(&self) -> i32 {
-        self.role_or_default(v1::Role::Unspecified.into()).await
+        self.client.role_or_default(v1::Role::Unspecified.into()).await
     }
 
     async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status> {
-        let answer = self.ask(|reply| ControlCommand::Why { path, reply }).await?;
-        Ok(convert::why(answer, &self.backend.status.borrow()))
+        let answer = self
+            .client
+            .ask(|reply| ControlCommand::Why { path, reply })
+            .await?;
+        Ok(convert::why(answer, &self.client.status()))
     }
 
     async fn local_size(&self) -> Result<LocalSize, Status> {
-        self.read_files(FilesCommand::LocalSize).await
+        self.client.read_files(FilesCommand::LocalSize).await
     }
 
     async fn backlogs(&self, query: BacklogQuery) -> Result<Backlogs, Status> {
-        self.read_files(|reply| FilesCommand::Backlogs(self.health_report(), query, reply))
+        self.client
+            .read_files(|reply| FilesCommand::Backlogs(self.health_report(), query, reply))
             .await
     }
 
     async fn held_counts(&self, device: &str) -> Result<Vec<u64>, Status> {
-        let device = self.questioned_device(device).await?;
-        let changes = &self.backend.status.borrow().engine.mass_changes;
+        let device = self.undo.questioned_device(device).await?;
+        let changes = &self.client.status().engine.mass_changes;
         let own = changes.iter().filter(|change| Some(change.device) == device);
         Ok(own.map(|change| change.count).collect())
     }
@@ -113,16 +118,20 @@ impl Queries for Rpcs {
 #[tonic::async_trait]
 impl Files for Rpcs {
     async fn list_missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, Status> {
-        self.read_files(|reply| FilesCommand::Missing(dir, reply)).await
+        self.client
+            .read_files(|reply| FilesCommand::Missing(dir, reply))
+            .await
     }
 
     async fn search(&self, dir: Option<RelPath>, filter: NameFilter) -> Result<Vec<Listed>, Status> {
-        self.read_files(|reply| FilesCommand::Search(dir, filter, reply))
+        self.client
+            .read_files(|reply| FilesCommand::Search(dir, filter, reply))
             .await
     }
 
     async fn list_before(&self, dir: Option<RelPath>, time: SystemTime) -> Result<Vec<Listed>, Status> {
-        self.read_files(|reply| FilesCommand::Before(dir, time, reply))
+        self.client
+            .read_files(|reply| FilesCommand::Before(dir, time, reply))
             .await
     }
 
@@ -133,14 +142,15 @@ impl Files for Rpcs {
         skip: usize,
         limit: usize,
     ) -> Result<Vec<Deleted>, Status> {
-        self.read_files(|reply| FilesCommand::Deleted {
-            dir,
-            filter,
-            skip,
-            limit,
-            reply,
-        })
-        .await
+        self.client
+            .read_files(|reply| FilesCommand::Deleted {
+                dir,
+                filter,
+                skip,
+                limit,
+                reply,
+            })
+            .await
     }
 
     async fn preview_restore(
@@ -148,7 +158,8 @@ impl Files for Rpcs {
         dir: Option<RelPath>,
         time: SystemTime,
     ) -> Result<RestorePreview, Status> {
-        self.read_files(|reply| FilesCommand::PreviewRestore(dir, time, reply))
+        self.client
+            .read_files(|reply| FilesCommand::PreviewRestore(dir, time, reply))
             .await
     }
 
@@ -158,84 +169,64 @@ impl Files for Rpcs {
         pick: Option<Pick>,
         max_size: u64,
     ) -> Result<OpenVersion, Status> {
-        self.read_files(|reply| FilesCommand::Open(path, pick, max_size, reply))
+        self.client
+            .read_files(|reply| FilesCommand::Open(path, pick, max_size, reply))
             .await
     }
 
     async fn begin_upload(&self, request: UploadRequest) -> Result<Upload, WriteError> {
-        self.write_files(|reply| FilesCommand::BeginUpload(request, reply))
+        self.client
+            .write_files(|reply| FilesCommand::BeginUpload(request, reply))
             .await
     }
 
     async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, WriteError> {
-        self.write_files(|reply| FilesCommand::FinishUpload(Box::new(upload), reply))
+        self.client
+            .write_files(|reply| FilesCommand::FinishUpload(Box::new(upload), reply))
             .await
     }
 
     async fn make_directory(&self, path: RelPath) -> Result<(), WriteError> {
-        self.write_files(|reply| FilesCommand::MakeDirectory(path, reply))
+        self.client
+            .write_files(|reply| FilesCommand::MakeDirectory(path, reply))
             .await
     }
 
     async fn rename(&self, moves: Vec<(RelPath, RelPath)>) -> Result<(), WriteError> {
         for (from, _) in &moves {
-            self.check_locks_below(from).await?;
+            self.locks.check_locks_below(from).await?;
         }
-        self.write_files(|reply| FilesCommand::Rename(moves, reply)).await
+        self.client
+            .write_files(|reply| FilesCommand::Rename(moves, reply))
+            .await
     }
 
     async fn preview_delete(&self, paths: Vec<RelPath>) -> Result<DeletePreview, WriteError> {
         for path in &paths {
-            self.check_locks_below(path).await?;
+            self.locks.check_locks_below(path).await?;
         }
-        self.write_files(|reply| FilesCommand::PreviewDelete(paths, reply))
+        self.client
+            .write_files(|reply| FilesCommand::PreviewDelete(paths, reply))
             .await
     }
 
     async fn delete(&self, paths: Vec<RelPath>, state: String) -> Result<(), WriteError> {
         for path in &paths {
-            self.check_locks_below(path).await?;
+            self.locks.check_locks_below(path).await?;
         }
-        self.write_files(|reply| FilesCommand::Delete(paths, state, reply))
+        self.client
+            .write_files(|reply| FilesCommand::Delete(paths, state, reply))
             .await
     }
 
     async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, Status> {
-        self.read_files(|reply| FilesCommand::WaitUntilPublished(path, node, reply))
+        self.client
+            .read_files(|reply| FilesCommand::WaitUntilPublished(path, node, reply))
             .await
     }
 }
 
-impl Rpcs {
-    /// Fails if another device has a lock inside a directory. A walk would miss a lock that only reserves a name.
-    async fn check_locks_below(&self, dir: &RelPath) -> Result<(), WriteError> {
-        let listed = self
-            .list_locks(tonic::Request::new(v1::ListLocksRequest {}))
-            .await;
-        let locks = listed.map_err(WriteError::Refused)?.into_inner().locks;
-        let prefix = [dir.as_bytes(), b"/"].concat();
-        for lock in locks.into_iter().filter(|lock| !lock.mine) {
-            if let Some(locked) = lock.paths.iter().find(|it| it.path.starts_with(&prefix)) {
-                let (path, holder) = (
-                    escape(&locked.path),
-                    device_text(&lock.holder.unwrap_or_default()),
-                );
-                return Err(WriteError::Lock(format!(
-                    "Cannot change {dir}: {path} is locked by {holder}"
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) async fn read_files<T>(
-        &self,
-        command: impl FnOnce(ReplyTo<T>) -> FilesCommand,
-    ) -> Result<T, Status> {
-        let answer = self.request(|reply| LoopRequest::Files(command(reply)));
-        answer.await?.map_err(|error| from_error(&error))
-    }
-
+impl LoopClient {
     async fn write_files<T>(
         &self,
         command: impl FnOnce(UploadReply<T>) -> FilesCommand,
@@ -252,7 +243,7 @@ impl Rpcs {
                 WriteError::Refused(Requirement::write().status(&error, self.own_role()))
             }
             UploadError::Locked(path, lock) => {
-                let holder = device_text(&convert::named(lock.holder, &self.backend.status.borrow()));
+                let holder = device_text(&convert::named(lock.holder, &self.status()));
                 WriteError::Lock(format!("Cannot write {path}: it is locked by {holder}"))
             }
             UploadError::NeedsLock(_) => WriteError::Lock(error.to_string()),
@@ -270,25 +261,20 @@ mod tests {
     use tokio::sync::{broadcast, mpsc, watch};
 
     use super::*;
+    use crate::control::{Access, ControlService};
     use crate::sync::api::{Backend, StatusSnapshot};
 
     #[tokio::test]
     async fn waiting_for_the_status_ends_only_when_the_event_loop_answers_or_stops() {
         let (commands, mut received) = mpsc::channel(8);
         let status = StatusSnapshot::starting("anna".to_owned(), "/work".into(), SystemTime::now());
-        let rpcs = Rpcs {
-            backend: Backend {
-                commands,
-                status: watch::channel(Arc::new(status)).1,
-                notifications: broadcast::channel(1).0,
-            },
-            merges: None,
-            versions: None,
-            health: None,
-            samba: None,
-            requests: None,
-            stopping: watch::channel(false).1,
+        let backend = Backend {
+            commands,
+            status: watch::channel(Arc::new(status)).1,
+            notifications: broadcast::channel(1).0,
         };
+        let rpcs =
+            ControlService::new(backend, Access::current(None, None)).into_rpcs(watch::channel(false).1);
         let mut waiting = rpcs.wait_for_status();
         assert!((&mut waiting).now_or_never().is_none());
         assert!(matches!(received.try_recv(), Ok(ControlCommand::Refresh { .. })));

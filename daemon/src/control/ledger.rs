@@ -3,9 +3,10 @@
 mod convert;
 mod items;
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use p2p_sync_core::ids::{DeviceId, GroupId, ShortId};
+use p2p_sync_folder::clock;
 use p2p_sync_proto::v1::follow_events_response::Change;
 use p2p_sync_proto::v1::ledger_service_server::LedgerService;
 use p2p_sync_proto::{reason, v1};
@@ -16,6 +17,7 @@ use tonic::{Request, Response, Status};
 
 use self::convert::token;
 use self::items::Shown;
+use super::client::LoopClient;
 use super::history::{Reply, STREAM_QUEUE};
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
@@ -45,7 +47,7 @@ impl LedgerService for Rpcs {
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<v1::ListEventsResponse>, Status> {
         let request = request.into_inner();
-        let query = query(&request, &self.backend.status.borrow())?;
+        let query = query(&request, &self.client.status())?;
         let mut shown = Shown {
             items: items(request.max_items),
             path: query.path.clone(),
@@ -54,12 +56,13 @@ impl LedgerService for Rpcs {
         };
         let asked = query.clone();
         let (page, group) = self
+            .client
             .ask(|reply| ControlCommand::Ledger(LedgerCommand::List { query, reply }))
             .await?;
         if request.brief {
-            shown.brief = Some(self.ended_leases(&page.events).await);
+            shown.brief = Some(self.client.ended_leases(&page.events).await);
         }
-        let names = self.backend.status.borrow().clone();
+        let names = self.client.status().clone();
         let events = page.events.iter();
         let events = events.map(|event| convert::event(event, &shown, &names));
         let events = events.filter(|event| !request.brief || !is_empty(event));
@@ -85,18 +88,19 @@ impl LedgerService for Rpcs {
             brief: None,
         };
         let (parts, inbox) = mpsc::channel(STREAM_QUEUE);
-        self.hand_over(ControlCommand::Ledger(LedgerCommand::Follow { parts }))
+        self.client
+            .hand_over(ControlCommand::Ledger(LedgerCommand::Follow { parts }))
             .await?;
-        let rpcs = self.clone();
+        let client = self.client.clone();
         let changes = pump(inbox, self.stopping.clone(), Ok).then(move |part| {
-            let (rpcs, mut shown) = (rpcs.clone(), shown.clone());
+            let (client, mut shown) = (client.clone(), shown.clone());
             async move {
                 let part = part?;
                 if brief && let FollowPart::Event(event) = &part {
                     let event: &JudgedEvent = event;
-                    shown.brief = Some(rpcs.ended_leases(std::slice::from_ref(event)).await);
+                    shown.brief = Some(client.ended_leases(std::slice::from_ref(event)).await);
                 }
-                let names = rpcs.backend.status.borrow().clone();
+                let names = client.status().clone();
                 Ok::<_, Status>(convert::follow(part, &shown, &names))
             }
         });
@@ -117,8 +121,8 @@ impl LedgerService for Rpcs {
         &self,
         request: Request<v1::GetEventRequest>,
     ) -> Result<Response<v1::GetEventResponse>, Status> {
-        let (event, group) = self.event(&request.into_inner().event).await?;
-        let names = self.backend.status.borrow().clone();
+        let (event, group) = self.client.event(&request.into_inner().event).await?;
+        let names = self.client.status().clone();
         Ok(Response::new(v1::GetEventResponse {
             event: Some(convert::event(&event, &Shown::all(), &names)),
             group_id: group.to_hex(),
@@ -131,9 +135,10 @@ impl LedgerService for Rpcs {
     ) -> Result<Response<Self::VerifyLedgerStream>, Status> {
         let fast = request.into_inner().fast;
         let (steps, inbox) = mpsc::channel(STREAM_QUEUE);
-        self.hand_over(ControlCommand::Ledger(LedgerCommand::Verify { fast, steps }))
+        self.client
+            .hand_over(ControlCommand::Ledger(LedgerCommand::Verify { fast, steps }))
             .await?;
-        let status = self.backend.status.clone();
+        let status = self.client.backend.status.clone();
         let convert = move |step| Ok(convert::verify(step, &status.borrow()));
         Ok(Response::new(pump(inbox, self.stopping.clone(), convert)))
     }
@@ -147,7 +152,7 @@ impl LedgerService for Rpcs {
         let target = match request.target {
             Some(Target::Path(path)) => ProveTarget::Path(super::history::path(path)?),
             Some(Target::Event(event)) => {
-                let event = event_ref(&event, &self.backend.status.borrow())?;
+                let event = event_ref(&event, &self.client.status())?;
                 ProveTarget::Item(event, request.item)
             }
             None => {
@@ -158,6 +163,7 @@ impl LedgerService for Rpcs {
             }
         };
         let proven = self
+            .client
             .ask(|reply| ControlCommand::Ledger(LedgerCommand::Prove { target, reply }))
             .await?;
         Ok(Response::new(v1::ProveItemResponse {
@@ -226,7 +232,7 @@ fn query(request: &v1::ListEventsRequest, names: &StatusSnapshot) -> Result<Ledg
         newest_first: !request.oldest_first,
         device,
         path,
-        since_ms: since.map(millis),
+        since_ms: since.map(clock::wall_ms),
         after: None,
         limit: match usize::try_from(request.page_size) {
             Ok(0) => DEFAULT_PAGE,
@@ -252,17 +258,10 @@ fn query(request: &v1::ListEventsRequest, names: &StatusSnapshot) -> Result<Ledg
     Ok(query)
 }
 
-fn millis(time: SystemTime) -> u64 {
-    let since = time
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or(Duration::ZERO);
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-}
-
-impl Rpcs {
+impl LoopClient {
     /// Finds an event by its name; returns it with the group of its ledger.
     pub(super) async fn event(&self, text: &str) -> Result<(JudgedEvent, GroupId), Status> {
-        let event = event_ref(text, &self.backend.status.borrow())?;
+        let event = event_ref(text, &self.status())?;
         self.ask(|reply| ControlCommand::Ledger(LedgerCommand::Get { event, reply }))
             .await
     }

@@ -4,6 +4,7 @@ use p2p_sync_proto::v1::limit_service_server::LimitService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::service::Rpcs;
 use super::status::invalid;
 use super::{convert, naming};
@@ -16,7 +17,7 @@ impl LimitService for Rpcs {
         &self,
         _request: Request<v1::GetLimitsRequest>,
     ) -> Result<Response<v1::GetLimitsResponse>, Status> {
-        let limits = Some(self.limits(Vec::new()).await?);
+        let limits = Some(self.client.limits(Vec::new()).await?);
         Ok(Response::new(v1::GetLimitsResponse { limits }))
     }
 
@@ -28,7 +29,7 @@ impl LimitService for Rpcs {
         let whom = match (request.device.as_str(), request.each) {
             ("", false) => Whom::All,
             ("", true) => Whom::Each,
-            (device, false) => Whom::Device(naming::device(device, &self.members().await?)?),
+            (device, false) => Whom::Device(naming::device(device, &self.client.members().await?)?),
             (_, true) => {
                 return Err(invalid(
                     reason::INVALID_ARGUMENT,
@@ -51,17 +52,17 @@ impl LimitService for Rpcs {
             choices.push(Choice::Rule(whom, direction, rule));
         }
         choices.extend(request.exempt_lan.map(Choice::ExemptLan));
-        let limits = Some(self.limits(choices).await?);
+        let limits = Some(self.client.limits(choices).await?);
         Ok(Response::new(v1::SetLimitsResponse { limits }))
     }
 }
 
-impl Rpcs {
+impl LoopClient {
     async fn limits(&self, choices: Vec<Choice>) -> Result<v1::Limits, Status> {
         let report = self
             .ask(|reply| ControlCommand::Limits { choices, reply })
             .await?;
-        Ok(to_proto(report, &self.backend.status.borrow()))
+        Ok(to_proto(report, &self.status()))
     }
 }
 

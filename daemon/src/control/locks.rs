@@ -2,28 +2,34 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use p2p_sync_core::engine::{CommandError, LockCommand, LockReport, VoterReport, VotersError, VotersReport};
+use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{
+    CommandError, LockCommand, LockReport, LockStatus, VoterReport, VotersError, VotersReport,
+};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::lock::{LockError, Resource};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::files::WriteError;
 use p2p_sync_proto::v1::lock_service_server::LockService;
+use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::oneshot;
 use tonic::{Response, Status};
 
+use super::client::{LoopClient, REPLY_TIMEOUT};
 use super::convert::{self, named};
 use super::devices::{blame_voters, name_former_members};
 use super::naming;
 use super::permission::Requirement;
 use super::request::{self, LockRequest, Policies, Request};
-use super::service::{REPLY_TIMEOUT, Rpcs};
+use super::service::Rpcs;
 use super::status::{from_error, invalid, refused, with_message};
-use crate::sync::api::{ControlCommand, ControlError, StatusSnapshot, own_reply};
+use crate::sync::api::{ControlCommand, ControlError, DeviceCommand, StatusSnapshot, own_reply};
 
 /// The longest wait for a lock.
 const MAX_WAIT: Duration = Duration::from_hours(24);
-/// What the engine may take beside the waiting: to have the newest version, or to publish the last change.
-const WORK: Duration = Duration::from_secs(30);
+/// The time beyond the wait for the engine to download the newest version, or to publish the last change.
+const SYNC_TIME: Duration = Duration::from_secs(30);
 
 #[tonic::async_trait]
 impl LockService for Rpcs {
@@ -31,41 +37,16 @@ impl LockService for Rpcs {
         &self,
         request: tonic::Request<v1::AcquireLockRequest>,
     ) -> Result<Response<v1::AcquireLockResponse>, Status> {
-        let request = request.into_inner();
-        let wait = match request.wait {
-            None => Duration::ZERO,
-            Some(wait) => Duration::try_from(wait)
-                .ok()
-                .filter(|wait| *wait <= MAX_WAIT)
-                .ok_or_else(|| {
-                    invalid(
-                        reason::INVALID_ARGUMENT,
-                        "Cannot wait longer than 24 hours for a lock",
-                    )
-                })?,
-        };
-        let command = LockCommand::Acquire {
-            resource: resource(request.path)?,
-            until_ms: request.until.map(millis).transpose()?,
-            note: request.note,
-            wait,
-        };
-        let lock = self.on_locks(request::acquire_lock(command), wait + WORK).await?;
-        Ok(Response::new(v1::AcquireLockResponse {
-            lock: Some(self.lock(lock)),
-        }))
+        let lock = Some(self.locks.acquire(request.into_inner()).await?);
+        Ok(Response::new(v1::AcquireLockResponse { lock }))
     }
 
     async fn release_lock(
         &self,
         request: tonic::Request<v1::ReleaseLockRequest>,
     ) -> Result<Response<v1::ReleaseLockResponse>, Status> {
-        let resource = resource(request.into_inner().path)?;
-        let ended = self.on_locks(request::release_lock(resource), WORK).await?;
-        Ok(Response::new(v1::ReleaseLockResponse {
-            lock: Some(self.lock(ended.lock)),
-            by_majority: ended.by_majority,
-        }))
+        let released = self.locks.release(request.into_inner().path).await?;
+        Ok(Response::new(released))
     }
 
     async fn break_lock(
@@ -75,9 +56,9 @@ impl LockService for Rpcs {
         let request = request.into_inner();
         let (resource, reason) = (resource(request.path)?, request.reason);
         let command = request::break_lock(resource, reason);
-        let ended = self.on_locks(command, REPLY_TIMEOUT).await?;
+        let ended = self.locks.run(command, REPLY_TIMEOUT).await?;
         Ok(Response::new(v1::BreakLockResponse {
-            lock: Some(self.lock(ended.lock)),
+            lock: Some(self.locks.lock(ended.lock)),
         }))
     }
 
@@ -85,8 +66,8 @@ impl LockService for Rpcs {
         &self,
         _request: tonic::Request<v1::ListLocksRequest>,
     ) -> Result<Response<v1::ListLocksResponse>, Status> {
-        let (locks, voters) = self.on_locks(request::list_locks(), REPLY_TIMEOUT).await?;
-        let names = self.backend.status.borrow().clone();
+        let (locks, voters) = self.locks.run(request::list_locks(), REPLY_TIMEOUT).await?;
+        let names = self.client.status().clone();
         Ok(Response::new(v1::ListLocksResponse {
             locks: locks
                 .into_iter()
@@ -100,7 +81,7 @@ impl LockService for Rpcs {
         &self,
         _request: tonic::Request<v1::ListVotersRequest>,
     ) -> Result<Response<v1::ListVotersResponse>, Status> {
-        let report = self.on_voters(request::list_voters(), REPLY_TIMEOUT).await?;
+        let report = self.locks.voters(request::list_voters(), REPLY_TIMEOUT).await?;
         Ok(Response::new(report))
     }
 
@@ -120,14 +101,14 @@ impl LockService for Rpcs {
                     "Specify devices or automatic voters, not both",
                 ));
             }
-            self.automate_voters(force).await?;
-            let voters = Some(self.on_voters(request::list_voters(), REPLY_TIMEOUT).await?);
+            self.locks.automate_voters(force).await?;
+            let voters = Some(self.locks.voters(request::list_voters(), REPLY_TIMEOUT).await?);
             return Ok(Response::new(v1::SetVotersResponse { voters }));
         }
-        let known = self.members().await?;
+        let known = self.client.members().await?;
         let voters = devices.iter().map(|text| naming::device(text, &known));
         let command = request::set_voters(voters.collect::<Result<_, _>>()?, force);
-        let voters = Some(self.on_voters(command, WORK).await?);
+        let voters = Some(self.locks.voters(command, SYNC_TIME).await?);
         Ok(Response::new(v1::SetVotersResponse { voters }))
     }
 
@@ -135,7 +116,7 @@ impl LockService for Rpcs {
         &self,
         _request: tonic::Request<v1::ListPoliciesRequest>,
     ) -> Result<Response<v1::ListPoliciesResponse>, Status> {
-        let policies = self.on_policies(request::list_policies()).await?;
+        let policies = self.locks.policies(request::list_policies()).await?;
         Ok(Response::new(v1::ListPoliciesResponse { policies }))
     }
 
@@ -153,30 +134,69 @@ impl LockService for Rpcs {
             )
         })?;
         let path = convert::rel_path(asked.path)?;
-        let policies = self.on_policies(request::set_policy(path, policy)).await?;
+        let policies = self.locks.policies(request::set_policy(path, policy)).await?;
         Ok(Response::new(v1::SetPolicyResponse { policies }))
     }
 }
 
-impl Rpcs {
-    /// Hands a command over that is answered with what holds where.
-    async fn on_policies(&self, request: LockRequest<Policies>) -> Result<Vec<v1::PathPolicy>, Status> {
-        let policies = self.on_locks(request, REPLY_TIMEOUT).await?;
+/// Runs lock commands, and names the voters or the holder in their errors.
+#[derive(Debug, Clone)]
+pub(super) struct LockClient(pub(super) LoopClient);
+
+impl LockClient {
+    pub(super) async fn acquire(&self, request: v1::AcquireLockRequest) -> Result<v1::Lock, Status> {
+        let wait = match request.wait {
+            None => Duration::ZERO,
+            Some(wait) => Duration::try_from(wait)
+                .ok()
+                .filter(|wait| *wait <= MAX_WAIT)
+                .ok_or_else(|| {
+                    invalid(
+                        reason::INVALID_ARGUMENT,
+                        "Cannot wait longer than 24 hours for a lock",
+                    )
+                })?,
+        };
+        let command = LockCommand::Acquire {
+            resource: resource(request.path)?,
+            until_ms: request.until.map(millis).transpose()?,
+            note: request.note,
+            wait,
+        };
+        let lock = self.run(request::acquire_lock(command), wait + SYNC_TIME).await?;
+        Ok(self.lock(lock))
+    }
+
+    pub(super) async fn release(
+        &self,
+        path: Option<v1::LockedPath>,
+    ) -> Result<v1::ReleaseLockResponse, Status> {
+        let resource = resource(path)?;
+        let ended = self.run(request::release_lock(resource), SYNC_TIME).await?;
+        Ok(v1::ReleaseLockResponse {
+            lock: Some(self.lock(ended.lock)),
+            by_majority: ended.by_majority,
+        })
+    }
+
+    /// Runs a command whose reply lists the policies by path.
+    async fn policies(&self, request: LockRequest<Policies>) -> Result<Vec<v1::PathPolicy>, Status> {
+        let policies = self.run(request, REPLY_TIMEOUT).await?;
         let policies = policies.iter();
         Ok(policies
             .map(|(path, policy)| convert::path_policy(path.as_ref(), *policy))
             .collect())
     }
 
-    /// Hands a command over that is answered with who grants locks.
-    async fn on_voters(
+    /// Runs a command whose reply lists the voters.
+    async fn voters(
         &self,
         request: LockRequest<VotersReport>,
         timeout: Duration,
     ) -> Result<v1::ListVotersResponse, Status> {
-        let report = self.on_locks(request, timeout).await?;
+        let report = self.run(request, timeout).await?;
         let locks = self.lock_state().await;
-        let mut response = voters_to_proto(report, &self.backend.status.borrow());
+        let mut response = voters_to_proto(report, &self.0.status());
         if let Some(locks) = locks {
             response.automatic = Some(locks.is_automatic);
             name_former_members(&mut response.voters, &locks);
@@ -184,46 +204,36 @@ impl Rpcs {
         Ok(response)
     }
 
-    /// Hands a command about locks over, and waits so long for its answer.
-    async fn on_locks<T>(&self, request: LockRequest<T>, timeout: Duration) -> Result<T, Status> {
+    /// Runs a lock command, and waits for its reply at most for `timeout`.
+    async fn run<T>(&self, request: LockRequest<T>, timeout: Duration) -> Result<T, Status> {
         let Request { command, answer } = request;
-        let (reply, received) = oneshot::channel();
-        let command = ControlCommand::Lock { command, reply };
-        let requirement = Requirement::of(&command, &self.backend.status.borrow());
-        let exchange = async {
-            let sent = self.backend.commands.send(command).await;
-            sent.map_err(|_| self.no_answer())?;
-            received.await.map_err(|_| self.no_answer())?
-        };
-        let error = match tokio::time::timeout(timeout, exchange).await {
-            Ok(result) => match result.and_then(|reply| own_reply(reply, answer)) {
-                Ok(answer) => return Ok(answer),
-                Err(error) => error,
-            },
-            Err(_) => return Err(from_error(&ControlError::TimedOut)),
-        };
-        Err(self.explain_lock_error(&error, &requirement).await)
+        let command = |reply| ControlCommand::Lock { command, reply };
+        let (result, requirement) = self.0.exchange(command, timeout).await?;
+        match result.and_then(|reply| own_reply(reply, answer)) {
+            Ok(answer) => Ok(answer),
+            Err(error) => Err(self.explain(&error, &requirement).await),
+        }
     }
 
     /// Returns the status for a failed command about locks, naming the voters or the holder concerned.
-    pub(super) async fn explain_lock_error(&self, error: &ControlError, requirement: &Requirement) -> Status {
+    async fn explain(&self, error: &ControlError, requirement: &Requirement) -> Status {
         if let ControlError::Command(CommandError::Lock(cause)) = error
             && let Some(locks) = self.lock_state().await
             && let Some(why) = blame_voters(cause, &locks)
         {
             return with_message(error, format!("Cannot {}: {why}", requirement.action));
         }
-        let denial = requirement.denial(error, self.own_role());
-        denial.unwrap_or_else(|| self.lock_status(error))
+        let denial = requirement.denial(error, self.0.own_role());
+        denial.unwrap_or_else(|| self.error_status(error))
     }
 
     fn lock(&self, lock: LockReport) -> v1::Lock {
-        convert::lock(lock, &self.backend.status.borrow())
+        convert::lock(lock, &self.0.status())
     }
 
-    /// Returns the status for an error, with a message that names the device in the way.
-    fn lock_status(&self, error: &ControlError) -> Status {
-        let names = self.backend.status.borrow();
+    /// Returns the status for an error, with a message that names the device that caused it.
+    fn error_status(&self, error: &ControlError) -> Status {
+        let names = self.0.status();
         let name = |device: DeviceId| device_text(&named(device, &names));
         match error {
             ControlError::Command(CommandError::Locked(lock)) if lock.is_own => {
@@ -269,6 +279,38 @@ impl Rpcs {
             }
             error => from_error(error),
         }
+    }
+
+    async fn lock_state(&self) -> Option<LockStatus> {
+        self.0.ask_devices(DeviceCommand::LockStatus).await.ok()
+    }
+
+    async fn automate_voters(&self, is_forced: bool) -> Result<(), Status> {
+        let command = |reply| DeviceCommand::AutomateVoters { is_forced, reply };
+        let Err(error) = self.0.ask_devices(command).await? else {
+            return Ok(());
+        };
+        let requirement = Requirement::new("change the lock voters", Role::Owner);
+        Err(self.explain(&error, &requirement).await)
+    }
+
+    /// Fails if another device has a lock inside a directory. A walk would miss a lock that only reserves a name.
+    pub(super) async fn check_locks_below(&self, dir: &RelPath) -> Result<(), WriteError> {
+        let listed = self.run(request::list_locks(), REPLY_TIMEOUT).await;
+        let locks = listed.map_err(WriteError::Refused)?.0.into_iter();
+        let prefix = [dir.as_bytes(), b"/"].concat();
+        for lock in locks.map(|lock| self.lock(lock)).filter(|lock| !lock.mine) {
+            if let Some(locked) = lock.paths.iter().find(|it| it.path.starts_with(&prefix)) {
+                let (path, holder) = (
+                    escape(&locked.path),
+                    device_text(&lock.holder.unwrap_or_default()),
+                );
+                return Err(WriteError::Lock(format!(
+                    "Cannot change {dir}: {path} is locked by {holder}"
+                )));
+            }
+        }
+        Ok(())
     }
 }
 

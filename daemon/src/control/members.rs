@@ -10,6 +10,7 @@ use p2p_sync_proto::v1::member_service_server::MemberService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Response, Status};
 
+use super::client::LoopClient;
 use super::request::{self, MembersRequest, Request};
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
@@ -22,8 +23,8 @@ impl MemberService for Rpcs {
         &self,
         _request: tonic::Request<v1::ListMembersRequest>,
     ) -> Result<Response<v1::ListMembersResponse>, Status> {
-        let reports = self.members().await?;
-        let snapshot = self.backend.status.borrow().clone();
+        let reports = self.client.members().await?;
+        let snapshot = self.client.status().clone();
         let members = reports.iter().map(|report| member(report, &reports, &snapshot));
         let members = members.collect();
         Ok(Response::new(v1::ListMembersResponse { members }))
@@ -37,7 +38,7 @@ impl MemberService for Rpcs {
         let role = convert::role(request.role)?
             .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Specify a role"))?;
         let scopes = convert::scopes(request.scopes)?;
-        let reports = self.members().await?;
+        let reports = self.client.members().await?;
         let id = naming::device(&request.device, &reports)?;
         let known = reports.iter().find(|report| report.device == id);
         // What else it may do it keeps.
@@ -48,7 +49,7 @@ impl MemberService for Rpcs {
             wanted,
             at_once: request.now,
         };
-        self.manage(request::change_members(command)).await?;
+        self.client.manage(request::change_members(command)).await?;
         Ok(Response::new(v1::ChangeRoleResponse {
             device: Some(named(id, &reports)),
             role: convert::role_to_proto(role).into(),
@@ -60,11 +61,11 @@ impl MemberService for Rpcs {
         request: tonic::Request<v1::RemoveMemberRequest>,
     ) -> Result<Response<v1::RemoveMemberResponse>, Status> {
         let request = request.into_inner();
-        let reports = self.members().await?;
+        let reports = self.client.members().await?;
         let devices = naming::devices(&request.devices, &reports)?;
-        let own = self.backend.status.borrow().engine.device;
+        let own = self.client.status().engine.device;
         removable(&devices, own, &request)?;
-        let cut = self.cut(&devices, &request).await?;
+        let cut = self.client.cut(&devices, &request).await?;
         let name = |ids: Vec<DeviceId>| ids.into_iter().map(|id| named(id, &reports)).collect();
         if request.only_list {
             let removed = name(devices);
@@ -76,7 +77,7 @@ impl MemberService for Rpcs {
             with_admitted: request.with_admitted,
             reason: request.reason,
         };
-        let removed = self.manage(request::remove_members(devices, how)).await?;
+        let removed = self.client.manage(request::remove_members(devices, how)).await?;
         Ok(Response::new(v1::RemoveMemberResponse {
             removed: name(removed.devices),
             again: name(removed.again),
@@ -89,14 +90,14 @@ impl MemberService for Rpcs {
     ) -> Result<Response<v1::SetPersonResponse>, Status> {
         let request = request.into_inner();
         let person = convert::person(&request.person)?;
-        let reports = self.members().await?;
+        let reports = self.client.members().await?;
         let device = naming::device(&request.device, &reports)?;
         let tagged = v1::Device {
             person: request.person,
             ..named(device, &reports)
         };
         let command = MembersCommand::SetPerson { device, person };
-        self.manage(request::change_members(command)).await?;
+        self.client.manage(request::change_members(command)).await?;
         let device = Some(tagged);
         Ok(Response::new(v1::SetPersonResponse { device }))
     }
@@ -107,7 +108,7 @@ impl MemberService for Rpcs {
     ) -> Result<Response<v1::RenameDeviceResponse>, Status> {
         let name = request.into_inner().name;
         let command = MembersCommand::Rename { name };
-        self.manage(request::change_members(command)).await?;
+        self.client.manage(request::change_members(command)).await?;
         Ok(Response::new(v1::RenameDeviceResponse {}))
     }
 }
@@ -118,7 +119,7 @@ impl InviteService for Rpcs {
         &self,
         _request: tonic::Request<v1::ListInvitesRequest>,
     ) -> Result<Response<v1::ListInvitesResponse>, Status> {
-        let (reports, members) = (self.invites().await?, self.members().await?);
+        let (reports, members) = (self.client.invites().await?, self.client.members().await?);
         let now = SystemTime::now();
         let invites = reports.iter().map(|report| invite(report, &members, now));
         let invites = invites.collect();
@@ -129,16 +130,16 @@ impl InviteService for Rpcs {
         &self,
         request: tonic::Request<v1::RevokeInviteRequest>,
     ) -> Result<Response<v1::RevokeInviteResponse>, Status> {
-        let key = naming::invite(&request.into_inner().invite, &self.invites().await?)?;
+        let key = naming::invite(&request.into_inner().invite, &self.client.invites().await?)?;
         let command = MembersCommand::CancelInvite { key };
-        self.manage(request::change_members(command)).await?;
+        self.client.manage(request::change_members(command)).await?;
         let key = naming::hex(&key);
         Ok(Response::new(v1::RevokeInviteResponse { key }))
     }
 }
 
-impl Rpcs {
-    /// Hands a command about members over and waits for its answer.
+impl LoopClient {
+    /// Sends a command about members and waits for its reply.
     pub(super) async fn manage<T>(&self, request: MembersRequest<T>) -> Result<T, Status> {
         let Request { command, answer } = request;
         let reply = self
@@ -147,7 +148,7 @@ impl Rpcs {
         own_reply(reply, answer).map_err(|error| from_error(&error))
     }
 
-    /// Reads from where on the log of a device that is to be removed does not count any more.
+    /// Parses the cut of a removal: the position after which the device's log no longer counts.
     async fn cut(
         &self,
         devices: &[DeviceId],

@@ -10,6 +10,7 @@ use p2p_sync_proto::v1::merge_service_server::MergeService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::service::Rpcs;
 use super::status::{from_error, invalid};
 use super::{convert, history};
@@ -29,12 +30,12 @@ impl MergeService for Rpcs {
                 "Specify a file or the version of a merge",
             ));
         }
-        let names = self.backend.status.borrow().clone();
+        let names = self.client.status().clone();
         let undone = async {
             if let Some(failure) = &names.failure {
                 return Err(ControlError::Failed(failure.clone()));
             }
-            let backend = self.merge_backend().ok_or(ControlError::Stopping)?;
+            let backend = self.merges.backend().ok_or(ControlError::Stopping)?;
             let name_for: NameFor = Box::new(move |path, author| {
                 let author = history::author(author, &names).0;
                 let version = v1::PathVersion {
@@ -56,23 +57,26 @@ impl MergeService for Rpcs {
     }
 }
 
-impl Rpcs {
-    fn merge_backend(&self) -> Option<Arc<dyn MergeBackend>> {
+/// Reads the merges of a running folder.
+#[derive(Debug, Clone)]
+pub(super) struct MergeClient {
+    pub(super) client: LoopClient,
+    pub(super) merges: Option<Weak<dyn MergeBackend>>,
+}
+
+impl MergeClient {
+    fn backend(&self) -> Option<Arc<dyn MergeBackend>> {
         self.merges.as_ref().and_then(Weak::upgrade)
     }
 
     pub(super) fn recent_merges(&self) -> Vec<v1::Merge> {
-        self.merge_messages(
-            &self
-                .merge_backend()
-                .map(|backend| backend.recent())
-                .unwrap_or_default(),
-        )
+        let recent = self.backend().map(|backend| backend.recent());
+        self.merge_messages(&recent.unwrap_or_default())
     }
 
     /// Returns the merges of a file and their undos, oldest first.
     pub(super) async fn merges_of(&self, path: RelPath) -> Result<Vec<v1::Merge>, Status> {
-        let Some(backend) = self.merge_backend() else {
+        let Some(backend) = self.backend() else {
             return Ok(Vec::new());
         };
         let records = backend
@@ -83,7 +87,7 @@ impl Rpcs {
     }
 
     fn merge_messages(&self, records: &[MergeRecord]) -> Vec<v1::Merge> {
-        let names = self.backend.status.borrow();
+        let names = self.client.status();
         records
             .iter()
             .filter_map(|record| message(record, &names))

@@ -3,11 +3,13 @@
 use p2p_sync_core::engine::{FolderMode, OverrideOutcome};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
+use tonic::Status;
 
-use super::service::Rpcs;
-use crate::sync::api::UndoCommand;
+use super::client::LoopClient;
+use super::permission::Requirement;
+use crate::sync::api::{LoopRequest, ReplyTo, UndoCommand};
 
-impl Rpcs {
+impl LoopClient {
     /// Returns the role of a new member: the requested one, else viewer in a send-only folder, where an editor's changes would
     /// only make the group differ.
     pub(super) async fn role_or_default(&self, requested: i32) -> i32 {
@@ -18,6 +20,14 @@ impl Rpcs {
         } else {
             requested
         }
+    }
+
+    pub(super) async fn ask_undo<T>(
+        &self,
+        command: impl FnOnce(ReplyTo<T>) -> UndoCommand,
+    ) -> Result<T, Status> {
+        let report = self.request(|reply| LoopRequest::Undo(command(reply))).await?;
+        report.map_err(|error| Requirement::write().status(&error, self.own_role()))
     }
 }
 

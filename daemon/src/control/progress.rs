@@ -30,8 +30,8 @@ impl ProgressService for Rpcs {
         &self,
         _request: Request<v1::GetProgressRequest>,
     ) -> Result<Response<v1::GetProgressResponse>, Status> {
-        self.refresh().await;
-        let progress = Some(progress(&self.backend.status.borrow()));
+        self.client.refresh().await;
+        let progress = Some(progress(&self.client.status()));
         Ok(Response::new(v1::GetProgressResponse { progress }))
     }
 
@@ -40,9 +40,9 @@ impl ProgressService for Rpcs {
         _request: Request<v1::FollowProgressRequest>,
     ) -> Result<Response<Self::FollowProgressStream>, Status> {
         // The first answer must not be older than the caller's last change.
-        self.ask(|reply| ControlCommand::Refresh { reply }).await?;
+        self.client.ask(|reply| ControlCommand::Refresh { reply }).await?;
         let follower = Follower {
-            status: self.backend.status.clone(),
+            status: self.client.backend.status.clone(),
             stopping: self.stopping.clone(),
             sent: None,
             seq: 0,

@@ -7,8 +7,8 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::history;
-use super::service::Rpcs;
 use super::status::{from_error, invalid};
 use crate::sync::api::history::{QuarantinePlace, Quarantined};
 use crate::sync::api::{ControlCommand, ControlError, QuarantineCommand, StatusSnapshot};
@@ -19,8 +19,10 @@ const DEFAULT_PAGE: usize = 100;
 /// not exist in numbers.
 const MAX_PAGE: usize = 1_000;
 
+pub(super) struct QuarantineRpcs(pub(super) LoopClient);
+
 #[tonic::async_trait]
-impl QuarantineService for Rpcs {
+impl QuarantineService for QuarantineRpcs {
     async fn list_quarantine(
         &self,
         request: Request<v1::ListQuarantineRequest>,
@@ -38,9 +40,10 @@ impl QuarantineService for Rpcs {
             }
         };
         let page = self
+            .0
             .ask(|reply| ControlCommand::Quarantine(QuarantineCommand::List { after, limit, reply }))
             .await?;
-        let names = self.backend.status.borrow().clone();
+        let names = self.0.status().clone();
         let items = page.items.into_iter().map(|item| quarantined(item, &names));
         Ok(Response::new(v1::ListQuarantineResponse {
             items: items.collect(),
@@ -57,10 +60,10 @@ impl QuarantineService for Rpcs {
         // Bytes that another device has may take longer than a command may.
         let (reply, answer) = oneshot::channel();
         let command = QuarantineCommand::Accept { path, version, reply };
-        self.hand_over(ControlCommand::Quarantine(command)).await?;
+        self.0.hand_over(ControlCommand::Quarantine(command)).await?;
         let answer = answer.await.map_err(|_| from_error(&ControlError::Stopping))?;
         let accepted = answer.map_err(|e| from_error(&e))?;
-        let names = self.backend.status.borrow().clone();
+        let names = self.0.status().clone();
         Ok(Response::new(v1::AcceptQuarantinedResponse {
             version: Some(history::version(accepted.version, &names)),
             unchanged: accepted.unchanged,
@@ -74,8 +77,8 @@ impl QuarantineService for Rpcs {
         let v1::DropQuarantinedRequest { path, version } = request.into_inner();
         let path = history::path(path)?;
         let command = |reply| ControlCommand::Quarantine(QuarantineCommand::Drop { path, version, reply });
-        let dropped = self.ask(command).await?;
-        let names = self.backend.status.borrow().clone();
+        let dropped = self.0.ask(command).await?;
+        let names = self.0.status().clone();
         let versions = dropped.versions.into_iter().map(|v| history::version(v, &names));
         Ok(Response::new(v1::DropQuarantinedResponse {
             versions: versions.collect(),

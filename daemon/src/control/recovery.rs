@@ -19,7 +19,7 @@ impl RecoveryService for Rpcs {
         &self,
         _request: Request<v1::ShowRecoveryRequest>,
     ) -> Result<Response<v1::ShowRecoveryResponse>, Status> {
-        let secret = self.manage(request::show_recovery()).await?;
+        let secret = self.client.manage(request::show_recovery()).await?;
         Ok(Response::new(v1::ShowRecoveryResponse {
             secret: secret.as_bytes().to_vec(),
         }))
@@ -29,7 +29,8 @@ impl RecoveryService for Rpcs {
         &self,
         _request: Request<v1::ForgetRecoveryRequest>,
     ) -> Result<Response<v1::ForgetRecoveryResponse>, Status> {
-        self.manage(request::change_members(MembersCommand::ForgetRecovery))
+        self.client
+            .manage(request::change_members(MembersCommand::ForgetRecovery))
             .await?;
         Ok(Response::new(v1::ForgetRecoveryResponse {}))
     }
@@ -45,7 +46,7 @@ impl RecoveryService for Rpcs {
             )
         })?;
         let command = MembersCommand::UseRecovery { secret };
-        self.manage(request::change_members(command)).await?;
+        self.client.manage(request::change_members(command)).await?;
         Ok(Response::new(v1::UseRecoveryResponse {}))
     }
 }
@@ -57,10 +58,11 @@ impl RecoveryRenewalService for Rpcs {
         _request: Request<v1::RenewRecoveryRequest>,
     ) -> Result<Response<v1::RenewRecoveryResponse>, Status> {
         let renewed = self
+            .client
             .request(|reply| LoopRequest::Device(DeviceCommand::RenewRecovery(reply)))
             .await?;
         let requirement = Requirement::new("create a recovery phrase", Role::Owner);
-        renewed.map_err(|error| requirement.status(&error, self.own_role()))?;
+        renewed.map_err(|error| requirement.status(&error, self.client.own_role()))?;
         Ok(Response::new(v1::RenewRecoveryResponse {}))
     }
 }

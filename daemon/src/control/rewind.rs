@@ -1,14 +1,16 @@
 //! The RPC that rewinds a path, or undoes a burst of changes.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use p2p_sync_core::engine::DELETE_GUARD;
 use p2p_sync_core::engine::rewind::{Plan, RewindStep};
+use p2p_sync_folder::clock;
 use p2p_sync_proto::reason;
 use p2p_sync_proto::v1::rewind_service_server::RewindService;
 use p2p_sync_proto::v1::{self, RewindAction};
 use tonic::{Code, Request, Response, Status};
 
+use super::client::LoopClient;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::{invalid, with_reason};
@@ -29,7 +31,7 @@ impl RewindService for Rpcs {
         request: Request<v1::RewindRequest>,
     ) -> Result<Response<Self::RewindStream>, Status> {
         let request = request.into_inner();
-        let selection = selection(self, &request).await?;
+        let selection = selection(&self.client, &request).await?;
         let device = match selection {
             Selection::Since(_, device) => device,
             Selection::Burst(..) | Selection::LatestBurst(_) => None,
@@ -43,14 +45,15 @@ impl RewindService for Rpcs {
             expected: expected.clone(),
         };
         let result = self
+            .client
             .request(|reply| LoopRequest::Files(FilesCommand::Rewind(command, reply)))
             .await?;
-        let result = result.map_err(|error| Requirement::write().status(&error, self.own_role()))?;
+        let result = result.map_err(|error| Requirement::write().status(&error, self.client.own_role()))?;
         if expected.is_some_and(|plan| plan != result.digest) {
             let message = "The folder has changed since the preview, so nothing was done; review it again";
             return Err(with_reason(Code::Aborted, reason::CHANGED_MEANWHILE, message));
         }
-        let names = self.backend.status.borrow().clone();
+        let names = self.client.status().clone();
         let replaced = result
             .plan
             .steps
@@ -80,33 +83,27 @@ impl RewindService for Rpcs {
     }
 }
 
-async fn selection(rpcs: &Rpcs, request: &v1::RewindRequest) -> Result<Selection, Status> {
+async fn selection(client: &LoopClient, request: &v1::RewindRequest) -> Result<Selection, Status> {
     let device = match request.device.as_str() {
         "" => None,
-        name => Some(naming::device(name, &rpcs.members().await?)?),
+        name => Some(naming::device(name, &client.members().await?)?),
     };
     let invalid = |message: &str| invalid(reason::INVALID_ARGUMENT, message);
     match (request.time, request.event.as_str()) {
         (Some(time), "") => {
             let time = SystemTime::try_from(time).map_err(|error| invalid(&error.to_string()))?;
-            let since = time
-                .duration_since(SystemTime::UNIX_EPOCH)
-                .unwrap_or(Duration::ZERO);
-            Ok(Selection::Since(
-                u64::try_from(since.as_millis()).unwrap_or(u64::MAX),
-                device,
-            ))
+            Ok(Selection::Since(clock::wall_ms(time), device))
         }
         (Some(_), _) => Err(invalid("Specify a time or an event, not both")),
         (None, "") => {
-            let own = rpcs.backend.status.borrow().engine.device;
+            let own = client.status().engine.device;
             device
                 .or(own)
                 .map(Selection::LatestBurst)
                 .ok_or_else(|| invalid("This device has no history yet"))
         }
         (None, name) => {
-            let event = rpcs.event(name).await?.0.event.stored;
+            let event = client.event(name).await?.0.event.stored;
             if device.is_some_and(|device| device != event.author) {
                 return Err(invalid(&format!(
                     "Event {name} belongs to another device; see: syncctl log"

@@ -11,14 +11,20 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::samba_service_server::SambaService;
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::history::Reply;
-use super::service::Rpcs;
 use crate::sync::api::LoopRequest;
 use crate::sync::api::files::FilesCommand;
 use crate::sync::samba::{Bridge, OpenFile, Samba};
 
+pub(super) struct SambaRpcs {
+    pub(super) client: LoopClient,
+    pub(super) samba: Option<Arc<Samba>>,
+    pub(super) stopping: tokio::sync::watch::Receiver<bool>,
+}
+
 #[tonic::async_trait]
-impl SambaService for Rpcs {
+impl SambaService for SambaRpcs {
     type WatchReportRequestsStream = Reply<v1::WatchReportRequestsResponse>;
 
     async fn report_open_files(
@@ -60,14 +66,7 @@ impl SambaService for Rpcs {
     ) -> Result<Response<v1::GetSambaStatusResponse>, Status> {
         let bridge = self.samba()?.bridge();
         Ok(Response::new(v1::GetSambaStatusResponse {
-            path: self
-                .backend
-                .status
-                .borrow()
-                .folder
-                .as_os_str()
-                .as_bytes()
-                .to_vec(),
+            path: self.client.status().folder.as_os_str().as_bytes().to_vec(),
             uid: p2p_sync_platform::users::user_id(),
             shared: bridge != Bridge::Unused,
             bridge_connected: bridge == Bridge::Connected,
@@ -75,13 +74,13 @@ impl SambaService for Rpcs {
     }
 }
 
-impl Rpcs {
+impl SambaRpcs {
     fn samba(&self) -> Result<&Arc<Samba>, Status> {
-        self.samba
-            .as_ref()
-            .ok_or_else(|| self.unavailable("This control service has no running folder"))
+        self.samba.as_ref().ok_or_else(|| self.client.not_running())
     }
+}
 
+impl LoopClient {
     /// Names the author of each version that an SMB user saved `USER@DEVICE`.
     pub(super) async fn name_users(&self, dots: Vec<Option<Dot>>, versions: &mut [v1::PathVersion]) {
         let request = |reply| LoopRequest::Files(FilesCommand::SavedBy(dots, reply));

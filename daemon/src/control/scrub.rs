@@ -8,14 +8,16 @@ use p2p_sync_proto::v1::scrub_service_server::ScrubService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert::rel_path;
 use super::permission::Requirement;
-use super::service::Rpcs;
 use super::status::invalid;
 use crate::sync::api::{LoopRequest, ScrubCommand, ScrubReply};
 
+pub(super) struct ScrubRpcs(pub(super) LoopClient);
+
 #[tonic::async_trait]
-impl ScrubService for Rpcs {
+impl ScrubService for ScrubRpcs {
     async fn scrub(&self, request: Request<v1::ScrubRequest>) -> Result<Response<v1::ScrubResponse>, Status> {
         let paths = request.into_inner().paths.into_iter().map(rel_path);
         let paths: Vec<Option<RelPath>> = paths.collect::<Result<_, _>>()?;
@@ -49,11 +51,11 @@ impl ScrubService for Rpcs {
     }
 }
 
-impl Rpcs {
+impl ScrubRpcs {
     /// Sends a command and waits for the answer, without a time limit: a scrub can take hours.
     async fn ask_scrub<T>(&self, command: impl FnOnce(ScrubReply<T>) -> ScrubCommand) -> Result<T, Status> {
-        let answer = self.send(|reply| LoopRequest::Scrub(command(reply))).await?;
-        let no_answer = || Requirement::write().status(&self.no_answer(), self.own_role());
+        let answer = self.0.send(|reply| LoopRequest::Scrub(command(reply))).await?;
+        let no_answer = || Requirement::write().status(&self.0.no_answer(), self.0.own_role());
         answer.ok_or_else(no_answer)?.map_err(|error| match error {
             ScrubError::Unknown(_) => Status::not_found(error.to_string()),
             ScrubError::NotAllowed(_) => Status::permission_denied(error.to_string()),

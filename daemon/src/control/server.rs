@@ -2,6 +2,7 @@
 
 mod listener;
 mod refusing;
+mod registry;
 mod router;
 
 use std::future::Future;
@@ -13,43 +14,11 @@ use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
 use p2p_sync_daemon_web::{Pages, Site};
-use p2p_sync_proto::conflict::MAX_CONTENT;
-use p2p_sync_proto::v1::availability_service_server::AvailabilityServiceServer;
-use p2p_sync_proto::v1::choose_service_server::ChooseServiceServer;
-use p2p_sync_proto::v1::conflict_service_server::ConflictServiceServer;
-use p2p_sync_proto::v1::control_service_server::ControlServiceServer;
-use p2p_sync_proto::v1::doctor_service_server::DoctorServiceServer;
-use p2p_sync_proto::v1::guard_service_server::GuardServiceServer;
-use p2p_sync_proto::v1::ignore_match_service_server::IgnoreMatchServiceServer;
-use p2p_sync_proto::v1::ignore_service_server::IgnoreServiceServer;
-use p2p_sync_proto::v1::invite_service_server::InviteServiceServer;
-use p2p_sync_proto::v1::ledger_service_server::LedgerServiceServer;
-use p2p_sync_proto::v1::limit_service_server::LimitServiceServer;
-use p2p_sync_proto::v1::lock_service_server::LockServiceServer;
-use p2p_sync_proto::v1::member_service_server::MemberServiceServer;
-use p2p_sync_proto::v1::merge_service_server::MergeServiceServer;
-use p2p_sync_proto::v1::overview_service_server::OverviewServiceServer;
-use p2p_sync_proto::v1::own_save_service_server::OwnSaveServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
-use p2p_sync_proto::v1::progress_service_server::ProgressServiceServer;
-use p2p_sync_proto::v1::quarantine_service_server::QuarantineServiceServer;
-use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileServiceServer;
-use p2p_sync_proto::v1::recovery_renewal_service_server::RecoveryRenewalServiceServer;
-use p2p_sync_proto::v1::recovery_service_server::RecoveryServiceServer;
-use p2p_sync_proto::v1::rewind_service_server::RewindServiceServer;
-use p2p_sync_proto::v1::samba_service_server::SambaServiceServer;
-use p2p_sync_proto::v1::scrub_service_server::ScrubServiceServer;
-use p2p_sync_proto::v1::selection_service_server::SelectionServiceServer;
-use p2p_sync_proto::v1::transfer_service_server::TransferServiceServer;
-use p2p_sync_proto::v1::tree_service_server::TreeServiceServer;
-use p2p_sync_proto::v1::undo_service_server::UndoServiceServer;
-use p2p_sync_proto::v1::version_service_server::VersionServiceServer;
-use p2p_sync_proto::v1::wait_service_server::WaitServiceServer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch as latest};
 use tokio_stream::Stream;
-use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
@@ -60,9 +29,16 @@ use self::listener::Listener;
 use super::ControlSocket;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
+use super::client::LoopClient;
 use super::deadline::DeadlineLayer;
-use super::ignoring::matches::MatchCounter;
+use super::ignoring::RuleEditor;
+use super::locks::LockClient;
+use super::merges::MergeClient;
+use super::samba::SambaRpcs;
 use super::service::Rpcs;
+use super::undo::UndoRpcs;
+use super::versions::VersionsClient;
+use super::waiting::WaitRpcs;
 use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
 use crate::sync::health::Health;
 use crate::sync::samba::Samba;
@@ -75,8 +51,6 @@ const MAX_CONNECTIONS: usize = 64;
 const MAX_STREAMS: u32 = 64;
 /// How long a stopping daemon waits for calls under way before it cuts them.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
-/// Bytes of a request that may have the content of a file: that, and tonic's usual limit for the rest.
-const MAX_SETTLING: usize = MAX_CONTENT + (4 << 20);
 
 /// How long to wait after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -99,8 +73,7 @@ pub enum ServeError {
 /// The control service's task.
 #[derive(Debug)]
 pub struct ControlService {
-    backend: Backend,
-    requests: Option<tokio::sync::mpsc::Sender<LoopRequest>>,
+    client: LoopClient,
     access: Access,
     health: Option<Health>,
     samba: Option<Arc<Samba>>,
@@ -113,12 +86,14 @@ impl ControlService {
     #[must_use]
     pub fn new(backend: Backend, access: Access) -> Self {
         Self {
-            backend,
+            client: LoopClient {
+                backend,
+                requests: None,
+            },
             health: None,
             samba: None,
             merges: None,
             versions: None,
-            requests: None,
             access,
         }
     }
@@ -135,11 +110,9 @@ impl ControlService {
     }
 
     /// Sets the channel that takes requests to the event loop.
-    pub(crate) fn with_requests(self, requests: tokio::sync::mpsc::Sender<LoopRequest>) -> Self {
-        Self {
-            requests: Some(requests),
-            ..self
-        }
+    pub(crate) fn with_requests(mut self, requests: tokio::sync::mpsc::Sender<LoopRequest>) -> Self {
+        self.client.requests = Some(requests);
+        self
     }
 
     /// Enables measuring, pruning and purging old versions.
@@ -194,57 +167,45 @@ impl ControlService {
 
     /// Returns the services for a device's socket. They run on the current runtime, and their streams end with `stopping`.
     pub(crate) fn into_served(self, stopping: latest::Receiver<bool>) -> Served {
-        let (health_reporter, health) = tonic_health::server::health_reporter();
-        let is_failed = self.backend.status.borrow().failure.is_some();
-        // No other task has the reporter yet, so this does not wait.
-        tokio::task::unconstrained(set_health(&health_reporter, is_failed)).now_or_never();
-        tokio::spawn(report_health(health_reporter, self.backend.status.clone()));
-        let rpcs = Rpcs {
-            backend: self.backend,
-            health: self.health,
-            samba: self.samba,
-            merges: self.merges,
-            versions: self.versions,
-            requests: self.requests,
-            stopping,
+        let samba = SambaRpcs {
+            client: self.client.clone(),
+            samba: self.samba.clone(),
+            stopping: stopping.clone(),
         };
-        let routes = Routes::new(ControlServiceServer::new(rpcs.clone()))
-            .add_service(AvailabilityServiceServer::new(rpcs.clone()))
-            .add_service(ChooseServiceServer::new(rpcs.clone()))
-            .add_service(ConflictServiceServer::new(rpcs.clone()).max_decoding_message_size(MAX_SETTLING))
-            .add_service(DoctorServiceServer::new(rpcs.clone()))
-            .add_service(GuardServiceServer::new(rpcs.clone()))
-            .add_service(UndoServiceServer::new(rpcs.clone()))
-            .add_service(IgnoreServiceServer::new(rpcs.clone()))
-            .add_service(LedgerServiceServer::new(rpcs.clone()))
-            .add_service(LimitServiceServer::new(rpcs.clone()))
-            .add_service(LockServiceServer::new(rpcs.clone()))
-            .add_service(MemberServiceServer::new(rpcs.clone()))
-            .add_service(MergeServiceServer::new(rpcs.clone()))
-            .add_service(InviteServiceServer::new(rpcs.clone()))
-            .add_service(ProgressServiceServer::new(rpcs.clone()))
-            .add_service(QuarantineServiceServer::new(rpcs.clone()))
-            .add_service(RewindServiceServer::new(rpcs.clone()))
-            .add_service(SambaServiceServer::new(rpcs.clone()))
-            .add_service(ScrubServiceServer::new(rpcs.clone()))
-            .add_service(SelectionServiceServer::new(rpcs.clone()))
-            .add_service(TransferServiceServer::new(rpcs.clone()))
-            .add_service(TreeServiceServer::new(rpcs.clone()))
-            .add_service(OwnSaveServiceServer::new(rpcs.clone()))
-            .add_service(VersionServiceServer::new(rpcs.clone()))
-            .add_service(WaitServiceServer::new(rpcs.clone()))
-            .add_service(OverviewServiceServer::new(rpcs.clone()))
-            .add_service(RecoveryServiceServer::new(rpcs.clone()))
-            .add_service(RecoveryRenewalServiceServer::new(rpcs.clone()))
-            .add_service(RecordedFileServiceServer::new(rpcs.clone()))
-            .add_service(IgnoreMatchServiceServer::new(MatchCounter(rpcs.clone())))
-            .add_service(health);
+        let rpcs = self.into_rpcs(stopping);
+        let (routes, names) = registry::services(&rpcs, samba);
+        let (reporter, health) = tonic_health::server::health_reporter();
+        let is_failed = rpcs.client.status().failure.is_some();
+        // No other task has the reporter yet, so this does not wait.
+        tokio::task::unconstrained(set_health(&reporter, &names, is_failed)).now_or_never();
+        tokio::spawn(report_health(reporter, names, rpcs.client.backend.status.clone()));
         let runtime = tokio::runtime::Handle::current();
         Served {
-            routes: routes.prepare(),
+            routes: routes.add_service(health).prepare(),
             health: rpcs.health.clone(),
             site: Arc::new(Site::new(Arc::new(rpcs), runtime.clone())),
             runtime,
+        }
+    }
+
+    pub(super) fn into_rpcs(self, stopping: latest::Receiver<bool>) -> Rpcs {
+        let client = self.client;
+        Rpcs {
+            locks: LockClient(client.clone()),
+            rules: RuleEditor(client.clone()),
+            undo: UndoRpcs(client.clone()),
+            waits: WaitRpcs(client.clone()),
+            merges: MergeClient {
+                client: client.clone(),
+                merges: self.merges,
+            },
+            versions: VersionsClient {
+                client: client.clone(),
+                versions: self.versions,
+            },
+            health: self.health,
+            client,
+            stopping,
         }
     }
 }
@@ -293,55 +254,27 @@ async fn serve_router(
     }
 }
 
-/// Keeps saying that the daemon serves, but not while the folder has failed.
-async fn report_health(reporter: HealthReporter, mut status: latest::Receiver<Arc<StatusSnapshot>>) {
+/// Reports the services as serving, except while the folder has failed.
+async fn report_health(
+    reporter: HealthReporter,
+    services: Vec<&str>,
+    mut status: latest::Receiver<Arc<StatusSnapshot>>,
+) {
     loop {
         let failed = status.borrow_and_update().failure.is_some();
-        set_health(&reporter, failed).await;
+        set_health(&reporter, &services, failed).await;
         if status.changed().await.is_err() {
             return;
         }
     }
 }
 
-async fn set_health(reporter: &HealthReporter, failed: bool) {
+async fn set_health(reporter: &HealthReporter, services: &[&str], failed: bool) {
     let health = if failed {
         ServingStatus::NotServing
     } else {
         ServingStatus::Serving
     };
-    let services = [
-        "",
-        <ControlServiceServer<Rpcs> as NamedService>::NAME,
-        <ChooseServiceServer<Rpcs> as NamedService>::NAME,
-        <ConflictServiceServer<Rpcs> as NamedService>::NAME,
-        <DoctorServiceServer<Rpcs> as NamedService>::NAME,
-        <IgnoreServiceServer<Rpcs> as NamedService>::NAME,
-        <LedgerServiceServer<Rpcs> as NamedService>::NAME,
-        <LimitServiceServer<Rpcs> as NamedService>::NAME,
-        <LockServiceServer<Rpcs> as NamedService>::NAME,
-        <MemberServiceServer<Rpcs> as NamedService>::NAME,
-        <InviteServiceServer<Rpcs> as NamedService>::NAME,
-        <MergeServiceServer<Rpcs> as NamedService>::NAME,
-        <PageServiceServer<Pages> as NamedService>::NAME,
-        <ProgressServiceServer<Rpcs> as NamedService>::NAME,
-        <QuarantineServiceServer<Rpcs> as NamedService>::NAME,
-        <GuardServiceServer<Rpcs> as NamedService>::NAME,
-        <UndoServiceServer<Rpcs> as NamedService>::NAME,
-        <SambaServiceServer<Rpcs> as NamedService>::NAME,
-        <ScrubServiceServer<Rpcs> as NamedService>::NAME,
-        <SelectionServiceServer<Rpcs> as NamedService>::NAME,
-        <TransferServiceServer<Rpcs> as NamedService>::NAME,
-        <TreeServiceServer<Rpcs> as NamedService>::NAME,
-        <OwnSaveServiceServer<Rpcs> as NamedService>::NAME,
-        <VersionServiceServer<Rpcs> as NamedService>::NAME,
-        <WaitServiceServer<Rpcs> as NamedService>::NAME,
-        <OverviewServiceServer<Rpcs> as NamedService>::NAME,
-        <RecoveryServiceServer<Rpcs> as NamedService>::NAME,
-        <RecoveryRenewalServiceServer<Rpcs> as NamedService>::NAME,
-        <RecordedFileServiceServer<Rpcs> as NamedService>::NAME,
-        <IgnoreMatchServiceServer<MatchCounter> as NamedService>::NAME,
-    ];
     for service in services {
         reporter.set_service_status(service, health).await;
     }

@@ -6,13 +6,13 @@ use p2p_sync_core::engine::Remaining;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert;
 use super::service::Rpcs;
-use super::status::{from_error, invalid};
-use crate::sync::api::{ControlError, FetchState, LoopRequest, ReplyTo};
+use super::status::invalid;
+use crate::sync::api::{FetchState, LoopRequest};
 
 /// The longest timed pause.
 const MAX_PAUSE: Duration = Duration::from_hours(365 * 24);
@@ -37,8 +37,8 @@ impl TransferService for Rpcs {
         request: Request<v1::PauseForRequest>,
     ) -> Result<Response<v1::PauseForResponse>, Status> {
         let until = pause_end(request.into_inner().duration.unwrap_or_default())?;
-        let paused = self.request(|reply| LoopRequest::PauseUntil(clock::wall_ms(until), reply));
-        paused.await?.map_err(|error| from_error(&error))?;
+        let pause = |reply| LoopRequest::PauseUntil(clock::wall_ms(until), reply);
+        self.client.ask_loop(pause).await?;
         let until = Some(until.into());
         Ok(Response::new(v1::PauseForResponse { until }))
     }
@@ -49,8 +49,11 @@ impl TransferService for Rpcs {
                 "Name a file or directory inside the folder; to wait for all: syncctl wait --for in-sync";
             return Err(invalid(reason::INVALID_ARGUMENT, message));
         };
-        let state = self.request(|reply| LoopRequest::Fetch(path, reply)).await?;
-        let (state, remaining) = match state.map_err(|error| from_error(&error))? {
+        let state = self
+            .client
+            .ask_loop(|reply| LoopRequest::Fetch(path, reply))
+            .await?;
+        let (state, remaining) = match state {
             FetchState::Known(remaining) => (v1::FetchState::Synced, remaining),
             FetchState::Excluded => (v1::FetchState::Excluded, Remaining::default()),
             FetchState::Ignored => (v1::FetchState::Ignored, Remaining::default()),
@@ -69,29 +72,7 @@ impl TransferService for Rpcs {
     }
 }
 
-impl Rpcs {
-    /// Sends a request to the event loop and waits for its reply, without a time limit.
-    pub(super) async fn request<T>(
-        &self,
-        request: impl FnOnce(ReplyTo<T>) -> LoopRequest,
-    ) -> Result<Result<T, ControlError>, Status> {
-        Ok(self.send(request).await?.unwrap_or_else(|| Err(self.no_answer())))
-    }
-
-    /// Like [`Self::request`], for any type of reply. Returns `None` if the event loop dropped the request.
-    pub(super) async fn send<T>(
-        &self,
-        request: impl FnOnce(oneshot::Sender<T>) -> LoopRequest,
-    ) -> Result<Option<T>, Status> {
-        let Some(requests) = &self.requests else {
-            return Err(self.unavailable("This control service has no running folder"));
-        };
-        let (reply, answer) = oneshot::channel();
-        // A request that cannot be sent drops its reply channel.
-        let _ = requests.send(request(reply)).await;
-        Ok(answer.await.ok())
-    }
-
+impl LoopClient {
     pub(super) async fn add_pause_end(&self, status: &mut v1::Status) {
         let paused = status
             .folder

@@ -8,18 +8,20 @@ use p2p_sync_proto::v1::tree_service_server::TreeService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert;
-use super::service::Rpcs;
-use super::status::{from_error, invalid};
+use super::status::invalid;
+use crate::sync::api::LoopRequest;
 use crate::sync::api::files::{FilesCommand, Listed};
-use crate::sync::api::{LoopRequest, ReplyTo};
 use crate::transfer::ChunkId;
 
 /// The permission bits of a directory that has no version of its own.
 const IMPLIED_MODE: u32 = 0o755;
 
+pub(super) struct TreeRpcs(pub(super) LoopClient);
+
 #[tonic::async_trait]
-impl TreeService for Rpcs {
+impl TreeService for TreeRpcs {
     async fn get_entry(
         &self,
         request: Request<v1::GetEntryRequest>,
@@ -35,11 +37,11 @@ impl TreeService for Rpcs {
                     follows_renames,
                     reply,
                 };
-                to_proto(self.ask_loop(|reply| LoopRequest::Files(command(reply))).await?)
+                to_proto(self.0.read_files(command).await?)
             }
         };
         let purge_mark = if request.with_purge_mark {
-            self.ask_loop(LoopRequest::PurgeMark).await?
+            self.0.ask_loop(LoopRequest::PurgeMark).await?
         } else {
             0
         };
@@ -56,7 +58,9 @@ impl TreeService for Rpcs {
     ) -> Result<Response<v1::ListDirectoryResponse>, Status> {
         let request = request.into_inner();
         let (dir, before) = (convert::rel_path(request.path)?, time(request.before)?);
-        let children = self.ask_loop(|reply| LoopRequest::Files(FilesCommand::Children(dir, before, reply)));
+        let children = self
+            .0
+            .read_files(|reply| FilesCommand::Children(dir, before, reply));
         let entries = children.await?.into_iter().map(to_proto).collect();
         Ok(Response::new(v1::ListDirectoryResponse {
             entries,
@@ -76,23 +80,17 @@ impl TreeService for Rpcs {
             invalid(reason::INVALID_ARGUMENT, text)
         })?;
         let data = self
+            .0
             .ask_loop(|reply| LoopRequest::ReadChunk(chunk, reply))
             .await?;
         Ok(Response::new(v1::ReadChunkResponse { data }))
     }
 }
 
-impl Rpcs {
+impl TreeRpcs {
     fn group_id(&self) -> String {
-        let group = self.backend.status.borrow().engine.group;
+        let group = self.0.status().engine.group;
         group.map(|group| group.to_hex()).unwrap_or_default()
-    }
-
-    pub(super) async fn ask_loop<T>(
-        &self,
-        request: impl FnOnce(ReplyTo<T>) -> LoopRequest,
-    ) -> Result<T, Status> {
-        self.request(request).await?.map_err(|error| from_error(&error))
     }
 }
 

@@ -10,11 +10,12 @@ use p2p_sync_proto::v1::undo_service_server::UndoService;
 use p2p_sync_proto::v1::{self, UndoOutcome};
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert::named;
-use super::permission::Requirement;
 use super::service::Rpcs;
+use super::versions::VersionsClient;
 use super::{history, mass_changes, modes, naming};
-use crate::sync::api::{LoopRequest, ReplyTo, UndoCommand, UndoTarget};
+use crate::sync::api::{UndoCommand, UndoTarget};
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const FILES_PER_MESSAGE: usize = 256;
@@ -29,7 +30,8 @@ impl GuardService for Rpcs {
         request: Request<v1::RestoreChangesRequest>,
     ) -> Result<Response<Self::RestoreChangesStream>, Status> {
         let request = request.into_inner();
-        self.restore_and_report(&request.device, None, request.dry_run)
+        self.undo
+            .restore_and_report(&request.device, None, request.dry_run)
             .await
     }
 
@@ -39,6 +41,7 @@ impl GuardService for Rpcs {
     ) -> Result<Response<Self::OverrideChangesStream>, Status> {
         let dry_run = request.into_inner().dry_run;
         let report = self
+            .client
             .ask_undo(|reply| UndoCommand::Override { dry_run, reply })
             .await?;
         let count = report.len().div_ceil(FILES_PER_MESSAGE);
@@ -50,8 +53,12 @@ impl GuardService for Rpcs {
     }
 }
 
+/// Finds, previews and restores mass changes.
+#[derive(Debug, Clone)]
+pub(super) struct UndoRpcs(pub(super) LoopClient);
+
 #[tonic::async_trait]
-impl UndoService for Rpcs {
+impl UndoService for UndoRpcs {
     type RestoreChangesInStream = history::Reply<v1::RestoreChangesResponse>;
 
     async fn restore_changes_in(
@@ -66,7 +73,7 @@ impl UndoService for Rpcs {
     }
 }
 
-impl Rpcs {
+impl UndoRpcs {
     async fn restore_and_report(
         &self,
         name: &str,
@@ -79,7 +86,7 @@ impl Rpcs {
                 "The change has no files to restore in {dir}"
             )));
         }
-        let device = device.map(|device| named(device, &self.backend.status.borrow()));
+        let device = device.map(|device| named(device, &self.0.status()));
         let count = report.len().div_ceil(FILES_PER_MESSAGE).max(1);
         let mut files = report.into_iter().map(to_proto);
         let parts = (0..count).map(move |_| v1::RestoreChangesResponse {
@@ -92,20 +99,20 @@ impl Rpcs {
     /// Returns the device that an answer is about; `None` for the deletions held by the local guard.
     pub(super) async fn questioned_device(&self, name: &str) -> Result<Option<DeviceId>, Status> {
         if name.is_empty() {
-            mass_changes::only_device(&self.backend.status.borrow().engine)
+            mass_changes::only_device(&self.0.status().engine)
         } else {
-            naming::device(name, &self.members().await?).map(Some)
+            naming::device(name, &self.0.members().await?).map(Some)
         }
     }
 
     /// Adds the details of the held mass changes, and the applied ones.
-    pub(super) fn add_mass_changes(&self, status: &mut v1::Status) {
-        let (Some(folder), Ok(versions)) = (&mut status.folder, self.versions_backend()) else {
+    pub(super) fn add_mass_changes(&self, versions: &VersionsClient, status: &mut v1::Status) {
+        let (Some(folder), Ok(versions)) = (&mut status.folder, versions.backend()) else {
             return;
         };
         for report in versions.mass_changes() {
             let change = v1::MassChange {
-                device: Some(named(report.device, &self.backend.status.borrow())),
+                device: Some(named(report.device, &self.0.status())),
                 count: report.counts.deletions + report.counts.rewrites,
                 examples: Vec::new(),
                 deletions: report.counts.deletions,
@@ -147,7 +154,7 @@ impl Rpcs {
             .rsplit_once('@')
             .and_then(|(device, id)| Some((device, id.parse().ok()?)));
         let (device, listed) = match listed {
-            Some((name, id)) => (Some(naming::device(name, &self.members().await?)?), Some(id)),
+            Some((name, id)) => (Some(naming::device(name, &self.0.members().await?)?), Some(id)),
             None => (self.questioned_device(name).await?, None),
         };
         if device.is_none() && within.is_some() {
@@ -160,29 +167,13 @@ impl Rpcs {
             listed,
             within,
         });
-        Ok((device, self.undo(target, dry_run).await?))
-    }
-
-    /// Previews or runs a restore. There is no time limit, because it includes the transfer of the files.
-    pub(super) async fn undo(
-        &self,
-        target: Option<UndoTarget>,
-        dry_run: bool,
-    ) -> Result<RestoreReport, Status> {
-        self.ask_undo(|reply| UndoCommand::Restore {
+        let restore = |reply| UndoCommand::Restore {
             target,
             dry_run,
             reply,
-        })
-        .await
-    }
-
-    pub(super) async fn ask_undo<T>(
-        &self,
-        command: impl FnOnce(ReplyTo<T>) -> UndoCommand,
-    ) -> Result<T, Status> {
-        let report = self.request(|reply| LoopRequest::Undo(command(reply))).await?;
-        report.map_err(|error| Requirement::write().status(&error, self.own_role()))
+        };
+        // There is no time limit, because a restore includes the transfer of the files.
+        Ok((device, self.0.ask_undo(restore).await?))
     }
 }
 

@@ -15,6 +15,7 @@ use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert::{self, named};
 use super::permission::Requirement;
 use super::service::Rpcs;
@@ -31,7 +32,7 @@ impl OwnSaveService for Rpcs {
         &self,
         _: Request<v1::GetOwnSaveUsageRequest>,
     ) -> Result<Response<v1::GetOwnSaveUsageResponse>, Status> {
-        let versions = self.versions_backend()?;
+        let versions = self.versions.backend()?;
         let (copies, max_bytes) = blocking(move || versions.own_saves()).await?;
         let copies = Some(amount(copies));
         Ok(Response::new(v1::GetOwnSaveUsageResponse { copies, max_bytes }))
@@ -44,7 +45,7 @@ impl VersionService for Rpcs {
         &self,
         _: Request<v1::GetVersionUsageRequest>,
     ) -> Result<Response<v1::GetVersionUsageResponse>, Status> {
-        let versions = self.versions_backend()?;
+        let versions = self.versions.backend()?;
         let (usage, keep) = blocking(move || versions.usage()).await?;
         let largest = usage.largest.iter().map(|(path, used)| v1::FileVersionUsage {
             path: path.as_bytes().to_vec(),
@@ -65,7 +66,7 @@ impl VersionService for Rpcs {
         &self,
         request: Request<v1::PruneVersionsRequest>,
     ) -> Result<Response<v1::PruneVersionsResponse>, Status> {
-        let (request, versions) = (request.into_inner(), self.versions_backend()?);
+        let (request, versions) = (request.into_inner(), self.versions.backend()?);
         let path = convert::rel_path(request.path)?;
         let mut prune = Prune::default();
         (prune.path, prune.all, prune.dry_run) = (path, request.all, request.dry_run);
@@ -85,7 +86,7 @@ impl VersionService for Rpcs {
                 "A purge takes one file, not the whole folder",
             )
         })?;
-        let preview = self.preview_purge(&path).await?;
+        let preview = self.versions.preview_purge(&path).await?;
         if let Some(former) = preview.shared_paths.first().filter(|_| preview.versions == 0) {
             let message = format!(
                 "Cannot purge {path}: its past versions are under its former name {former}, which another file has used too. \
@@ -95,7 +96,9 @@ impl VersionService for Rpcs {
         }
         let bytes = |paths: &BTreeSet<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
         if !dry_run {
-            self.ask_purges(|reply| PurgeCommand::Order(path, reply)).await?;
+            self.versions
+                .ask_purges(|reply| PurgeCommand::Order(path, reply))
+                .await?;
         }
         Ok(Response::new(v1::PurgeFileResponse {
             versions: preview.versions,
@@ -109,8 +112,8 @@ impl VersionService for Rpcs {
         &self,
         _: Request<v1::ListPurgesRequest>,
     ) -> Result<Response<v1::ListPurgesResponse>, Status> {
-        let reports = self.ask_purges(PurgeCommand::List).await?;
-        let names = self.backend.status.borrow().clone();
+        let reports = self.versions.ask_purges(PurgeCommand::List).await?;
+        let names = self.client.status().clone();
         let purges = reports.iter().map(|report| to_proto(report, &names)).collect();
         Ok(Response::new(v1::ListPurgesResponse { purges }))
     }
@@ -123,13 +126,21 @@ impl VersionService for Rpcs {
         let ids: Result<Vec<EventId>, _> = ids.iter().map(|id| EventId::from_hex(id)).collect();
         let ids =
             ids.map_err(|_| invalid(reason::INVALID_ARGUMENT, "A purge id has 64 hexadecimal digits"))?;
-        self.ask_purges(|reply| PurgeCommand::Review { ids, approve, reply })
+        self.versions
+            .ask_purges(|reply| PurgeCommand::Review { ids, approve, reply })
             .await?;
         Ok(Response::new(v1::ReviewPurgesResponse {}))
     }
 }
 
-impl Rpcs {
+/// Reaches the old versions of a running folder.
+#[derive(Debug, Clone)]
+pub(super) struct VersionsClient {
+    pub(super) client: LoopClient,
+    pub(super) versions: Option<Weak<dyn VersionsBackend>>,
+}
+
+impl VersionsClient {
     /// Waits for a recent edit or deletion first; otherwise `rm FILE && syncctl purge FILE` would exempt the deleted contents.
     async fn preview_purge(&self, path: &RelPath) -> Result<PurgePreview, Status> {
         for _ in 0..PREVIEW_ATTEMPTS {
@@ -147,26 +158,26 @@ impl Rpcs {
         ))
     }
 
-    pub(super) fn versions_backend(&self) -> Result<Arc<dyn VersionsBackend>, Status> {
+    pub(super) fn backend(&self) -> Result<Arc<dyn VersionsBackend>, Status> {
         self.versions
             .as_ref()
             .and_then(Weak::upgrade)
-            .ok_or_else(|| from_error(&self.no_answer()))
+            .ok_or_else(|| from_error(&self.client.no_answer()))
     }
 
     async fn ask_purges<T: Send>(
         &self,
         command: impl FnOnce(ReplyTo<T>) -> PurgeCommand + Send,
     ) -> Result<T, Status> {
-        let failure = self.backend.status.borrow().failure.clone();
+        let failure = self.client.status().failure.clone();
         if let Some(failure) = failure {
             return Err(from_error(&ControlError::Failed(failure)));
         }
         let (reply, answer) = oneshot::channel();
-        self.versions_backend()?.send(command(reply));
-        let answer = answer.await.unwrap_or_else(|_| Err(self.no_answer()));
+        self.backend()?.send(command(reply));
+        let answer = answer.await.unwrap_or_else(|_| Err(self.client.no_answer()));
         answer.map_err(|error| {
-            Requirement::new("purge old versions", Role::Admin).status(&error, self.own_role())
+            Requirement::new("purge old versions", Role::Admin).status(&error, self.client.own_role())
         })
     }
 }

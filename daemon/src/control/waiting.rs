@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
+use super::client::LoopClient;
 use super::convert;
-use super::service::Rpcs;
 use super::status::{from_error, refused};
 use crate::sync::api::waiting::{CopyStep, WaitCommand};
 use crate::sync::api::{ControlCommand, LoopRequest};
@@ -20,8 +20,11 @@ use crate::sync::api::{ControlCommand, LoopRequest};
 /// How long `why` waits for the members' answers.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
 
+#[derive(Debug, Clone)]
+pub(super) struct WaitRpcs(pub(super) LoopClient);
+
 #[tonic::async_trait]
-impl WaitService for Rpcs {
+impl WaitService for WaitRpcs {
     type CheckCopiesStream = Pin<Box<dyn Stream<Item = Result<v1::CheckCopiesResponse, Status>> + Send>>;
 
     async fn settle(
@@ -29,7 +32,7 @@ impl WaitService for Rpcs {
         request: Request<v1::SettleRequest>,
     ) -> Result<Response<v1::SettleResponse>, Status> {
         let v1::SettleRequest { until_synced, scan } = request.into_inner();
-        self.ask(|reply| ControlCommand::Refresh { reply }).await?;
+        self.0.ask(|reply| ControlCommand::Refresh { reply }).await?;
         let settle = |reply| {
             LoopRequest::Wait(WaitCommand::Settle {
                 until_synced,
@@ -37,7 +40,7 @@ impl WaitService for Rpcs {
                 reply,
             })
         };
-        if let Some(unread) = self.ask_loop(settle).await? {
+        if let Some(unread) = self.0.ask_loop(settle).await? {
             return Err(refused(reason::NOT_READ, unread));
         }
         Ok(Response::new(v1::SettleResponse {}))
@@ -56,7 +59,7 @@ impl WaitService for Rpcs {
         let stream = futures::stream::unfold(Some((self.clone(), steps)), async |state| {
             let (rpcs, mut steps) = state?;
             if steps.changed().await.is_err() {
-                return Some((Err(from_error(&rpcs.no_answer())), None));
+                return Some((Err(from_error(&rpcs.0.no_answer())), None));
             }
             let message = rpcs.copy_step(&steps.borrow_and_update());
             let rest = (!message.done).then_some((rpcs, steps));
@@ -66,15 +69,13 @@ impl WaitService for Rpcs {
     }
 }
 
-impl Rpcs {
+impl WaitRpcs {
     async fn start_check(
         &self,
         path: Option<RelPath>,
         depth: CopyDepth,
     ) -> Result<watch::Receiver<CopyStep>, Status> {
-        let Some(requests) = &self.requests else {
-            return Err(self.unavailable("This control service has no running folder"));
-        };
+        let requests = self.0.request_queue()?;
         let (steps, receiver) = watch::channel(CopyStep::default());
         // A request that cannot be sent closes the channel.
         let _ = (requests.send(LoopRequest::Wait(WaitCommand::CheckCopies { path, depth, steps }))).await;
@@ -82,7 +83,7 @@ impl Rpcs {
     }
 
     fn copy_step(&self, CopyStep { report, is_done }: &CopyStep) -> v1::CheckCopiesResponse {
-        let names = self.backend.status.borrow();
+        let names = self.0.status();
         v1::CheckCopiesResponse {
             files: report.files,
             bytes: report.bytes,
@@ -105,7 +106,7 @@ impl Rpcs {
         };
         // After the time limit, the answers so far are shown.
         drop(tokio::time::timeout(POLL_TIMEOUT, steps.wait_for(|step| step.is_done)).await);
-        let (step, names) = (steps.borrow(), self.backend.status.borrow());
+        let (step, names) = (steps.borrow(), self.0.status());
         let copies = step.report.devices.iter().map(|(device, state)| v1::DeviceCopy {
             device: Some(convert::named(*device, &names)),
             state: match state {

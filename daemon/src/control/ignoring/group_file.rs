@@ -6,15 +6,15 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_daemon_api::rule_files::{RuleFiles as _, patterns};
+use p2p_sync_daemon_api::rule_files::patterns;
 use p2p_sync_folder::ignore_rules::GROUP_FILE;
-use p2p_sync_proto::v1::lock_service_server::LockService as _;
 use p2p_sync_proto::words::device_text;
 use p2p_sync_proto::{reason, v1};
-use tonic::{Request, Status};
+use tonic::Status;
 
+use super::RuleEditor;
 use crate::control::convert;
-use crate::control::service::Rpcs;
+use crate::control::locks::LockClient;
 use crate::control::status::{cannot_run, refused};
 use crate::sync::api::{ControlCommand, RulesCommand};
 
@@ -28,29 +28,27 @@ fn locked_path() -> v1::LockedPath {
     }
 }
 
-impl Rpcs {
-    /// Runs [`Self::write_rules`], under a lock if the file requires one.
-    pub(super) async fn edit_rules(
+impl RuleEditor {
+    /// Runs [`Self::write`], under a lock if the file requires one.
+    pub(super) async fn edit(
         &self,
+        locks: &LockClient,
         of_group: bool,
         added: &[String],
         removed: &[String],
         write: impl FnOnce(&Path) -> io::Result<bool> + Send + 'static,
     ) -> Result<bool, Status> {
         let took_lock = of_group
-            && match self.prepare_group_edit().await {
+            && match self.prepare_group_edit(locks).await {
                 Ok(took_lock) => took_lock,
                 Err(_) if self.is_in_effect(added, removed).await? => return Ok(false),
                 Err(error) => return Err(error),
             };
-        let written = self.write_rules(of_group, added, removed, write).await;
+        let written = self.write(of_group, added, removed, write).await;
         if took_lock {
             let path = Some(locked_path());
             // The edit is in effect, so it must not be reported as failed.
-            if let Err(error) = self
-                .release_lock(Request::new(v1::ReleaseLockRequest { path }))
-                .await
-            {
+            if let Err(error) = locks.release(path).await {
                 tracing::warn!("The lock on {GROUP_FILE} is left to expire: {}", error.message());
             }
         }
@@ -59,23 +57,24 @@ impl Rpcs {
 
     /// Returns whether the group's rules already are as requested, as when a setup script runs on every device.
     async fn is_in_effect(&self, added: &[String], removed: &[String]) -> Result<bool, Status> {
-        self.rules().await?;
-        let text = self.rule_text(true).await?;
+        self.current().await?;
+        let text = self.text(true).await?;
         let has = |pattern: &String| patterns(&text).any(|(_, line)| line == pattern);
         Ok(added.len() + removed.len() > 0 && added.iter().all(has) && !removed.iter().any(has))
     }
 
     /// Fails unless this device can publish the file. Returns whether it took a lock for that.
-    async fn prepare_group_edit(&self) -> Result<bool, Status> {
+    async fn prepare_group_edit(&self, locks: &LockClient) -> Result<bool, Status> {
         let path = RelPath::parse(GROUP_FILE).map_err(|error| cannot_run(&error.to_string()))?;
         self.ask_rules(|reply| RulesCommand::CheckWritable(path.clone(), reply))
             .await?;
         let report = self
+            .0
             .ask(|reply| ControlCommand::Why { path, reply })
             .await?
             .report;
         if let Some(lock) = report.locks.iter().find(|lock| lock.durable && !lock.is_own) {
-            let holder = device_text(&convert::named(lock.holder, &self.backend.status.borrow()));
+            let holder = device_text(&convert::named(lock.holder, &self.0.status()));
             let why =
                 format!("The rules were not changed, because their file {GROUP_FILE} is locked by {holder}");
             return Err(refused(reason::LOCKED, why));
@@ -93,7 +92,7 @@ impl Rpcs {
             note: "Changing the ignore rules".to_owned(),
             wait: None,
         };
-        self.acquire_lock(Request::new(request)).await.map_err(|error| {
+        locks.acquire(request).await.map_err(|error| {
             let why = format!(
                 "The rules were not changed, because this folder requires locks. {}",
                 error.message()

@@ -8,13 +8,13 @@ use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::MAX_PATHS;
-use crate::control::service::Rpcs;
+use crate::control::client::LoopClient;
 use crate::control::status::invalid;
 
 /// The longest search. A hung disk doubles it, and clients wait five seconds.
 const SEARCH: Duration = Duration::from_secs(2);
 
-pub(in crate::control) struct MatchCounter(pub(in crate::control) Rpcs);
+pub(in crate::control) struct MatchCounter(pub(in crate::control) LoopClient);
 
 #[tonic::async_trait]
 impl IgnoreMatchService for MatchCounter {
@@ -34,7 +34,7 @@ impl IgnoreMatchService for MatchCounter {
             has_directory: found.has_directory,
             complete: found.is_complete,
         };
-        let folder = self.0.backend.status.borrow().folder.clone();
+        let folder = self.0.status().folder.clone();
         let found = matches::count(folder, patterns, SEARCH).await;
         Ok(Response::new(v1::CountMatchesResponse {
             matches: found.into_iter().map(to_proto).collect(),

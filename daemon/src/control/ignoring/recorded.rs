@@ -20,12 +20,13 @@ impl Rpcs {
     async fn withdrawable(&self, wanted: &v1::WithdrawalScope) -> Result<Withdrawable, Status> {
         self.wait_for_status().await;
         let scope = WithdrawalScope {
-            rules: self.rules().await?,
+            rules: self.rules.current().await?,
             paths: super::rel_paths(wanted.paths.clone())?.into_iter().collect(),
             members: self.health_report(),
             include_missing: wanted.include_missing,
         };
         let mut found = self
+            .client
             .read_files(|reply| FilesCommand::Withdrawable(scope, reply))
             .await?;
         if wanted.only_unsent {
@@ -73,7 +74,7 @@ impl RecordedFileService for Rpcs {
         _request: Request<v1::ListRecordedFilesRequest>,
     ) -> Result<Response<v1::ListRecordedFilesResponse>, Status> {
         self.wait_for_status().await;
-        let (paths, total) = self.read_files(FilesCommand::IgnoredButRecorded).await?;
+        let (paths, total) = self.client.read_files(FilesCommand::IgnoredButRecorded).await?;
         Ok(Response::new(v1::ListRecordedFilesResponse {
             paths: paths.iter().map(|path| path.as_bytes().to_vec()).collect(),
             total,
@@ -134,6 +135,7 @@ impl RecordedFileService for Rpcs {
             }
         }
         let report = self
+            .client
             .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths, reply)))
             .await?;
         let skipped = report
@@ -163,7 +165,8 @@ impl RecordedFileService for Rpcs {
         &self,
         _request: Request<v1::ResetLedgerRequest>,
     ) -> Result<Response<v1::ResetLedgerResponse>, Status> {
-        self.ask_loop(|reply| LoopRequest::Device(DeviceCommand::ResetLedger(reply)))
+        self.client
+            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::ResetLedger(reply)))
             .await?;
         Ok(Response::new(v1::ResetLedgerResponse {}))
     }

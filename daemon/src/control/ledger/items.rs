@@ -11,7 +11,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::words::device_text;
 
-use crate::control::service::Rpcs;
+use crate::control::client::LoopClient;
 use crate::control::{convert, history, merges};
 use crate::sync::api::ledger::{EventRef, JudgedEvent};
 use crate::sync::api::{ControlCommand, LedgerCommand, StatusSnapshot};
@@ -194,7 +194,7 @@ fn is_part_of(item: &Item, moved: &DirMove) -> bool {
     }
 }
 
-impl Rpcs {
+impl LoopClient {
     /// Returns the automatic locks that these events end. A lock whose grant cannot be read counts as a user's.
     pub(super) async fn ended_leases(&self, events: &[JudgedEvent]) -> BTreeSet<Dot> {
         let items = events.iter().flat_map(|event| &event.read.body.items);
