@@ -2,15 +2,15 @@
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::availability_service_server::AvailabilityService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert::peer_device;
 use super::history::MAX_LIMIT;
 use super::service::Rpcs;
-use super::status::{from_error, invalid, with_message};
+use super::status::{bad_argument, from_error, with_message};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::FilesCommand;
 use crate::sync::api::history::{Content, Location, Pick};
@@ -29,7 +29,7 @@ impl AvailabilityService for Rpcs {
         let parsed = contents.iter().map(read).collect::<Option<_>>();
         let contents = parsed.filter(|_| contents.len() <= MAX_LIMIT).ok_or_else(|| {
             let message = format!("Expected at most {MAX_LIMIT} hashes of 32 bytes each");
-            invalid(reason::INVALID_ARGUMENT, message)
+            bad_argument(message)
         })?;
         let found = self
             .client

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::choose_service_server::ChooseService;
 use p2p_sync_proto::v1::selection_service_server::SelectionService;
-use p2p_sync_proto::{reason, v1};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::service::Rpcs;
-use super::status::invalid;
+use super::status::bad_argument;
 use super::{convert, history};
 use crate::sync::api::selection::{Held, LeaveStep, Part};
 use crate::sync::api::{ChoiceCommand, ControlCommand, ControlError, LoopRequest};
@@ -96,7 +96,7 @@ impl SelectionService for SelectionRpcs {
 fn dirs(paths: Vec<Vec<u8>>) -> Result<Vec<RelPath>, Status> {
     if paths.is_empty() || paths.len() > MAX_DIRS {
         let text = format!("Specify 1 to {MAX_DIRS} directories");
-        return Err(invalid(reason::INVALID_ARGUMENT, text));
+        return Err(bad_argument(text));
     }
     let dirs: BTreeSet<RelPath> = paths.into_iter().map(history::path).collect::<Result<_, _>>()?;
     // What lies in another one goes and comes with it.

@@ -2,13 +2,13 @@
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::conflict::MAX_CONTENT;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::conflict_service_server::ConflictService;
 use p2p_sync_proto::v1::settle_conflict_request::File;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::service::Rpcs;
-use super::status::invalid;
+use super::status::bad_argument;
 use super::{convert, history};
 use crate::sync::api::history::{Conflict, ConflictChoice, ConflictsWanted, NewFile, OwnFile};
 use crate::sync::api::{ConflictCommand, ControlCommand, StatusSnapshot};
@@ -82,10 +82,7 @@ fn limit(wanted: i32) -> Result<usize, Status> {
     match usize::try_from(wanted) {
         Ok(0) => Ok(DEFAULT_PAGE),
         Ok(size) => Ok(size.min(MAX_PAGE)),
-        Err(_) => Err(invalid(
-            reason::INVALID_ARGUMENT,
-            "The page size must be at least 1",
-        )),
+        Err(_) => Err(bad_argument("The page size must be at least 1")),
     }
 }
 
@@ -94,10 +91,7 @@ fn choice(request: v1::SettleConflictRequest) -> Result<ConflictChoice, Status> 
         None => NewFile::Same,
         Some(File::Version(id)) => NewFile::Version(id),
         Some(File::Content(bytes)) if bytes.len() > MAX_CONTENT => {
-            return Err(invalid(
-                reason::INVALID_ARGUMENT,
-                "The content is too large (at most 16 MiB)",
-            ));
+            return Err(bad_argument("The content is too large (at most 16 MiB)"));
         }
         Some(File::Content(bytes)) => NewFile::Content(bytes),
     };
@@ -140,8 +134,7 @@ fn read_token(token: &str) -> Result<Option<RelPath>, Status> {
     }
     let bytes = data_encoding::BASE64URL_NOPAD.decode(token.as_bytes()).ok();
     let path = bytes.and_then(|bytes| RelPath::parse(bytes).ok());
-    path.map(Some)
-        .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Invalid page token"))
+    path.map(Some).ok_or_else(|| bad_argument("Invalid page token"))
 }
 
 #[cfg(test)]

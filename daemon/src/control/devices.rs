@@ -10,7 +10,7 @@ use tonic::Status;
 use super::client::LoopClient;
 use super::naming;
 use super::permission::Requirement;
-use super::status::{from_error, invalid, refused};
+use super::status::{bad_argument, from_error, refused};
 use crate::sync::api::{ControlCommand, DeviceCommand, LoopRequest, missing_voters};
 
 impl LoopClient {
@@ -27,10 +27,7 @@ impl LoopClient {
         let successor = match request.successor.as_str() {
             "" => None,
             _ if request.force => {
-                return Err(invalid(
-                    reason::INVALID_ARGUMENT,
-                    "A forced leave cannot appoint an owner",
-                ));
+                return Err(bad_argument("A forced leave cannot appoint an owner"));
             }
             name => Some(naming::device(name, &self.members().await?)?),
         };

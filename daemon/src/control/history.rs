@@ -8,7 +8,7 @@ use p2p_sync_core::engine::PeerStatus;
 use p2p_sync_core::ids::ShortId;
 use p2p_sync_core::tree::Node;
 pub(super) use p2p_sync_daemon_api::argument::path;
-use p2p_sync_proto::{reason, v1};
+use p2p_sync_proto::v1;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::convert;
 use super::permission::Requirement;
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error};
 use crate::sync::api::history::{AtHand, PathVersion, Pick, RestoreStep, VersionPart};
 use crate::sync::api::{ControlError, StatusSnapshot};
 
@@ -64,7 +64,7 @@ pub(super) fn pick(version: Option<String>, before: Option<prost_types::Timestam
         (Some(id), _) => Ok(Pick::Id(id)),
         (None, Some(time)) => SystemTime::try_from(time)
             .map(Pick::Before)
-            .map_err(|e| invalid(reason::INVALID_ARGUMENT, e.to_string())),
+            .map_err(|e| bad_argument(e.to_string())),
         (None, None) => Ok(Pick::Newest),
     }
 }

@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status};
 use super::client::LoopClient;
 use super::convert;
 use super::service::Rpcs;
-use super::status::{cannot_run, from_error, invalid, refused};
+use super::status::{bad_argument, cannot_run, from_error, refused};
 use crate::sync::api::{
     ControlCommand, ControlError, GROUP_RULES_UNKNOWN, LoopRequest, ReplyTo, RulesCommand,
 };
@@ -148,7 +148,7 @@ impl RuleEditor {
     ) -> Result<bool, Status> {
         let deadline = Instant::now() + PUBLISH_TIMEOUT;
         for pattern in added {
-            ignore_rules::check(pattern).map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
+            ignore_rules::check(pattern).map_err(bad_argument)?;
         }
         // A folder that does not run must refuse before the file is changed.
         self.current().await?;
@@ -248,7 +248,7 @@ async fn read<T: Send + 'static, E: std::error::Error + Send + 'static>(
 fn rel_paths(paths: Vec<Vec<u8>>) -> Result<Vec<Option<RelPath>>, Status> {
     if paths.len() > MAX_PATHS {
         let text = format!("Too many paths (at most {MAX_PATHS})");
-        return Err(invalid(reason::INVALID_ARGUMENT, text));
+        return Err(bad_argument(text));
     }
     paths.into_iter().map(convert::rel_path).collect()
 }

@@ -7,9 +7,9 @@ use std::time::SystemTime;
 
 use p2p_sync_core::ids::{DeviceId, GroupId, ShortId};
 use p2p_sync_folder::clock;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::follow_events_response::Change;
 use p2p_sync_proto::v1::ledger_service_server::LedgerService;
-use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, watch as latest};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,7 +20,7 @@ use self::items::Shown;
 use super::client::LoopClient;
 use super::history::{Reply, STREAM_QUEUE};
 use super::service::Rpcs;
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error};
 use crate::sync::api::ledger::{EventRef, FollowPart, JudgedEvent, LedgerOrder, LedgerQuery, ProveTarget};
 use crate::sync::api::{ControlCommand, ControlError, LedgerCommand, StatusSnapshot};
 
@@ -156,10 +156,7 @@ impl LedgerService for Rpcs {
                 ProveTarget::Item(event, request.item)
             }
             None => {
-                return Err(invalid(
-                    reason::INVALID_ARGUMENT,
-                    "Specify an event or a path to prove",
-                ));
+                return Err(bad_argument("Specify an event or a path to prove"));
             }
         };
         let proven = self
@@ -223,7 +220,7 @@ fn query(request: &v1::ListEventsRequest, names: &StatusSnapshot) -> Result<Ledg
         path => Some(super::history::path(path.to_vec())?),
     };
     let since = request.since.map(SystemTime::try_from).transpose();
-    let since = since.map_err(|e| invalid(reason::INVALID_ARGUMENT, e.to_string()))?;
+    let since = since.map_err(|e| bad_argument(e.to_string()))?;
     let mut query = LedgerQuery {
         order: match request.order() {
             v1::EventOrder::Arrival => LedgerOrder::Arrival,
@@ -237,22 +234,12 @@ fn query(request: &v1::ListEventsRequest, names: &StatusSnapshot) -> Result<Ledg
         limit: match usize::try_from(request.page_size) {
             Ok(0) => DEFAULT_PAGE,
             Ok(size) => size.min(MAX_PAGE),
-            Err(_) => {
-                return Err(invalid(
-                    reason::INVALID_ARGUMENT,
-                    "The page size must be at least 1",
-                ));
-            }
+            Err(_) => return Err(bad_argument("The page size must be at least 1")),
         },
     };
     if !request.page_token.is_empty() {
         let place = token::read(&query, &request.page_token);
-        let bad = || {
-            invalid(
-                reason::INVALID_ARGUMENT,
-                "The page token does not match this query",
-            )
-        };
+        let bad = || bad_argument("The page token does not match this query");
         query.after = Some(place.ok_or_else(bad)?);
     }
     Ok(query)

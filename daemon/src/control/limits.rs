@@ -1,12 +1,12 @@
 //! Bandwidth limit RPCs.
 
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::limit_service_server::LimitService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::service::Rpcs;
-use super::status::invalid;
+use super::status::bad_argument;
 use super::{convert, naming};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::transfer::bandwidth::{Both, Choice, Direction, Held, Named, Report, Rule, Speed, Whom};
@@ -31,10 +31,7 @@ impl LimitService for Rpcs {
             ("", true) => Whom::Each,
             (device, false) => Whom::Device(naming::device(device, &self.client.members().await?)?),
             (_, true) => {
-                return Err(invalid(
-                    reason::INVALID_ARGUMENT,
-                    "Specify either one device or each device, not both",
-                ));
+                return Err(bad_argument("Specify either one device or each device, not both"));
             }
         };
         let mut choices = Vec::new();
@@ -48,7 +45,7 @@ impl LimitService for Rpcs {
         for (direction, text) in rules {
             let Some(text) = text else { continue };
             let rule = (!text.is_empty()).then(|| Rule::parse(&text)).transpose();
-            let rule = rule.map_err(|why| invalid(reason::INVALID_ARGUMENT, why))?;
+            let rule = rule.map_err(bad_argument)?;
             choices.push(Choice::Rule(whom, direction, rule));
         }
         choices.extend(request.exempt_lan.map(Choice::ExemptLan));

@@ -23,7 +23,7 @@ use super::naming;
 use super::permission::Requirement;
 use super::request::{self, LockRequest, Policies, Request};
 use super::service::Rpcs;
-use super::status::{from_error, invalid, refused, with_message};
+use super::status::{bad_argument, from_error, invalid, refused, with_message};
 use crate::sync::api::{ControlCommand, ControlError, DeviceCommand, StatusSnapshot, own_reply};
 
 /// The longest wait for a lock.
@@ -96,10 +96,7 @@ impl LockService for Rpcs {
         } = request.into_inner();
         if automatic {
             if !devices.is_empty() {
-                return Err(invalid(
-                    reason::INVALID_ARGUMENT,
-                    "Specify devices or automatic voters, not both",
-                ));
+                return Err(bad_argument("Specify devices or automatic voters, not both"));
             }
             self.locks.automate_voters(force).await?;
             let voters = Some(self.locks.voters(request::list_voters(), REPLY_TIMEOUT).await?);
@@ -127,12 +124,9 @@ impl LockService for Rpcs {
         let asked = request.into_inner().policy.unwrap_or_default();
         let known = Policy::ALL.into_iter();
         let mut known = known.filter(|policy| convert::policy_to_proto(*policy) == asked.policy());
-        let policy = known.next().ok_or_else(|| {
-            invalid(
-                reason::INVALID_ARGUMENT,
-                "The lock policy must be auto, required or off",
-            )
-        })?;
+        let policy = known
+            .next()
+            .ok_or_else(|| bad_argument("The lock policy must be auto, required or off"))?;
         let path = convert::rel_path(asked.path)?;
         let policies = self.locks.policies(request::set_policy(path, policy)).await?;
         Ok(Response::new(v1::SetPolicyResponse { policies }))
@@ -150,12 +144,7 @@ impl LockClient {
             Some(wait) => Duration::try_from(wait)
                 .ok()
                 .filter(|wait| *wait <= MAX_WAIT)
-                .ok_or_else(|| {
-                    invalid(
-                        reason::INVALID_ARGUMENT,
-                        "Cannot wait longer than 24 hours for a lock",
-                    )
-                })?,
+                .ok_or_else(|| bad_argument("Cannot wait longer than 24 hours for a lock"))?,
         };
         let command = LockCommand::Acquire {
             resource: resource(request.path)?,
@@ -373,5 +362,5 @@ fn millis(time: prost_types::Timestamp) -> Result<u64, Status> {
         .ok()
         .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
     let ms = since.and_then(|since| u64::try_from(since.as_millis()).ok());
-    ms.ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Invalid time"))
+    ms.ok_or_else(|| bad_argument("Invalid time"))
 }

@@ -2,10 +2,9 @@
 
 use p2p_sync_core::engine::Status as Engine;
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_proto::reason;
 use tonic::Status;
 
-use super::status::invalid;
+use super::status::bad_argument;
 
 /// Returns the device whose mass changes an answer without a name is about; `None` if it is about held deletions.
 ///
@@ -14,8 +13,7 @@ use super::status::invalid;
 pub(super) fn only_device(engine: &Engine) -> Result<Option<DeviceId>, Status> {
     match &engine.mass_changes[..] {
         [one] if engine.deletions_held == 0 => Ok(Some(one.device)),
-        [_, _, ..] if engine.deletions_held == 0 => Err(invalid(
-            reason::INVALID_ARGUMENT,
+        [_, _, ..] if engine.deletions_held == 0 => Err(bad_argument(
             "Several devices deleted or rewrote many files; specify which device",
         )),
         _ => Ok(None),

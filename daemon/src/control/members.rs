@@ -5,15 +5,15 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::access::GrantFlags;
 use p2p_sync_core::engine::{Cut, InviteReport, MemberReport, MembersCommand, Membership, Removal};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::invite_service_server::InviteService;
 use p2p_sync_proto::v1::member_service_server::MemberService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Response, Status};
 
 use super::client::LoopClient;
 use super::request::{self, MembersRequest, Request};
 use super::service::Rpcs;
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error};
 use super::{convert, naming};
 use crate::sync::api::{ControlCommand, StatusSnapshot, own_reply};
 
@@ -35,8 +35,7 @@ impl MemberService for Rpcs {
         request: tonic::Request<v1::ChangeRoleRequest>,
     ) -> Result<Response<v1::ChangeRoleResponse>, Status> {
         let request = request.into_inner();
-        let role = convert::role(request.role)?
-            .ok_or_else(|| invalid(reason::INVALID_ARGUMENT, "Specify a role"))?;
+        let role = convert::role(request.role)?.ok_or_else(|| bad_argument("Specify a role"))?;
         let scopes = convert::scopes(request.scopes)?;
         let reports = self.client.members().await?;
         let id = naming::device(&request.device, &reports)?;
@@ -158,7 +157,7 @@ impl LoopClient {
         match request.cut {
             Some(_) if !text.is_empty() => {
                 let text = "Specify the cut as a sequence number or an event, not both";
-                return Err(invalid(reason::INVALID_ARGUMENT, text));
+                return Err(bad_argument(text));
             }
             Some(seq) => return Ok(Some(Cut::Number(seq))),
             None if text.is_empty() => return Ok(None),
@@ -170,7 +169,7 @@ impl LoopClient {
                 "Event {text} belongs to {}, not to the device being removed; see: syncctl log",
                 naming::beginning(&found.author)
             );
-            return Err(invalid(reason::INVALID_ARGUMENT, text));
+            return Err(bad_argument(text));
         }
         let (log, seq) = (found.log, found.seq);
         Ok(Some(Cut::Event { log, seq }))
@@ -191,7 +190,7 @@ fn removable(
     own: Option<DeviceId>,
     request: &v1::RemoveMemberRequest,
 ) -> Result<(), Status> {
-    let bad = |text: String| Err(invalid(reason::INVALID_ARGUMENT, text));
+    let bad = |text: String| Err(bad_argument(text));
     let [first, ..] = devices else {
         return bad("Specify a device".to_owned());
     };

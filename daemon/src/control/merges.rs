@@ -6,13 +6,13 @@ use p2p_sync_core::engine::merging::{MergeKind, MergeRecord};
 use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::conflict::own_file;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::merge_service_server::MergeService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::service::Rpcs;
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error};
 use super::{convert, history};
 use crate::sync::api::{ControlError, MergeBackend, MergeText, NameFor, StatusSnapshot};
 
@@ -25,10 +25,7 @@ impl MergeService for Rpcs {
         let v1::UndoMergeRequest { path, version } = request.into_inner();
         let path = convert::rel_path(path)?;
         if path.is_none() && version.is_empty() {
-            return Err(invalid(
-                reason::INVALID_ARGUMENT,
-                "Specify a file or the version of a merge",
-            ));
+            return Err(bad_argument("Specify a file or the version of a merge"));
         }
         let names = self.client.status().clone();
         let undone = async {

@@ -2,13 +2,13 @@
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{JoinChoice, LanDevice};
-use p2p_sync_proto::{reason, v1};
+use p2p_sync_proto::v1;
 use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::convert;
 use super::history::{Reply, STREAM_QUEUE, stream};
-use super::status::invalid;
+use super::status::bad_argument;
 use crate::sync::api::{
     Approved, Backend, ControlCommand, ControlError, JoinStep, PairingCommand, StatusSnapshot,
 };
@@ -102,15 +102,14 @@ pub(super) fn approved(approved: &Approved) -> v1::ApproveJoinResponse {
 
 /// Reads a role that can be given to a newcomer.
 pub(super) fn newcomers_role(code: i32) -> Result<Role, Status> {
-    let bad = |text: &str| invalid(reason::INVALID_ARGUMENT, text);
     match v1::Role::try_from(code) {
         Ok(v1::Role::Unspecified | v1::Role::Editor) => Ok(Role::Editor),
         Ok(v1::Role::Viewer) => Ok(Role::Viewer),
         Ok(v1::Role::Admin) => Ok(Role::Admin),
-        Ok(v1::Role::Owner) => Err(bad(
+        Ok(v1::Role::Owner) => Err(bad_argument(
             "A device cannot join as an owner; promote it afterwards: syncctl member role DEVICE owner",
         )),
-        Err(_) => Err(bad("Unknown role")),
+        Err(_) => Err(bad_argument("Unknown role")),
     }
 }
 

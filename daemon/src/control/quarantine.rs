@@ -2,14 +2,14 @@
 
 use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineService;
-use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::history;
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error};
 use crate::sync::api::history::{QuarantinePlace, Quarantined};
 use crate::sync::api::{ControlCommand, ControlError, QuarantineCommand, StatusSnapshot};
 
@@ -32,12 +32,7 @@ impl QuarantineService for QuarantineRpcs {
         let limit = match usize::try_from(request.page_size) {
             Ok(0) => DEFAULT_PAGE,
             Ok(size) => size.min(MAX_PAGE),
-            Err(_) => {
-                return Err(invalid(
-                    reason::INVALID_ARGUMENT,
-                    "The page size must be at least 1",
-                ));
-            }
+            Err(_) => return Err(bad_argument("The page size must be at least 1")),
         };
         let page = self
             .0
@@ -124,7 +119,7 @@ fn read_token(token: &str) -> Result<Option<QuarantinePlace>, Status> {
         };
         Some((RelPath::parse(path).ok()?, dot))
     };
-    let bad = || invalid(reason::INVALID_ARGUMENT, "Invalid page token");
+    let bad = || bad_argument("Invalid page token");
     place().map(Some).ok_or_else(bad)
 }
 

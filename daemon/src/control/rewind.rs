@@ -13,7 +13,7 @@ use tonic::{Code, Request, Response, Status};
 use super::client::LoopClient;
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::status::{invalid, with_reason};
+use super::status::{bad_argument, with_reason};
 use super::{convert, history, naming};
 use crate::sync::api::files::FilesCommand;
 use crate::sync::api::rewind::{RewindCommand, Selection};
@@ -88,24 +88,23 @@ async fn selection(client: &LoopClient, request: &v1::RewindRequest) -> Result<S
         "" => None,
         name => Some(naming::device(name, &client.members().await?)?),
     };
-    let invalid = |message: &str| invalid(reason::INVALID_ARGUMENT, message);
     match (request.time, request.event.as_str()) {
         (Some(time), "") => {
-            let time = SystemTime::try_from(time).map_err(|error| invalid(&error.to_string()))?;
+            let time = SystemTime::try_from(time).map_err(|error| bad_argument(error.to_string()))?;
             Ok(Selection::Since(clock::wall_ms(time), device))
         }
-        (Some(_), _) => Err(invalid("Specify a time or an event, not both")),
+        (Some(_), _) => Err(bad_argument("Specify a time or an event, not both")),
         (None, "") => {
             let own = client.status().engine.device;
             device
                 .or(own)
                 .map(Selection::LatestBurst)
-                .ok_or_else(|| invalid("This device has no history yet"))
+                .ok_or_else(|| bad_argument("This device has no history yet"))
         }
         (None, name) => {
             let event = client.event(name).await?.0.event.stored;
             if device.is_some_and(|device| device != event.author) {
-                return Err(invalid(&format!(
+                return Err(bad_argument(format!(
                     "Event {name} belongs to another device; see: syncctl log"
                 )));
             }

@@ -17,7 +17,7 @@ use super::client::LoopClient;
 use super::ignoring::RuleEditor;
 use super::locks::LockClient;
 use super::merges::MergeClient;
-use super::status::invalid;
+use super::status::{bad_argument, invalid};
 use super::undo::UndoRpcs;
 use super::versions::VersionsClient;
 use super::waiting::WaitRpcs;
@@ -213,7 +213,7 @@ impl ControlService for Rpcs {
         let request = request.into_inner();
         let choice = convert::join_choice(request.choice)?;
         if request.name.trim().is_empty() {
-            return Err(invalid(reason::INVALID_ARGUMENT, "Specify a name"));
+            return Err(bad_argument("Specify a name"));
         }
         Ok(Response::new(pairing::join(
             &self.client.backend,
@@ -350,7 +350,7 @@ impl ControlService for Rpcs {
         };
         if path.is_none() && !matches!(pick, Pick::Before(_)) {
             let why = "To restore the whole folder, specify a time";
-            return Err(invalid(reason::INVALID_ARGUMENT, why));
+            return Err(bad_argument(why));
         }
         let (steps, inbox) = mpsc::channel(history::STREAM_QUEUE);
         self.client
@@ -430,7 +430,7 @@ impl LoopClient {
         let counts = self.status().engine.join;
         let Some(counts) = counts.map(convert::join_counts) else {
             let text = "No files await a choice; differences can be listed only after joining the group";
-            return Err(invalid(reason::INVALID_ARGUMENT, text));
+            return Err(bad_argument(text));
         };
         Ok(Response::new(v1::JoinResponse {
             counts: Some(counts),

@@ -157,6 +157,11 @@ const fn of_pairing(error: &PairError) -> (Code, &'static str) {
     }
 }
 
+/// Returns the status for an invalid argument that has no more specific reason.
+pub(super) fn bad_argument(message: impl Into<String>) -> Status {
+    invalid(reason::INVALID_ARGUMENT, message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

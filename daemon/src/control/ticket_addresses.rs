@@ -8,7 +8,7 @@ use p2p_sync_proto::reason;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error, invalid};
 use crate::support::address::parse_address;
 use crate::sync::api::ControlError;
 
@@ -21,10 +21,9 @@ const MAX_LISTED: usize = 2;
 pub(super) fn parse_extra(texts: &[String], device: Option<DeviceId>) -> Result<Vec<String>, Status> {
     let bad = |why: String| invalid(reason::BAD_ADDRESS, format!("Invalid address: {why}"));
     if texts.len() > MAX_EXTRA {
-        return Err(invalid(
-            reason::INVALID_ARGUMENT,
-            format!("A ticket takes at most {MAX_EXTRA} extra addresses"),
-        ));
+        return Err(bad_argument(format!(
+            "A ticket takes at most {MAX_EXTRA} extra addresses"
+        )));
     }
     let key = device.and_then(|device| ed25519::PublicKey::try_from_bytes(device.as_bytes()).ok());
     let own = key.map(|key| PublicKey::from(key).to_peer_id());

@@ -4,14 +4,14 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::Remaining;
 use p2p_sync_folder::clock;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert;
 use super::service::Rpcs;
-use super::status::invalid;
+use super::status::bad_argument;
 use crate::sync::api::{FetchState, LoopRequest};
 
 /// The longest timed pause.
@@ -21,10 +21,7 @@ const MAX_PAUSE: Duration = Duration::from_hours(365 * 24);
 pub(crate) fn pause_end(duration: prost_types::Duration) -> Result<SystemTime, Status> {
     match Duration::try_from(duration) {
         Ok(duration) if !duration.is_zero() && duration <= MAX_PAUSE => Ok(SystemTime::now() + duration),
-        _ => Err(invalid(
-            reason::INVALID_ARGUMENT,
-            "The duration must be more than 0 and at most 365d",
-        )),
+        _ => Err(bad_argument("The duration must be more than 0 and at most 365d")),
     }
 }
 /// How long the status waits for the event loop to report the end of a pause.
@@ -47,7 +44,7 @@ impl TransferService for Rpcs {
         let Some(path) = convert::rel_path(request.into_inner().path)? else {
             let message =
                 "Name a file or directory inside the folder; to wait for all: syncctl wait --for in-sync";
-            return Err(invalid(reason::INVALID_ARGUMENT, message));
+            return Err(bad_argument(message));
         };
         let state = self
             .client

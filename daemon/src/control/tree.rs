@@ -4,13 +4,13 @@ use std::time::SystemTime;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::tree::Node;
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::tree_service_server::TreeService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert;
-use super::status::invalid;
+use super::status::bad_argument;
 use crate::sync::api::LoopRequest;
 use crate::sync::api::files::{FilesCommand, Listed};
 use crate::transfer::ChunkId;
@@ -73,11 +73,11 @@ impl TreeService for TreeRpcs {
         request: Request<v1::ReadChunkRequest>,
     ) -> Result<Response<v1::ReadChunkResponse>, Status> {
         let v1::ReadChunkRequest { content, size, index } = request.into_inner();
-        let content = <[u8; 32]>::try_from(content)
-            .map_err(|_| invalid(reason::INVALID_ARGUMENT, "A content hash has 32 bytes"))?;
+        let content =
+            <[u8; 32]>::try_from(content).map_err(|_| bad_argument("A content hash has 32 bytes"))?;
         let chunk = ChunkId::new(ContentHash::new(content), size, index).ok_or_else(|| {
             let text = format!("A content of {size} bytes has no chunk {index}");
-            invalid(reason::INVALID_ARGUMENT, text)
+            bad_argument(text)
         })?;
         let data = self
             .0
@@ -96,7 +96,7 @@ impl TreeRpcs {
 
 fn time(before: Option<prost_types::Timestamp>) -> Result<Option<SystemTime>, Status> {
     let time = before.map(SystemTime::try_from).transpose();
-    time.map_err(|error| invalid(reason::INVALID_ARGUMENT, error.to_string()))
+    time.map_err(|error| bad_argument(error.to_string()))
 }
 
 fn implied_dir(name: Vec<u8>) -> v1::TreeEntry {

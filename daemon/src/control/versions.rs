@@ -9,9 +9,9 @@ use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport, PurgeStage};
 use p2p_sync_core::ids::{DeviceId, EventId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{Prune, Purged};
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::own_save_service_server::OwnSaveService;
 use p2p_sync_proto::v1::version_service_server::VersionService;
-use p2p_sync_proto::{reason, v1};
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
@@ -19,7 +19,7 @@ use super::client::LoopClient;
 use super::convert::{self, named};
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::status::{from_error, invalid};
+use super::status::{bad_argument, from_error};
 use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, StatusSnapshot, VersionsBackend};
 
 /// How long a purge waits for a change of its file to be published.
@@ -80,19 +80,15 @@ impl VersionService for Rpcs {
         request: Request<v1::PurgeFileRequest>,
     ) -> Result<Response<v1::PurgeFileResponse>, Status> {
         let v1::PurgeFileRequest { path, dry_run } = request.into_inner();
-        let path = convert::rel_path(path)?.ok_or_else(|| {
-            invalid(
-                reason::INVALID_ARGUMENT,
-                "A purge takes one file, not the whole folder",
-            )
-        })?;
+        let path = convert::rel_path(path)?
+            .ok_or_else(|| bad_argument("A purge takes one file, not the whole folder"))?;
         let preview = self.versions.preview_purge(&path).await?;
         if let Some(former) = preview.shared_paths.first().filter(|_| preview.versions == 0) {
             let message = format!(
                 "Cannot purge {path}: its past versions are under its former name {former}, which another file has used too. \
                  To erase the past versions of both, run: syncctl purge '{former}'"
             );
-            return Err(invalid(reason::INVALID_ARGUMENT, &message));
+            return Err(bad_argument(message));
         }
         let bytes = |paths: &BTreeSet<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
         if !dry_run {
@@ -124,8 +120,7 @@ impl VersionService for Rpcs {
     ) -> Result<Response<v1::ReviewPurgesResponse>, Status> {
         let v1::ReviewPurgesRequest { ids, approve } = request.into_inner();
         let ids: Result<Vec<EventId>, _> = ids.iter().map(|id| EventId::from_hex(id)).collect();
-        let ids =
-            ids.map_err(|_| invalid(reason::INVALID_ARGUMENT, "A purge id has 64 hexadecimal digits"))?;
+        let ids = ids.map_err(|_| bad_argument("A purge id has 64 hexadecimal digits"))?;
         self.versions
             .ask_purges(|reply| PurgeCommand::Review { ids, approve, reply })
             .await?;
@@ -152,8 +147,7 @@ impl VersionsClient {
             }
             tokio::time::sleep(PREVIEW_PAUSE).await;
         }
-        Err(invalid(
-            reason::INVALID_ARGUMENT,
+        Err(bad_argument(
             "Cannot purge a file with changes that have not synced; see: syncctl why PATH",
         ))
     }

@@ -10,7 +10,7 @@ pub(in crate::control) use p2p_sync_daemon_api::argument::rel_path;
 use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
-use crate::control::status::invalid;
+use crate::control::status::{bad_argument, invalid};
 use crate::support::address::parse_address;
 use crate::sync::api::MAX_INVITE_USES;
 
@@ -32,29 +32,28 @@ pub(in crate::control) fn invite_terms(
     request: &v1::CreateInviteRequest,
     now: SystemTime,
 ) -> Result<InviteTerms, Status> {
-    let bad = |message: &str| invalid(reason::INVALID_ARGUMENT, message);
     let role = role(request.role)?.unwrap_or(Role::Editor);
     if role == Role::Owner {
-        return Err(bad(
+        return Err(bad_argument(
             "A device cannot join as an owner; promote it afterwards: syncctl member role DEVICE owner",
         ));
     }
     let expires = match &request.valid_for {
         None => None,
         Some(text) => {
-            let valid_for =
-                Duration::try_from(*text).map_err(|_| bad("The invite's expiry time is in the past"))?;
+            let valid_for = Duration::try_from(*text)
+                .map_err(|_| bad_argument("The invite's expiry time is in the past"))?;
             if valid_for.is_zero() {
-                return Err(bad("The invite's lifetime must be greater than zero"));
+                return Err(bad_argument("The invite's lifetime must be greater than zero"));
             }
             let end = now
                 .checked_add(valid_for)
-                .ok_or_else(|| bad("The invite's expiry time is too far in the future"))?;
+                .ok_or_else(|| bad_argument("The invite's expiry time is too far in the future"))?;
             Some(end)
         }
     };
     if request.max_uses > MAX_INVITE_USES {
-        return Err(bad(&format!(
+        return Err(bad_argument(format!(
             "An invite can be used at most {MAX_INVITE_USES} times"
         )));
     }
@@ -78,7 +77,7 @@ pub(in crate::control) fn join_choice(code: i32) -> Result<Option<JoinChoice>, S
         Ok(v1::JoinChoice::Unspecified) => Ok(None),
         Ok(v1::JoinChoice::KeepBoth) => Ok(Some(JoinChoice::KeepBoth)),
         Ok(v1::JoinChoice::PreferGroup) => Ok(Some(JoinChoice::PreferGroup)),
-        Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "Unknown join choice")),
+        Err(_) => Err(bad_argument("Unknown join choice")),
     }
 }
 
@@ -86,7 +85,7 @@ pub(in crate::control) fn join_choice(code: i32) -> Result<Option<JoinChoice>, S
 pub(in crate::control) fn scopes(paths: Vec<Vec<u8>>) -> Result<Scopes, Status> {
     if paths.len() > Scopes::MAX {
         let text = format!("A role can be limited to at most {} paths", Scopes::MAX);
-        return Err(invalid(reason::INVALID_ARGUMENT, text));
+        return Err(bad_argument(text));
     }
     let read = |path| {
         rel_path(path)?.ok_or_else(|| {
@@ -97,7 +96,7 @@ pub(in crate::control) fn scopes(paths: Vec<Vec<u8>>) -> Result<Scopes, Status> 
         })
     };
     let paths = paths.into_iter().map(read).collect::<Result<_, _>>()?;
-    Scopes::new(paths).map_err(|e| invalid(reason::INVALID_ARGUMENT, e.to_string()))
+    Scopes::new(paths).map_err(|e| bad_argument(e.to_string()))
 }
 
 /// Reads an address to dial, as people type it.
@@ -118,7 +117,7 @@ pub(in crate::control) fn role(code: i32) -> Result<Option<Role>, Status> {
         Ok(v1::Role::Editor) => Ok(Some(Role::Editor)),
         Ok(v1::Role::Admin) => Ok(Some(Role::Admin)),
         Ok(v1::Role::Owner) => Ok(Some(Role::Owner)),
-        Err(_) => Err(invalid(reason::INVALID_ARGUMENT, "Unknown role")),
+        Err(_) => Err(bad_argument("Unknown role")),
     }
 }
 
@@ -127,6 +126,6 @@ pub(in crate::control) fn person(text: &str) -> Result<Option<Person>, Status> {
     if text.is_empty() {
         return Ok(None);
     }
-    let person = Person::parse(text).map_err(|e| invalid(reason::INVALID_ARGUMENT, e.to_string()))?;
+    let person = Person::parse(text).map_err(|e| bad_argument(e.to_string()))?;
     Ok(Some(person))
 }

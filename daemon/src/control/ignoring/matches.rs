@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use p2p_sync_daemon_api::matches::{self, Matches};
+use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::ignore_match_service_server::IgnoreMatchService;
-use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
 
 use super::MAX_PATHS;
 use crate::control::client::LoopClient;
-use crate::control::status::invalid;
+use crate::control::status::bad_argument;
 
 /// The longest search. A hung disk doubles it, and clients wait five seconds.
 const SEARCH: Duration = Duration::from_secs(2);
@@ -24,10 +24,7 @@ impl IgnoreMatchService for MatchCounter {
     ) -> Result<Response<v1::CountMatchesResponse>, Status> {
         let patterns = request.into_inner().patterns;
         if patterns.len() > MAX_PATHS {
-            return Err(invalid(
-                reason::INVALID_ARGUMENT,
-                format!("Too many patterns (at most {MAX_PATHS})"),
-            ));
+            return Err(bad_argument(format!("Too many patterns (at most {MAX_PATHS})")));
         }
         let to_proto = |found: Matches| v1::PatternMatches {
             files: found.files,
