@@ -20,6 +20,7 @@ mod running;
 pub mod settings;
 mod socket;
 pub(crate) mod standby;
+mod wiring;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

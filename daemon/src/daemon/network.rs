@@ -1,75 +1,38 @@
 //! Starts the network service and its command queue.
 
-use libp2p::Multiaddr;
-use tokio::sync::{mpsc, oneshot, watch};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use p2p_sync_core::engine::SyncEngine;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::{DaemonError, Options, Shared};
-use crate::network::{
-    DialLog, Duplex, Ends, Markers, NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle,
-    NetworkService, Slot, StreamOpener, Summaries,
-};
+use crate::network::{Duplex, NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener};
 use crate::sync::adapters::StreamLimits;
+use crate::transfer::bandwidth::Limiter;
 
 /// The file below the state directory that remembers where members can be reached.
 const ADDRESSES: &str = "addresses";
 
-pub(super) type Network = (
-    mpsc::UnboundedSender<NetworkCommand>,
-    mpsc::Receiver<NetworkEvent>,
-    StreamOpener,
-    watch::Receiver<Ends>,
-    Prepared,
-);
-
-/// A network that waits to be run.
+/// A network that is not running yet.
 pub(super) struct Prepared {
-    service: NetworkService,
+    pub(super) service: NetworkService,
+    pub(super) commands: mpsc::UnboundedSender<NetworkCommand>,
+    pub(super) opener: StreamOpener,
+    pub(super) limits: StreamLimits,
     /// Signals that the members are known.
     opened: oneshot::Receiver<()>,
 }
 
-impl Prepared {
-    /// Has the limits hold for what is forwarded between other devices, too.
-    pub(super) fn limit_forwarded(&self, limits: StreamLimits) {
-        let around = move |device, stream| Box::new(limits.put_around(device, stream)) as Box<dyn Duplex>;
-        self.service.set_around_forwarded(Box::new(around));
-    }
-
-    pub(super) fn slot(&self) -> Slot {
-        self.service.slot()
-    }
-
-    pub(super) fn summaries(&mut self) -> Summaries {
-        self.service.summaries()
-    }
-
-    pub(super) fn markers(&self) -> watch::Sender<Markers> {
-        self.service.markers()
-    }
-
-    pub(super) fn dial_log(&self) -> DialLog {
-        self.service.dial_log()
-    }
-
-    /// As [`NetworkService::doors`].
-    pub(super) fn doors(&self) -> watch::Receiver<Vec<Multiaddr>> {
-        self.service.doors()
-    }
-}
-
-/// Prepares the network behind a queue that never refuses: the loop must not wait for it, and commands about members
-/// must not be lost. The queue is bounded by what the engine asks, which waits for answers. Nothing happens before
-/// [`run`].
-///
-/// No connection is accepted or dialled before the engine has named the members: they would be treated as strangers,
-/// and their connections would have to be made anew.
+/// Configures the network, which does nothing before [`run`].
 pub(super) fn prepare(
     options: &Options,
     device: Option<&Shared>,
     secret: [u8; 32],
-) -> Result<Network, DaemonError> {
+    engine: &SyncEngine,
+) -> Result<(Prepared, mpsc::Receiver<NetworkEvent>), DaemonError> {
     let (service, handle) = match device {
         Some(device) => {
             let (service, handle) = NetworkService::attached(secret, options.trust_lan, &device.attachment)?;
@@ -90,12 +53,47 @@ pub(super) fn prepare(
     if options.map_port {
         service = service.with_port_mapping();
     }
-    let NetworkHandle {
+    let (commands, opened) = spawn_queue(handle.commands);
+    service.slot().set_group(engine.status().group);
+    let limiter = match device {
+        Some(device) => Arc::clone(&device.limiter),
+        None => Limiter::new(&options.state_dir, options.speed_limits.clone()),
+    };
+    let limits = StreamLimits {
+        limiter,
+        ends: handle.ends,
+        traffic: device
+            .map(|device| Arc::clone(&device.traffic))
+            .unwrap_or_default(),
+    };
+    // The limits also apply to the streams that are forwarded between other devices.
+    let forwarded = limits.clone();
+    let around = move |device, stream| Box::new(forwarded.put_around(device, stream)) as Box<dyn Duplex>;
+    service.set_around_forwarded(Box::new(around));
+    for address in options.peers.iter().cloned() {
+        let _ = commands.send(NetworkCommand::Dial { address });
+    }
+    if engine.own_log_name().is_none() {
+        // Without a group there are no members, but an immediate invite needs an address.
+        let _ = commands.send(NetworkCommand::Members(BTreeSet::new()));
+    }
+    let prepared = Prepared {
+        service,
         commands,
-        events,
-        streams,
-        ends,
-    } = handle;
+        opener: handle.streams,
+        limits,
+        opened,
+    };
+    Ok((prepared, handle.events))
+}
+
+/// Puts a queue that never refuses before the network: the loop must not wait, and commands about members must not be lost.
+/// The engine bounds the queue, since it waits for answers. The receiver signals that the members are known.
+///
+/// No connection is accepted or dialled before that: members would be treated as strangers, and would have to reconnect.
+fn spawn_queue(
+    commands: mpsc::Sender<NetworkCommand>,
+) -> (mpsc::UnboundedSender<NetworkCommand>, oneshot::Receiver<()>) {
     let (sender, mut queue) = mpsc::unbounded_channel();
     let (opener, opened) = oneshot::channel();
     tokio::spawn(async move {
@@ -123,13 +121,13 @@ pub(super) fn prepare(
             }
         }
     });
-    Ok((sender, events, streams, ends, Prepared { service, opened }))
+    (sender, opened)
 }
 
 /// Starts the network. Nothing may fail between this and the ordinary stop: if the runtime ended under it, mDNS would never
 /// end, and the process neither.
 pub(super) fn run(prepared: Prepared) -> JoinHandle<()> {
-    let Prepared { service, opened } = prepared;
+    let Prepared { service, opened, .. } = prepared;
     tokio::spawn(async move {
         if opened.await.is_err() {
             // The daemon stops before it has begun.

@@ -73,7 +73,7 @@ pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
 pub(crate) use self::requests::Inbox;
 pub(crate) use self::saves::SaveChecks;
-pub(crate) use self::services::{Channels, Services};
+pub(crate) use self::services::{Channels, Services, Transfers};
 use crate::network::NetworkCommand;
 use crate::store::StoreError;
 use crate::support::memory;
@@ -129,6 +129,7 @@ enum Waiting {
 pub(crate) struct EventLoop {
     engine: SyncEngine,
     services: Services,
+    transfers: Transfers,
     waiting: BTreeMap<CommandId, Waiting>,
     scrubs: BTreeMap<ScrubId, ScrubReply<ScrubReport>>,
     refreshing: Refreshing,
@@ -186,13 +187,20 @@ pub(crate) struct EventLoop {
 
 impl EventLoop {
     /// Makes the loop; `left` are contents that an earlier run had fetched, or begun to.
-    pub(crate) fn new(engine: SyncEngine, services: Services, left: Vec<ContentHash>) -> Self {
+    pub(crate) fn new(
+        engine: SyncEngine,
+        services: Services,
+        transfers: Transfers,
+        peer_id: String,
+        left: Vec<ContentHash>,
+    ) -> Self {
         let own_log = engine.own_log_name();
-        let listening = Listening::new(services.peer_id.clone());
+        let listening = Listening::new(peer_id);
         Self {
             stignore_problems: stignore::problems(&services),
             engine,
             services,
+            transfers,
             waiting: BTreeMap::new(),
             scrubs: BTreeMap::new(),
             refreshing: Refreshing::default(),
@@ -492,6 +500,6 @@ impl EventLoop {
 
     /// Returns whether something that changed in the folder is still to be looked at.
     fn is_looking(&self) -> bool {
-        (self.services.unseen)() > 0 || self.progress.is_looking() || self.echoes.is_any_waiting()
+        self.services.watcher.waiting() > 0 || self.progress.is_looking() || self.echoes.is_any_waiting()
     }
 }

@@ -98,7 +98,7 @@ impl EventLoop {
             // The thread ends only after this loop.
             let _ = self.services.changing.retention.send(to.retention);
         }
-        self.services.limits.limiter.configure(to.speed_limits);
+        self.transfers.limits.limiter.configure(to.speed_limits);
         if before.ignore != to.ignore {
             self.to_scan(ScanCommand::Rules(to.ignore));
         }
@@ -119,7 +119,7 @@ impl EventLoop {
             .iter()
             .map(|peer| peer.device)
             .collect();
-        let limiter = self.services.limits.limiter.clone();
+        let limiter = self.transfers.limits.limiter.clone();
         tokio::task::spawn_blocking(move || {
             let chosen = if choices.is_empty() {
                 Ok(())

@@ -47,7 +47,7 @@ impl EventLoop {
         }
         self.feed_rules();
         self.cancel_abandoned_scrubs();
-        self.services.provider.set_paused(self.engine.is_paused());
+        self.transfers.provider.set_paused(self.engine.is_paused());
         while let Some(output) = self.engine.poll() {
             match output {
                 EngineOutput::Basic(output) => self.output(output)?,
@@ -79,7 +79,7 @@ impl EventLoop {
             Output::Members(members) => {
                 let status = self.engine.status();
                 self.services.slot.set_group(status.group);
-                self.services.lender.set_members(&status);
+                self.transfers.lender.set_members(&status);
                 self.services.saves.set_members(&status);
                 self.send(NetworkCommand::Members(members));
             }

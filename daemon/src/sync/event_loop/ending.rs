@@ -28,7 +28,7 @@ impl EventLoop {
         let counters = (
             self.engine.local_backlog(),
             self.engine.own_seq(),
-            self.services.stats.bytes_out(),
+            self.transfers.stats.bytes_out(),
         );
         if std::mem::replace(&mut self.sent.counters, counters) != counters {
             self.sent.changed_at = Some(Instant::now());
@@ -49,7 +49,7 @@ impl EventLoop {
             || connected().any(|peer| !peer.in_sync);
         // The end of a large file may still be in the connection's buffers.
         let is_moving = self.sent.changed_at.is_some_and(|at| at.elapsed() < STALLED)
-            || !self.services.stats.going().is_empty();
+            || !self.transfers.stats.going().is_empty();
         Some(Outgoing {
             is_scanning: self.services.watcher.is_hurrying() || self.progress.is_looking(),
             is_sending: is_owed && is_moving,

@@ -100,7 +100,7 @@ impl EventLoop {
     fn stand_still(&mut self, why: &str) {
         self.services.journal.refuse(why);
         self.services.writer.refuse();
-        self.services.fetcher.cancel_all();
+        self.transfers.fetcher.cancel_all();
         self.fatal = Some(why.to_owned());
         self.publish_status();
         // Callers that wait find the reason in the status.

@@ -25,7 +25,7 @@ impl EventLoop {
                 let members: Vec<_> = other_members(&self.engine.status()).cloned().collect();
                 let connected = members.iter().filter(|it| it.connected).map(|it| it.device);
                 let answers = self
-                    .services
+                    .transfers
                     .fetcher
                     .find_holders(contents, connected.collect(), limit);
                 let _ = reply.send((members, answers));

@@ -264,7 +264,7 @@ impl EventLoop {
                 .take(NAMED_DELETIONS)
                 .cloned()
                 .collect(),
-            devices: monitor.observe(status, knows_members, &self.services.limits, &self.engine),
+            devices: monitor.observe(status, knows_members, &self.transfers.limits, &self.engine),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
             listen_error: self.listening.error(),

@@ -36,12 +36,12 @@ impl EventLoop {
                 let peers = self.engine.status().peers;
                 let peer = peers.iter().find(|peer| peer.device == device);
                 if peer.is_some_and(|peer| peer.role.is_some()) {
-                    self.services.fetcher.peer_came(device);
+                    self.transfers.fetcher.peer_came(device);
                 }
                 Ok(())
             }
             NetworkEvent::Disconnected { device } => {
-                self.services.fetcher.peer_gone(device);
+                self.transfers.fetcher.peer_gone(device);
                 self.input(Input::Disconnected { device })
             }
             NetworkEvent::Request { from, id, request } => self.input(Input::Request { from, id, request }),
@@ -61,8 +61,8 @@ impl EventLoop {
     }
 
     pub(super) fn serve(&self, from: DeviceId, stream: libp2p::Stream) {
-        let provider = self.services.provider.clone();
-        let stream = self.services.limits.put_around(from, stream);
+        let provider = self.transfers.provider.clone();
+        let stream = self.transfers.limits.put_around(from, stream);
         tokio::spawn(async move {
             if let Err(error) = provider.serve(from, stream).await {
                 debug!(device = %from.short(), error = %p2p_sync_folder::error_chain(&error), "A content stream ended");

@@ -51,7 +51,7 @@ impl EventLoop {
                 let status = Arc::clone(&self.services.status.borrow());
                 let members = other_members(&status.engine).filter(|peer| peer.connected);
                 let members = members.map(|peer| peer.device).collect();
-                let reader = Arc::clone(&self.services.chunk_reader);
+                let reader = Arc::clone(&self.transfers.chunk_reader);
                 self.services.history.read_chunk(reader, chunk, members, reply);
             }
             LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,

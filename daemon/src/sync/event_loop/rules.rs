@@ -114,8 +114,8 @@ impl EventLoop {
         self.rule_problems = rules.problems().to_vec();
         self.rules = Some(rules.clone());
         self.services.saves.set_rules(&rules);
-        self.services.served_rules.send_replace(rules.clone());
-        self.services.provider.recheck_open_files();
+        self.transfers.served_rules.send_replace(rules.clone());
+        self.transfers.provider.recheck_open_files();
         self.input(Input::IgnoreRules(rules))
     }
 

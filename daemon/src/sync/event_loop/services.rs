@@ -60,11 +60,26 @@ pub(crate) struct Services {
     pub(crate) summaries: mpsc::Sender<(DeviceId, Summary)>,
     /// The folder's place at the device's port.
     pub(crate) slot: Slot,
-    pub(crate) peer_id: String,
     /// Members that a newcomer can reach.
     pub(crate) doors: watch::Receiver<Vec<libp2p::Multiaddr>>,
     pub(crate) monitor: Monitor,
     pub(crate) changing: changing::Changing,
+    pub(crate) history: Arc<History>,
+    /// Words a merge for the log.
+    pub(crate) describe_merge: fn(&MergeRecord, &StatusSnapshot) -> Option<MergeText>,
+    pub(crate) versions: Arc<OldVersions>,
+    pub(crate) saves: super::SaveChecks,
+    pub(crate) ledger: Arc<Ledger>,
+    pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,
+    pub(crate) notifications: broadcast::Sender<Notification>,
+    pub(crate) is_shared: bool,
+    pub(crate) documents: crate::sync::documents::Documents,
+    /// Takes the lock files that may have changed.
+    pub(crate) lock_files: mpsc::UnboundedSender<Vec<RelPath>>,
+}
+
+/// The services that download and upload contents.
+pub(crate) struct Transfers {
     pub(crate) fetcher: FetchHandle,
     pub(crate) lender: Arc<crate::sync::adapters::lending::Lender>,
     pub(crate) provider: Provider,
@@ -72,24 +87,5 @@ pub(crate) struct Services {
     pub(crate) served_rules: watch::Sender<Arc<p2p_sync_folder::ignore_rules::Rules>>,
     pub(crate) chunk_reader: Arc<ChunkReader>,
     pub(crate) limits: StreamLimits,
-    pub(crate) history: Arc<History>,
-    /// Words a merge for the log.
-    pub(crate) describe_merge: fn(&MergeRecord, &StatusSnapshot) -> Option<MergeText>,
-    pub(crate) versions: Arc<OldVersions>,
-    pub(crate) saves: super::SaveChecks,
-    pub(crate) ledger: Arc<Ledger>,
     pub(crate) stats: Arc<TransferStats>,
-    pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,
-    pub(crate) notifications: broadcast::Sender<Notification>,
-    pub(crate) is_shared: bool,
-    pub(crate) degraded: Arc<dyn Fn() -> Option<String> + Send + Sync>,
-    /// Returns whether a program is still writing a new file.
-    pub(crate) is_unfinished: Arc<dyn Fn(&RelPath) -> bool + Send + Sync>,
-    pub(crate) documents: crate::sync::documents::Documents,
-    /// Takes the lock files that may have changed.
-    pub(crate) lock_files: mpsc::UnboundedSender<Vec<RelPath>>,
-    /// Changed paths that have not been scanned yet.
-    pub(crate) unseen: Arc<dyn Fn() -> usize + Send + Sync>,
-    /// Asks the watcher for a hint when it has caught up; returns whether there will be one.
-    pub(crate) catch_up: Arc<dyn Fn() -> bool + Send + Sync>,
 }

@@ -157,7 +157,7 @@ impl EventLoop {
             progress,
             author_bytes,
             listen: self.listening.all(),
-            watcher_degraded: (self.services.degraded)(),
+            watcher_degraded: self.services.watcher.degraded(),
             failure,
             warnings,
             left_out: match &self.fatal {
@@ -166,9 +166,9 @@ impl EventLoop {
             },
             unreadable,
             unreadable_count: self.scan_problems.len() as u64,
-            bytes_in: self.services.stats.bytes_in(),
-            bytes_out: self.services.stats.bytes_out(),
-            limits: self.services.limits.limiter.now(),
+            bytes_in: self.transfers.stats.bytes_in(),
+            bytes_out: self.transfers.stats.bytes_out(),
+            limits: self.transfers.limits.limiter.now(),
             ..StatusSnapshot::clone(&self.services.status.borrow())
         };
         let questions = crate::sync::api::mass_change_warnings(&next, &reports);
@@ -223,7 +223,7 @@ impl EventLoop {
     /// Looks how far everything is; returns whether anything is still to be done, here or on a connected device.
     pub(super) fn measure(&mut self) -> Result<bool, LoopError> {
         self.note_sent();
-        let stats = self.services.stats.clone();
+        let stats = self.transfers.stats.clone();
         stats.keep_coming(|content| self.engine.paths_lacking(content).next().is_some());
         let parts = stats.coming().into_iter().map(|(content, it)| (content, it.here));
         self.input(Input::Parts(parts.collect()))?;
@@ -257,8 +257,8 @@ impl EventLoop {
             is_known: self.failure.is_none()
                 && matches!(status.state, FolderState::Syncing | FolderState::InSync),
             lacks: self.to_download(),
-            content_in: self.services.stats.content_in(),
-            receiving: self.services.stats.receiving(),
+            content_in: self.transfers.stats.content_in(),
+            receiving: self.transfers.stats.receiving(),
             unpublished: (self.engine.local_backlog() + self.unsent_databases()) as u64,
             is_looking: self.is_looking()
                 || self.engine.has_unpublished_files()
@@ -283,7 +283,7 @@ impl EventLoop {
     }
 
     fn files_under_way(&self) -> Vec<FileSample> {
-        let stats = &self.services.stats;
+        let stats = &self.transfers.stats;
         let coming = stats.coming().into_iter().filter_map(|(content, it)| {
             Some(FileSample {
                 content,

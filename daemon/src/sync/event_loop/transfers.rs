@@ -47,7 +47,7 @@ impl EventLoop {
     pub(super) fn steer_transfers(&mut self, changes: FetchChanges) {
         if !changes.cancelled.is_empty() {
             let contents = changes.cancelled.iter().map(|(content, _)| *content);
-            self.services.fetcher.cancel(contents.collect());
+            self.transfers.fetcher.cancel(contents.collect());
         }
         for (content, size) in changes.cancelled {
             self.cancelled.insert(content, Canceller::Engine);
@@ -56,16 +56,16 @@ impl EventLoop {
             }
         }
         if !changes.recent.is_empty() {
-            self.services.fetcher.hasten(changes.recent);
+            self.transfers.fetcher.hasten(changes.recent);
         }
         if !changes.urgent.is_empty() {
-            self.services.fetcher.prioritize(changes.urgent);
+            self.transfers.fetcher.prioritize(changes.urgent);
         }
     }
 
     pub(super) fn start_fetches(&self, jobs: Vec<FetchJob>) {
-        self.services.lender.set_members(&self.engine.status());
-        self.services.fetcher.fetch(jobs);
+        self.transfers.lender.set_members(&self.engine.status());
+        self.transfers.fetcher.fetch(jobs);
     }
 
     /// Fetches a content that a task of `history` waits for.
@@ -80,13 +80,13 @@ impl EventLoop {
             bases: Vec::new(),
             similar: None,
         }]);
-        self.services.fetcher.prioritize(vec![content]);
+        self.transfers.fetcher.prioritize(vec![content]);
     }
 
     /// Cancels the fetch of a content that its tasks gave up waiting for.
     pub(super) fn cancel_for_task(&mut self, content: ContentHash) {
         self.cancelled.insert(content, Canceller::Task);
-        self.services.fetcher.cancel(vec![content]);
+        self.transfers.fetcher.cancel(vec![content]);
     }
 
     pub(super) fn fetch_failed(

@@ -70,7 +70,7 @@ impl EventLoop {
         }
         let status = self.engine.status();
         let members = other_members(&status).filter(|peer| peer.connected);
-        let missing = self.services.fetcher.find_missing(
+        let missing = self.transfers.fetcher.find_missing(
             contents.values().copied().collect(),
             members.map(|peer| peer.device).collect(),
         );

@@ -22,7 +22,7 @@ impl EventLoop {
             if !is_dir {
                 now.retain(|path| !path.is_below(&change.path));
             }
-            if change.after.is_some() && (self.services.is_unfinished)(&change.path) {
+            if change.after.is_some() && self.services.watcher.is_unfinished(&change.path) {
                 now.insert(change.path.clone());
             } else {
                 now.remove(&change.path);
@@ -45,7 +45,7 @@ impl EventLoop {
             return Ok(());
         }
         let mut now = self.unfinished.clone();
-        now.retain(|path| (self.services.is_unfinished)(path));
+        now.retain(|path| self.services.watcher.is_unfinished(path));
         self.set_unfinished(now)
     }
 

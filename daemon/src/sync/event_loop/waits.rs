@@ -42,7 +42,7 @@ impl EventLoop {
                 reply,
             } => {
                 self.services.watcher.hurry();
-                if scan || self.services.is_shared || (self.services.degraded)().is_some() {
+                if scan || self.services.is_shared || self.services.watcher.degraded().is_some() {
                     // Only a full scan finds the changes that the watcher cannot see.
                     self.hint(Hint::Overflow)?;
                 }

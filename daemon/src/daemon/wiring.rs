@@ -1,0 +1,314 @@
+//! Starts the services of a folder in stages. Each stage returns its handles, and the channels that the event loop reads.
+
+use std::sync::Arc;
+
+use p2p_sync_core::engine::{BatchNo, StateView as _, Summary, SyncEngine};
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::checksums::Checksums;
+use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_folder::installer::Saves;
+use p2p_sync_folder::journal::Renewal;
+use p2p_sync_folder::root_dir::RootDir;
+use p2p_sync_folder::scanner::{ScanError, Scanner};
+use p2p_sync_folder::vfs::Root;
+use tokio::sync::mpsc::{self, Receiver, UnboundedReceiver};
+use tokio::sync::watch;
+
+use super::network::Prepared;
+use super::opened::Opened;
+use super::running::{Ends, Workers};
+use super::{DaemonError, Options, Shared, TEXTS};
+use crate::config::{DEFAULT_OWN_SAVES, DEFAULT_SCRUB_INTERVAL};
+use crate::store::{StoreError, StoreWriter};
+use crate::support::worker::{self, Worker};
+use crate::sync::adapters::serving::Served;
+use crate::sync::adapters::{SharedStore, SwarmStreams};
+use crate::sync::documents::Documents;
+use crate::sync::event_loop::changing::Changing;
+use crate::sync::event_loop::{Activity, Monitor, SaveChecks, Services, Transfers};
+use crate::sync::history::git::committed::Committed;
+use crate::sync::history::{AncestorCache, Ask, History, Mergers, ancestors};
+use crate::sync::ledger::{Judge, Ledger};
+use crate::sync::samba::Samba;
+use crate::sync::tasks::install::{self, DiskCommand, DiskEvent};
+use crate::sync::tasks::scan::{self, ScanEvent, ScanTask};
+use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
+use crate::sync::tasks::versions::{OldVersions, VersionsTask};
+use crate::transfer::{FetchEvent, FetchTiming, Fetcher, Provider, TransferStats};
+use crate::watcher::{FileWatcher, Hints};
+
+/// The capacity of the fetcher's event channel, in batches.
+const FETCH_EVENTS: usize = 64;
+
+/// The inputs that all stages share.
+pub(super) struct Wiring<'a> {
+    options: &'a Options,
+    device: Option<&'a Shared>,
+    opened: &'a Opened,
+    ends: &'a Ends,
+    pub(super) writer: Arc<StoreWriter>,
+    saves: Arc<Saves>,
+    checksums: Checksums,
+}
+
+/// The services that detect local changes.
+pub(super) struct Scanning {
+    watcher: Arc<FileWatcher>,
+    documents: Documents,
+    scrubber: Scrubber,
+    activity: Activity,
+    task: ScanTask,
+}
+
+/// The services that install files and keep their old versions.
+pub(super) struct Storage {
+    history: Arc<History>,
+    versions: VersionsTask,
+    disk: worker::Sender<DiskCommand>,
+    install: Worker,
+}
+
+impl<'a> Wiring<'a> {
+    /// Starts the store's writer, which reports each commit to `persisted`.
+    pub(super) fn new(
+        options: &'a Options,
+        device: Option<&'a Shared>,
+        opened: &'a Opened,
+        ends: &'a Ends,
+        persisted: mpsc::UnboundedSender<Result<BatchNo, StoreError>>,
+    ) -> Result<Self, DaemonError> {
+        let writer = Arc::new(opened.store.writer(move |result| drop(persisted.send(result)))?);
+        let budget = device.map_or(DEFAULT_OWN_SAVES, |device| device.own_saves);
+        let is_first_scan = opened.store.view()?.next_installed_below(None, None).is_none();
+        let saves = Saves::open(&opened.installer, budget, is_first_scan).map_err(ScanError::Io)?;
+        let kept = opened.installer.kept();
+        writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
+        Ok(Self {
+            options,
+            device,
+            opened,
+            ends,
+            writer,
+            saves,
+            checksums: Checksums::default(),
+        })
+    }
+
+    fn store(&self) -> SharedStore {
+        let Opened { store, installer, .. } = self.opened;
+        SharedStore::new(store.pooled_view(), self.writer.clone(), installer.kept())
+    }
+
+    pub(super) fn save_checks(&self, engine: &SyncEngine, rules: &Arc<Rules>) -> SaveChecks {
+        let checks = SaveChecks::new(self.saves.clone(), Arc::new(self.store()), &engine.status());
+        checks.set_rules(rules);
+        checks
+    }
+
+    /// Starts the provider and the fetcher. The second channel names files that differ from their records.
+    pub(super) fn start_transfers(
+        &self,
+        own: DeviceId,
+        network: &Prepared,
+        rules: &Arc<Rules>,
+    ) -> Result<(Transfers, Receiver<FetchEvent>, UnboundedReceiver<RelPath>), DaemonError> {
+        let (folder, opened) = (&self.options.folder, self.opened);
+        let (stale_sender, stale) = mpsc::unbounded_channel();
+        let stats = Arc::new(TransferStats::default());
+        let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
+        let served_rules = watch::Sender::new(rules.clone());
+        let served = Served {
+            device: own.short(),
+            store: Arc::new(self.store()),
+            rules: served_rules.subscribe(),
+            older: std::sync::Mutex::default(),
+        };
+        let provider = Provider::new(folder, Arc::new(served), on_stale, stats.clone())?
+            .with_in_use(opened.in_use.clone())
+            .with_checksums(self.checksums.clone());
+        let lenders = self.device.map(|it| it.lenders.clone()).unwrap_or_default();
+        let root = RootDir::open(folder).map_err(ScanError::Io)?;
+        let lender = lenders.add(root, Arc::new(self.store()));
+        let (opener, limits) = (network.opener.clone(), network.limits.clone());
+        let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
+        let (fetch_task, fetcher) = Fetcher::new(
+            folder,
+            opened.reserve.clone(),
+            Arc::new(self.store().with_lender(lender.clone())),
+            Arc::new(SwarmStreams { opener, limits }),
+            fetch_sender,
+            stats.clone(),
+            FetchTiming::default(),
+        )?;
+        let chunk_reader = Arc::new(fetch_task.chunk_reader(provider.clone()));
+        tokio::spawn(fetch_task.with_device(own).run());
+        let transfers = Transfers {
+            fetcher,
+            lender,
+            provider,
+            served_rules,
+            chunk_reader,
+            limits: network.limits.clone(),
+            stats,
+        };
+        Ok((transfers, fetch, stale))
+    }
+
+    /// Starts the watcher, and the scanner, which reports to `events`.
+    pub(super) fn start_scanning(
+        &self,
+        engine: &mut SyncEngine,
+        rules: &Arc<Rules>,
+        events: mpsc::Sender<ScanEvent>,
+    ) -> Result<(Scanning, Hints, UnboundedReceiver<Scrubbed>), DaemonError> {
+        let (options, device, opened) = (self.options, self.device, self.opened);
+        let folder = &options.folder;
+        let (watcher, hints) = FileWatcher::start(folder);
+        let watcher = Arc::new(watcher);
+        let documents = Documents {
+            folder: folder.as_path().into(),
+            conventions: device.map(|it| it.conventions.clone()).unwrap_or_default(),
+            samba: Arc::new(Samba::new(&options.state_dir, &watcher)),
+            control: self.ends.control.clone(),
+            requests: self.ends.requests.clone(),
+            is_wanted: Arc::new(options.document_locks.into()),
+            excess: Arc::default(),
+            copies: Arc::default(),
+        };
+        opened.installer.set_file_server(documents.samba.clone());
+        let store = Arc::new(self.store());
+        let scanner = Scanner::new(folder, store, options.modes, watcher.clone(), rules.clone())?
+            .with_in_use(opened.in_use.clone())
+            .with_checksums(self.checksums.clone())
+            .with_birth_times()
+            .with_conventions(documents.conventions.clone())
+            .with_reserve(opened.reserve.clone())
+            .with_volume(opened.installer.volume());
+        let root = Root::open(folder).map_err(ScanError::Io)?;
+        let root = root.with_volume(opened.installer.volume());
+        engine.configure_scrub(
+            p2p_sync_folder::scrub::timestamps(&root),
+            device.map_or(Some(DEFAULT_SCRUB_INTERVAL), |it| it.scrub_interval),
+        );
+        let (scrubber, scrubbed) = Scrubber::new(root);
+        let activity = Activity::new(opened.in_use.clone(), opened.journal_recovered.clone());
+        let store = Arc::new(self.store());
+        let saving = scan::Saving {
+            saves: self.saves.clone(),
+            store: store.clone(),
+            status: self.ends.status.subscribe(),
+        };
+        let task = scan::spawn(
+            (scanner, opened.stamp.clone()),
+            watcher.clone(),
+            (Committed::new(folder.clone(), store), saving),
+            (options.ignore.clone(), rules.clone()),
+            activity.first(),
+            options.scan_interval,
+            events,
+        )
+        .map_err(DaemonError::Thread)?;
+        let scanning = Scanning {
+            watcher,
+            documents,
+            scrubber,
+            activity,
+            task,
+        };
+        Ok((scanning, hints, scrubbed))
+    }
+
+    /// Starts the installer, the upkeep of old versions, and the cache of merge ancestors.
+    pub(super) fn start_storage(
+        &self,
+        engine: &mut SyncEngine,
+    ) -> Result<(Storage, UnboundedReceiver<DiskEvent>, UnboundedReceiver<Ask>), DaemonError> {
+        let (options, opened, writer) = (self.options, self.opened, self.writer.clone());
+        let (ask_sender, asks) = mpsc::unbounded_channel();
+        let (view, installer) = (opened.store.pooled_view(), opened.installer.clone());
+        let texts = AncestorCache::new(options.state_dir.join(TEXTS));
+        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
+        engine.set_merge_rules(mergers.rules.clone());
+        let mergers = Arc::new(mergers);
+        let versions = OldVersions::new(
+            installer.clone(),
+            opened.store.pooled_view(),
+            texts.clone(),
+            opened.reserve.clone(),
+            ask_sender.clone(),
+        )
+        .spawn(options.retention, options.keep_deleted)
+        .map_err(DaemonError::Thread)?;
+        let (disk_sender, disk_events) = mpsc::unbounded_channel();
+        let stamp = Renewal::new(opened.stamp.clone());
+        let (disk, install) = install::spawn(installer.clone(), stamp, disk_sender, versions.waker())
+            .map_err(DaemonError::Thread)?;
+        let history = History::new(view, writer, installer, texts, mergers.clone(), ask_sender);
+        let history = Arc::new(history);
+        if !mergers.rules.is_empty() {
+            let notifications = self.ends.notifications.subscribe();
+            tokio::spawn(ancestors::keep_ancestors(Arc::downgrade(&history), notifications));
+        }
+        let storage = Storage {
+            history,
+            versions,
+            disk,
+            install,
+        };
+        Ok((storage, disk_events, asks))
+    }
+
+    /// Sorts the handles into those that the event loop calls and those that shutdown waits for.
+    pub(super) fn finish(
+        &self,
+        (network, summaries): (&Prepared, mpsc::Sender<(DeviceId, Summary)>),
+        scanning: Scanning,
+        storage: Storage,
+        saves: SaveChecks,
+        judges: mpsc::UnboundedSender<Judge>,
+    ) -> Result<(Services, Workers), DaemonError> {
+        let (options, opened, service) = (self.options, self.opened, &network.service);
+        let (dials, markers) = (service.dial_log(), service.markers());
+        let services = Services {
+            damaged_copy: opened.store.damaged_copy(),
+            view: opened.store.view()?,
+            writer: self.writer.clone(),
+            journal: opened.journal.clone(),
+            stamp: opened.stamp.clone(),
+            activity: scanning.activity,
+            disk: storage.disk,
+            scan: scanning.task.commands.clone(),
+            scrubber: scanning.scrubber,
+            watcher: scanning.watcher.clone(),
+            network: network.commands.clone(),
+            summaries,
+            slot: service.slot(),
+            doors: service.doors(),
+            monitor: Monitor::new(options.health(), dials, markers, &options.state_dir),
+            changing: Changing {
+                now: options.changeable(),
+                reserve: opened.reserve.clone(),
+                retention: storage.versions.retention(),
+                document_locks: scanning.documents.is_wanted.clone(),
+            },
+            history: storage.history,
+            describe_merge: crate::control::describe_merge,
+            versions: storage.versions.shared.clone(),
+            saves,
+            ledger: Arc::new(Ledger::new(opened.store.ledger(), judges)),
+            status: self.ends.status.clone(),
+            notifications: self.ends.notifications.clone(),
+            is_shared: opened.installer.volume().is_shared,
+            lock_files: scanning.documents.clone().spawn(),
+            documents: scanning.documents,
+        };
+        let workers = Workers {
+            scan: scanning.task,
+            install: storage.install,
+            watcher: scanning.watcher,
+            versions: storage.versions,
+        };
+        Ok((services, workers))
+    }
+}
