@@ -1,5 +1,6 @@
 //! Starts the services of a folder in stages. Each stage returns its handles, and the channels that the event loop reads.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{BatchNo, StateView as _, Summary, SyncEngine};
@@ -26,9 +27,9 @@ use crate::sync::adapters::serving::Served;
 use crate::sync::adapters::{SharedStore, SwarmStreams};
 use crate::sync::documents::Documents;
 use crate::sync::event_loop::changing::Changing;
-use crate::sync::event_loop::{Activity, Monitor, SaveChecks, Services, Transfers};
+use crate::sync::event_loop::{Activity, LockFiles, Monitor, SaveChecks, Services, Transfers};
 use crate::sync::history::git::committed::Committed;
-use crate::sync::history::{AncestorCache, Ask, History, Mergers, ancestors};
+use crate::sync::history::{AncestorCache, Ask, ContentRequests, History, Mergers, ancestors};
 use crate::sync::ledger::{Judge, Ledger};
 use crate::sync::samba::Samba;
 use crate::sync::tasks::install::{self, DiskCommand, DiskEvent};
@@ -151,6 +152,8 @@ impl<'a> Wiring<'a> {
             chunk_reader,
             limits: network.limits.clone(),
             stats,
+            wanted: ContentRequests::default(),
+            cancelled: BTreeMap::new(),
         };
         Ok((transfers, fetch, stale))
     }
@@ -300,8 +303,10 @@ impl<'a> Wiring<'a> {
             status: self.ends.status.clone(),
             notifications: self.ends.notifications.clone(),
             is_shared: opened.installer.volume().is_shared,
-            lock_files: scanning.documents.clone().spawn(),
-            documents: scanning.documents,
+            lock_files: LockFiles {
+                changed: scanning.documents.clone().spawn(),
+                documents: scanning.documents,
+            },
         };
         let workers = Workers {
             scan: scanning.task,

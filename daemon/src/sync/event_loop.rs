@@ -46,17 +46,15 @@ mod waits;
 mod why;
 mod withheld;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::scrub::{ScrubId, ScrubReport};
 use p2p_sync_core::engine::{
-    BatchNo, Cause, CommandId, EngineInput, FolderState, Input, JoinChoice, LockReply, MassInput,
-    OwnLogNotes, Reply, RestoreReport, ScanNo, SelectionInput, SyncEngine,
+    BatchNo, Cause, EngineInput, FolderState, Input, JoinChoice, LockReply, MassInput, OwnLogNotes, Reply,
+    RestoreReport, ScanNo, ScrubInput, SelectionInput, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, GroupId};
-use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
@@ -67,18 +65,23 @@ use tracing::trace;
 
 pub(crate) use self::activity::Activity;
 pub(crate) use self::devices::VOTER_PROBATION;
+pub(crate) use self::documents::LockFiles;
+use self::driving::Callers;
 use self::echoes::Echoes;
 use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
 use self::refreshing::Refreshing;
 pub(crate) use self::requests::Inbox;
+use self::rules::IgnoreState;
 pub(crate) use self::saves::SaveChecks;
-pub(crate) use self::services::{Channels, Services, Transfers};
-use crate::network::NetworkCommand;
+use self::scrubbing::Scrubs;
+pub(crate) use self::services::{Channels, Services};
+use self::status::Notices;
+pub(crate) use self::transfers::Transfers;
+use self::unread::ScanProblems;
 use crate::store::StoreError;
 use crate::support::memory;
-use crate::sync::api::{Joined, ReplyTo, ScrubReply, WhyAnswer};
-use crate::sync::history::ContentRequests;
+use crate::sync::api::{Joined, ReplyTo, WhyAnswer};
 use crate::sync::hooks::arrivals::Arrivals;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
@@ -125,20 +128,17 @@ enum Waiting {
     AtStart,
 }
 
-/// See the module.
+/// Owns the engine, and routes between it, the services, and the parts that keep the state of each job.
 pub(crate) struct EventLoop {
     engine: SyncEngine,
     services: Services,
     transfers: Transfers,
-    waiting: BTreeMap<CommandId, Waiting>,
-    scrubs: BTreeMap<ScrubId, ScrubReply<ScrubReport>>,
+    callers: Callers,
+    scrubs: Scrubs,
     refreshing: Refreshing,
     waits: waits::Waits,
     sent: ending::Sent,
     repositories: repositories::Repositories,
-    next_command: u64,
-    /// Locks whose requester has gone; they are released.
-    given_back: Vec<Resource>,
     submitted: BatchNo,
     durable: BatchNo,
     /// Finished groups whose record is not durable yet.
@@ -150,25 +150,11 @@ pub(crate) struct EventLoop {
     ticket: Option<Ticket>,
     /// The choice for differing files once a join has found them.
     join_choice: Option<JoinChoice>,
-    scan_problems: Vec<(RelPath, String)>,
-    /// The newest files that a program went on writing to after they were replaced.
-    displaced: Vec<RelPath>,
-    closed_dirs: Vec<RelPath>,
-    /// A conflict copy of a local save, and the holder of the lock that caused it.
-    fenced: Option<(RelPath, String)>,
-    /// The number of rejected changes when the folder last equalled the group's.
-    reverted: u64,
+    scan_problems: ScanProblems,
+    notices: Notices,
     /// New files that a program was still writing when they were looked at last.
     unfinished: BTreeSet<RelPath>,
-    /// Ignore patterns that were left out, with the reason.
-    rule_problems: Vec<String>,
-    /// The error of the last attempt to reload the ignore patterns.
-    rules_failed: Option<String>,
-    /// The lines of `.stignore` that were not translated exactly.
-    stignore_problems: Vec<String>,
-    /// The ignore patterns that hold.
-    rules: Option<Arc<Rules>>,
-    rule_feed: rules::RuleFeed,
+    ignore: IgnoreState,
     failure: Option<String>,
     /// The failure after which nothing is processed until the next start.
     fatal: Option<String>,
@@ -178,10 +164,6 @@ pub(crate) struct EventLoop {
     last_state: Option<FolderState>,
     /// Contents that an earlier run had fetched, or begun to: dropped once nothing is needed any more.
     left: Vec<ContentHash>,
-    /// Contents that are wanted to read or restore old versions.
-    wanted: ContentRequests,
-    cancelled: transfers::Cancelled,
-    /// The progress.
     progress: status::Measured,
 }
 
@@ -196,19 +178,18 @@ impl EventLoop {
     ) -> Self {
         let own_log = engine.own_log_name();
         let listening = Listening::new(peer_id);
+        let folder = services.status.borrow().folder.clone();
         Self {
-            stignore_problems: stignore::problems(&services),
+            ignore: IgnoreState::new(folder),
             engine,
             services,
             transfers,
-            waiting: BTreeMap::new(),
-            scrubs: BTreeMap::new(),
+            callers: Callers::default(),
+            scrubs: Scrubs::default(),
             refreshing: Refreshing::default(),
             waits: waits::Waits::default(),
             sent: ending::Sent::default(),
             repositories: repositories::Repositories::default(),
-            next_command: 0,
-            given_back: Vec::new(),
             submitted: BatchNo(0),
             durable: BatchNo(0),
             tokens: VecDeque::new(),
@@ -217,24 +198,15 @@ impl EventLoop {
             listening,
             ticket: None,
             join_choice: None,
-            scan_problems: Vec::new(),
-            displaced: Vec::new(),
-            closed_dirs: Vec::new(),
-            fenced: None,
-            reverted: 0,
+            scan_problems: ScanProblems::default(),
+            notices: Notices::default(),
             unfinished: BTreeSet::new(),
-            rule_problems: Vec::new(),
-            rules_failed: None,
-            rules: None,
-            rule_feed: rules::RuleFeed::default(),
             failure: None,
             fatal: None,
             own_notes: OwnLogNotes::new(own_log),
             scan_asked: ScanNo::default(),
             last_state: None,
             left,
-            wanted: ContentRequests::default(),
-            cancelled: transfers::Cancelled::new(),
             progress: status::Measured::default(),
         }
     }
@@ -308,7 +280,7 @@ impl EventLoop {
                 }
                 _ = status.tick(), if stale_status => {
                     self.redeem_ticket()?;
-                    stale_status = self.check_repositories();
+                    stale_status = self.repositories.check(&self.engine, &self.services);
                     self.publish_status();
                     stale_status |= saves::check(self)?;
                     continue;
@@ -321,7 +293,7 @@ impl EventLoop {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("content")) };
                     self.fetch(event)?;
                 }
-                Some(path) = channels.stale.recv() => self.to_scan(ScanCommand::Doubt(vec![path])),
+                Some(path) = channels.stale.recv() => self.services.to_scan(ScanCommand::Doubt(vec![path])),
                 event = channels.network.recv(), if may_listen => {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("network")) };
                     self.network(event)?;
@@ -329,7 +301,7 @@ impl EventLoop {
                 Some((from, it)) = channels.summaries.recv(), if may_listen => self.input(EngineInput::Summary(from, &it))?,
                 hint = channels.hints.next() => self.hint(hint)?,
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
-                Some(done) = channels.scrubbed.recv() => self.scrubbed(done)?,
+                Some((job, checks)) = channels.scrubbed.recv() => self.input(ScrubInput::Checked { job, checks })?,
                 _ = rest.tick(), if has_worked => {
                     self.services.view.release_memory();
                     memory::give_back();
@@ -355,31 +327,12 @@ impl EventLoop {
         wait
     }
 
-    /// Sends to the network in order; what its inbox has no room for waits here.
-    fn send(&self, command: NetworkCommand) {
-        // The task ends only after this loop; its end is noticed by its events ending.
-        let _ = self.services.network.send(command);
-    }
-
     fn drop_content(&self, mut contents: Vec<ContentHash>) {
-        contents.retain(|content| !self.wanted.contains(content));
+        contents.retain(|content| !self.transfers.wanted.contains(content));
         contents
             .iter()
             .for_each(|content| self.services.writer.clear_partial(*content));
-        self.to_disk(DiskCommand::Drop(contents));
-    }
-
-    fn to_disk(&self, command: DiskCommand) {
-        // The thread ends only after this loop.
-        let _ = self.services.disk.send(command);
-    }
-
-    fn to_scan(&self, command: ScanCommand) {
-        let _ = self.services.scan.send(command);
-    }
-
-    fn rescan(&self, paths: Vec<RelPath>) {
-        self.to_scan(ScanCommand::Paths(paths));
+        self.services.to_disk(DiskCommand::Drop(contents));
     }
 
     fn persisted(&mut self, result: Result<BatchNo, StoreError>) -> Result<(), LoopError> {
@@ -395,7 +348,7 @@ impl EventLoop {
     fn finish_installs(&mut self) {
         while self.tokens.front().is_some_and(|(no, _)| *no <= self.durable) {
             if let Some((_, token)) = self.tokens.pop_front() {
-                self.to_disk(DiskCommand::Finish(token));
+                self.services.to_disk(DiskCommand::Finish(token));
             }
         }
         let hinted = self.echoes.durable(self.durable);
@@ -414,15 +367,15 @@ impl EventLoop {
                 Ok(())
             }
             DiskEvent::Closed(dirs) => {
-                self.closed_dirs = dirs;
+                self.notices.closed_dirs = dirs;
                 Ok(())
             }
             DiskEvent::Displaced(paths) => {
-                self.note_displaced(&paths);
-                self.rescan(paths);
+                self.notices.note_displaced(&paths);
+                self.services.rescan(paths);
                 Ok(())
             }
-            DiskEvent::JournalFailed => self.check_journal(),
+            DiskEvent::JournalFailed => self.services.check_journal(),
         }
     }
 
@@ -436,20 +389,22 @@ impl EventLoop {
             ScanEvent::Sighted(found) => self.input(SelectionInput::Sightings { sightings: &found }),
             ScanEvent::Rules(rules, read_at) => self.new_rules(rules, read_at),
             ScanEvent::RulesFailed(reason) => {
-                self.rules_failed = reason;
+                self.ignore.reload_error = reason;
                 Ok(())
             }
             ScanEvent::LockFiles(paths) => {
-                self.report_lock_files(&paths);
+                self.services.lock_files.report(&paths);
                 Ok(())
             }
             ScanEvent::Problems(problems) => {
-                self.scan_problems = problems;
+                self.scan_problems = ScanProblems(problems);
                 Ok(())
             }
             ScanEvent::Finished(no) => {
                 self.failure = None;
-                self.end_recovery();
+                if self.services.activity.end_recovery() {
+                    self.services.to_disk(DiskCommand::EndRecovery);
+                }
                 self.services.monitor.last_scan = Some(std::time::SystemTime::now());
                 if no == self.scan_asked {
                     self.refuse_leave_if_unread();
@@ -473,14 +428,14 @@ impl EventLoop {
         match hint {
             Hint::CaughtUp => return self.caught_up(),
             Hint::Paths(paths) => {
-                self.report_lock_files(&paths);
+                self.services.lock_files.report(&paths);
                 let paths = self.echoes.keep(paths);
                 if !paths.is_empty() {
                     self.look_at(paths);
                 }
             }
             Hint::Overflow => {
-                self.to_scan(ScanCommand::Full(self.scan_asked));
+                self.services.to_scan(ScanCommand::Full(self.scan_asked));
                 self.begin_look();
             }
         }
@@ -488,17 +443,17 @@ impl EventLoop {
     }
 
     fn look_at(&mut self, hinted: Vec<RelPath>) {
-        self.to_scan(ScanCommand::Hint(hinted));
+        self.services.to_scan(ScanCommand::Hint(hinted));
         self.begin_look();
     }
 
-    /// Asks to be told when all that was hinted at is looked at.
+    /// Requests a notification once all hinted paths are scanned.
     fn begin_look(&mut self) {
         let no = self.progress.looks_begin();
-        self.to_scan(ScanCommand::Rest(no));
+        self.services.to_scan(ScanCommand::Rest(no));
     }
 
-    /// Returns whether something that changed in the folder is still to be looked at.
+    /// Returns whether a change in the folder has yet to be scanned.
     fn is_looking(&self) -> bool {
         self.services.watcher.waiting() > 0 || self.progress.is_looking() || self.echoes.is_any_waiting()
     }

@@ -4,22 +4,23 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::PathBuf;
 
+use p2p_sync_core::engine::SyncEngine;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::in_use::{InUse, Purpose, Using};
-use p2p_sync_platform::ext::OsStrExt;
+use p2p_sync_platform::ext::OsStrExt as _;
 
-use super::EventLoop;
+use super::Services;
+use crate::store::StoreView;
 use crate::sync::api::JournalSummary;
-use crate::sync::tasks::install::DiskCommand;
 
-/// See the module.
+/// The paths in use, for the journal's summary and the order of the first scan.
 pub(crate) struct Activity {
     in_use: InUse,
     /// Paths that the last run may have left incomplete.
     recovered: Vec<PathBuf>,
-    /// Whether a full scan has looked at that.
+    /// Whether a full scan has checked those paths.
     is_recovered: bool,
     /// This device's locks, and the paths under them.
     locks: Vec<Dot>,
@@ -37,36 +38,32 @@ impl Activity {
         }
     }
 
-    /// Returns the paths to look at first. That everything may be half done is no reason to begin anywhere.
+    /// Returns the paths to scan first. An entry for the whole folder gives no path priority.
     pub(crate) fn first(&self) -> Vec<RelPath> {
         let paths = self.recovered.iter().map(|path| path.as_os_str().as_bytes());
         paths.filter_map(|path| RelPath::parse(path).ok()).collect()
     }
-}
 
-impl EventLoop {
-    /// Everything was looked at since the start: the journal need not name any more what the last run left.
-    pub(super) fn end_recovery(&mut self) {
-        if !std::mem::replace(&mut self.services.activity.is_recovered, true) {
-            self.to_disk(DiskCommand::EndRecovery);
-        }
+    /// Records that a full scan has ended. Returns true for the first, after which the journal may forget the recovered paths.
+    pub(super) fn end_recovery(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_recovered, true)
     }
 
-    /// Names the paths on which this device has locks: their user may be changing them.
-    pub(super) fn note_locks(&mut self) {
-        let activity = &mut self.services.activity;
-        if self.fatal.is_some() || self.engine.own_locks().eq(activity.locks.iter().copied()) {
+    /// Marks the paths that this device has locked as in use, since their user may be changing them.
+    pub(super) fn note_locks(&mut self, engine: &SyncEngine, view: &StoreView) {
+        if engine.own_locks().eq(self.locks.iter().copied()) {
             return;
         }
-        activity.locks = self.engine.own_locks().collect();
-        let engine = &self.engine;
-        let locked = (self.services.view).together(|view| engine.own_locked(view));
+        self.locks = engine.own_locks().collect();
+        let locked = view.together(|view| engine.own_locked(view));
         let paths = locked.iter().map(Resource::path);
-        activity.locked = Some(activity.in_use.begin(paths, Purpose::Lock));
+        self.locked = Some(self.in_use.begin(paths, Purpose::Lock));
     }
+}
 
+impl Services {
     pub(super) fn journal_summary(&self) -> JournalSummary {
-        let (journal, activity) = (&self.services.journal, &self.services.activity);
+        let (journal, activity) = (&self.journal, &self.activity);
         let summary = journal.summary();
         let uses = activity.in_use.now().into_iter();
         let uses = uses.map(|(path, uses)| (PathBuf::from(OsStr::from_bytes(path.as_bytes())), uses));

@@ -28,24 +28,23 @@ impl EventLoop {
             return Ok(());
         }
         let ticket = ticket.to_string();
-        let id = self.await_reply(Waiting::AtStart);
+        let id = self.callers.await_reply(Waiting::AtStart);
         let command = Command::Join { ticket };
         self.input(Input::Command { id, command })
     }
 
     /// Makes way for what a user wants to join or leave. Until he has, the ticket was not taken.
     pub(super) fn let_users_join(&mut self) -> Result<(), LoopError> {
-        let mut waiting = self.waiting.iter();
-        let Some((join, _)) = waiting.find(|(_, waiting)| matches!(waiting, Waiting::AtStart)) else {
+        let [join, ..] = self.callers.find(|it| matches!(it, Waiting::AtStart))[..] else {
             return Ok(());
         };
-        let command = Command::Pair(PairCommand::Cancel { join: *join });
+        let command = Command::Pair(PairCommand::Cancel { join });
         if self.engine.status().refused.is_none() {
             self.apply(MemberInput::Refused {
                 reason: Some(CommandError::Unreachable),
             });
         }
-        let id = self.new_command();
+        let id = self.callers.new_command();
         self.input(Input::Command { id, command })
     }
 

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use p2p_sync_core::engine::EngineInput;
+use p2p_sync_core::engine::{EngineInput, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
 use p2p_sync_folder::ignore_rules::RuleSource;
 use p2p_sync_folder::installer::Retention;
 use tokio::sync::{mpsc, oneshot};
 
-use super::EventLoop;
+use super::{EventLoop, Transfers};
 use crate::network::NetworkCommand;
 use crate::support::worker;
 use crate::sync::api::{ControlError, ReplyTo};
@@ -78,48 +78,11 @@ pub(crate) struct Changing {
     pub(crate) document_locks: Arc<AtomicBool>,
 }
 
-impl EventLoop {
-    pub(super) fn change(&mut self, change: Change) {
-        let Change { to, done } = change;
-        self.apply(EngineInput::Reconfigure {
-            lan_pairing: to.lan_pairing,
-            automatic_locks: to.automatic_locks,
-        });
-        let before = std::mem::replace(&mut self.services.changing.now, to.clone());
-        let gone = before.peers.iter().filter(|address| !to.peers.contains(address));
-        let new = to.peers.iter().filter(|address| !before.peers.contains(address));
-        let gone = gone.cloned().map(|address| NetworkCommand::Forget { address });
-        let new = new.cloned().map(|address| NetworkCommand::Dial { address });
-        gone.chain(new).for_each(|command| self.send(command));
-        self.services.changing.reserve.set(to.min_free);
-        let document_locks = &self.services.changing.document_locks;
-        document_locks.store(to.document_locks, Ordering::Relaxed);
-        if before.retention != to.retention {
-            // The thread ends only after this loop.
-            let _ = self.services.changing.retention.send(to.retention);
-        }
-        self.transfers.limits.limiter.configure(to.speed_limits);
-        if before.ignore != to.ignore {
-            self.to_scan(ScanCommand::Rules(to.ignore));
-        }
-        self.services.status.send_modify(|status| {
-            let status = Arc::make_mut(status);
-            status.author_quota = to.author_quota;
-        });
-        // The caller may have gone.
-        let _ = done.send(());
-    }
-
-    /// Puts limits in force that a user chose, and reports all. Writing them down must not keep the loop waiting.
-    pub(super) fn change_limits(&self, choices: Vec<Choice>, reply: ReplyTo<Report>) {
-        let members: Vec<DeviceId> = self
-            .engine
-            .status()
-            .peers
-            .iter()
-            .map(|peer| peer.device)
-            .collect();
-        let limiter = self.transfers.limits.limiter.clone();
+impl Transfers {
+    /// Applies the limits that a user chose, and replies with all limits. Another thread saves them, so the loop does not wait.
+    pub(super) fn change_limits(&self, engine: &SyncEngine, choices: Vec<Choice>, reply: ReplyTo<Report>) {
+        let members: Vec<DeviceId> = engine.status().peers.iter().map(|peer| peer.device).collect();
+        let limiter = self.limits.limiter.clone();
         tokio::task::spawn_blocking(move || {
             let chosen = if choices.is_empty() {
                 Ok(())
@@ -133,5 +96,38 @@ impl EventLoop {
                 source,
             }));
         });
+    }
+}
+
+impl EventLoop {
+    pub(super) fn change(&mut self, change: Change) {
+        let Change { to, done } = change;
+        self.apply(EngineInput::Reconfigure {
+            lan_pairing: to.lan_pairing,
+            automatic_locks: to.automatic_locks,
+        });
+        let before = std::mem::replace(&mut self.services.changing.now, to.clone());
+        let gone = before.peers.iter().filter(|address| !to.peers.contains(address));
+        let new = to.peers.iter().filter(|address| !before.peers.contains(address));
+        let gone = gone.cloned().map(|address| NetworkCommand::Forget { address });
+        let new = new.cloned().map(|address| NetworkCommand::Dial { address });
+        gone.chain(new).for_each(|command| self.services.send(command));
+        self.services.changing.reserve.set(to.min_free);
+        let document_locks = &self.services.changing.document_locks;
+        document_locks.store(to.document_locks, Ordering::Relaxed);
+        if before.retention != to.retention {
+            // The thread ends only after this loop.
+            let _ = self.services.changing.retention.send(to.retention);
+        }
+        self.transfers.limits.limiter.configure(to.speed_limits);
+        if before.ignore != to.ignore {
+            self.services.to_scan(ScanCommand::Rules(to.ignore));
+        }
+        self.services.status.send_modify(|status| {
+            let status = Arc::make_mut(status);
+            status.author_quota = to.author_quota;
+        });
+        // The caller may have gone.
+        let _ = done.send(());
     }
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{
-    Command, CommandError, FolderMode, SelectionError, SelectionInput, StateView as _, Vouch,
+    Command, CommandError, FolderMode, SelectionError, SelectionInput, StateView as _, SyncEngine,
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::pattern_of;
 use tokio::sync::oneshot;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::network::NetworkCommand;
+use super::{EventLoop, IgnoreState, LoopError, Waiting};
+use crate::store::StoreView;
 use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members};
 use crate::sync::history::choice::{Selection, SelectionAsk};
 use crate::sync::history::tree::live_children;
@@ -34,12 +34,39 @@ fn refusal(error: SelectionError) -> ControlError {
     }
 }
 
+impl IgnoreState {
+    /// Returns the directories that are excluded, or ignored as a whole.
+    pub(super) fn omitted_dirs(&self, engine: &SyncEngine) -> BTreeSet<RelPath> {
+        let ignored = self.rules.iter().flat_map(|rules| rules.whole_dirs());
+        ignored.chain(engine.excluded_dirs().iter().cloned()).collect()
+    }
+
+    /// Returns the non-empty directories of the group's folder that this device does not download. In opt-in mode, adds the
+    /// outermost entries that are not included.
+    pub(super) fn left_out(&self, engine: &SyncEngine, view: &StoreView) -> Vec<RelPath> {
+        let has_entries = |dir: &RelPath| view.next_live_below(Some(dir), None).is_some();
+        let mut out: BTreeSet<RelPath> = self
+            .omitted_dirs(engine)
+            .into_iter()
+            .filter(has_entries)
+            .collect();
+        if let Some(included) = engine.included_dirs() {
+            let above: BTreeSet<RelPath> = included.iter().flat_map(RelPath::ancestors).collect();
+            let dirs = std::iter::once(None).chain(above.iter().map(Some));
+            let visited = dirs.flat_map(|dir| live_children(view, dir)).take(MAX_VISITED);
+            let is_present = |path: &RelPath| view.installed(path).is_some() && !has_entries(path);
+            out.extend(visited.filter(|path| engine.is_excluded(path) && !is_present(path)));
+        }
+        out.into_iter().collect()
+    }
+}
+
 impl EventLoop {
     /// Starts the task for a `syncctl choose` command. A caller that has gone needs no answer.
     pub(super) fn choose(&self, command: ChoiceCommand) {
         let history = &self.services.history;
-        let selection = self.rules.clone().map(|rules| Selection {
-            dirs: self.unheld_dirs(),
+        let selection = self.ignore.rules.clone().map(|rules| Selection {
+            dirs: self.ignore.omitted_dirs(&self.engine),
             included: self.engine.included_dirs().cloned(),
             rules,
             source: self.services.changing.now.ignore.clone(),
@@ -61,14 +88,14 @@ impl EventLoop {
         let mut result = Ok(());
         match ask {
             SelectionAsk::Exclude(request, reply) => {
-                let id = self.await_reply(Waiting::Done(reply));
+                let id = self.callers.await_reply(Waiting::Done(reply));
                 self.input(SelectionInput::Exclude {
                     id,
                     request,
                     result: &mut result,
                 })?;
                 if let Err(error) = result
-                    && let Some(Waiting::Done(reply)) = self.waiting.remove(&id)
+                    && let Some(Waiting::Done(reply)) = self.callers.waiting.remove(&id)
                 {
                     let _ = reply.send(Err(refusal(error)));
                 }
@@ -88,8 +115,8 @@ impl EventLoop {
                 }
             }
             SelectionAsk::Report(reply) => drop(reply.send(self.engine.take_eviction_report())),
-            SelectionAsk::ReloadRules => self.reload_rules(),
-            SelectionAsk::GroupRulesMissing(reason) => self.rule_feed.missing = reason,
+            SelectionAsk::ReloadRules => self.ignore.reload(&self.services),
+            SelectionAsk::GroupRulesMissing(reason) => self.ignore.missing = reason,
         }
         Ok(())
     }
@@ -126,31 +153,9 @@ impl EventLoop {
     /// Adds exclusions for the ignore patterns that an earlier release wrote for `syncctl choose without`. The patterns stay: a
     /// hand-written one looks the same, and keeps files private.
     pub(super) fn migrate_exclusions(&mut self) -> Result<(), LoopError> {
-        let mut named = self.rules.iter().flat_map(|rules| rules.whole_dirs()).collect();
+        let rules = self.ignore.rules.iter();
+        let mut named = rules.flat_map(|rules| rules.whole_dirs()).collect();
         self.input(SelectionInput::Migrate { dirs: &mut named })
-    }
-
-    fn unheld_dirs(&self) -> BTreeSet<RelPath> {
-        let ignored = self.rules.iter().flat_map(|rules| rules.whole_dirs());
-        ignored
-            .chain(self.engine.excluded_dirs().iter().cloned())
-            .collect()
-    }
-
-    /// Returns the non-empty directories of the group's folder that this device does not download. In opt-in mode, adds the
-    /// outermost entries that are not included.
-    pub(super) fn left_out(&self) -> Vec<RelPath> {
-        let has_entries = |dir: &RelPath| self.services.view.next_live_below(Some(dir), None).is_some();
-        let mut out: BTreeSet<RelPath> = self.unheld_dirs().into_iter().filter(has_entries).collect();
-        if let Some(included) = self.engine.included_dirs() {
-            let view = &self.services.view;
-            let above: BTreeSet<RelPath> = included.iter().flat_map(RelPath::ancestors).collect();
-            let dirs = std::iter::once(None).chain(above.iter().map(Some));
-            let visited = dirs.flat_map(|dir| live_children(view, dir)).take(MAX_VISITED);
-            let is_present = |path: &RelPath| view.installed(path).is_some() && !has_entries(path);
-            out.extend(visited.filter(|path| self.engine.is_excluded(path) && !is_present(path)));
-        }
-        out.into_iter().collect()
     }
 
     pub(super) fn local_only_warning(&self) -> Option<Warning> {
@@ -175,13 +180,5 @@ impl EventLoop {
             code: LOCAL_ONLY_WARNING,
             message: format!("{subject} only on this device, {why}: {}", names.join(", ")),
         })
-    }
-
-    pub(super) fn vouch(&self, vouch: Vouch) {
-        let (id, network) = (vouch.id, self.services.network.clone());
-        self.services.history.vouch(vouch, move |response| {
-            // The task ends only after this loop.
-            let _ = network.send(NetworkCommand::Respond { id, response });
-        });
     }
 }

@@ -8,7 +8,7 @@ use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
 use tracing::{debug, info, trace, warn};
 
-use super::{EventLoop, LoopError, Waiting};
+use super::{Callers, EventLoop, LoopError, Services, Waiting};
 use crate::network::NetworkCommand;
 use crate::sync::api::{
     ControlCommand, ControlError, Joined, LedgerCommand, PairingCommand, ReplyTo, own_reply,
@@ -31,6 +31,63 @@ pub(super) fn joined(reply: Reply) -> Option<Joined> {
     }
 }
 
+impl Services {
+    /// Logs a notification and passes it to the subscribers. Disconnects a peer that has misbehaved.
+    pub(super) fn notify(&self, notification: Notification) {
+        match &notification {
+            Notification::MemberAdded { device, name, role } => {
+                info!(device = %device.short(), name, %role, "A device joined the group");
+            }
+            Notification::JoinRequested(request) => {
+                let (device, name) = (request.device.short(), &request.name);
+                info!(%device, name, "A device wants to join; see: syncctl approve");
+            }
+            Notification::MemberRemoved { device, name } => {
+                info!(device = %device.short(), name, "A device is no longer a member");
+            }
+            Notification::PeerConnected { device } => info!(device = %device.short(), "Connected"),
+            Notification::PeerDisconnected { device } => info!(device = %device.short(), "Disconnected"),
+            Notification::PeerMisbehaved { device, reason } => {
+                warn!(device = %device.short(), reason, "A device violated the protocol");
+                self.send(NetworkCommand::Disconnect(*device));
+            }
+            Notification::PeerLimited { device } => {
+                warn!(device = %device.short(), "A device exceeded the event rate limit; the events will be fetched later");
+            }
+            Notification::UpgradeNeeded { device } => {
+                warn!(device = %device.short(), "An event needs a newer version of this daemon");
+            }
+            Notification::Denied { device, path } => {
+                warn!(device = %device.short(), "Rejected a change that its author's role does not allow");
+                debug!(?path, "Path of the rejected change");
+            }
+            Notification::ChangeRejected { path } => {
+                debug!(%path, "No write access to a changed path");
+            }
+            Notification::PathStuck { path, reason } => debug!(%path, reason, "Cannot sync a path"),
+            Notification::PathSynced { path, .. } => trace!(%path, "Synced"),
+            Notification::PathPublished { path, .. } => trace!(%path, "Published"),
+            Notification::ConflictCopy { path, .. } => debug!(%path, "A conflict copy appeared"),
+        }
+        // Without subscribers there is no receiver.
+        let _ = self.notifications.send(notification);
+    }
+}
+
+impl Callers {
+    /// Answers a command about locks. A lock whose requester has gone is released.
+    fn answer_lock(&mut self, to: ReplyTo<LockReply>, reply: Result<Reply, CommandError>) {
+        let reply = answer(reply, |reply| match reply {
+            Reply::Lock(reply) => Some(*reply),
+            _ => None,
+        });
+        if let Err(Ok(LockReply::Held(lock))) = to.send(reply) {
+            let resource = lock.resources.into_iter().next();
+            self.abandoned_locks.extend(resource);
+        }
+    }
+}
+
 impl EventLoop {
     /// Gives the answer that came with the join to the files that it found differing.
     pub(super) fn choose_held(&mut self) -> Result<(), LoopError> {
@@ -41,7 +98,7 @@ impl EventLoop {
             return Ok(());
         }
         self.join_choice = None;
-        let id = self.new_command();
+        let id = self.callers.new_command();
         self.input(Input::Command {
             id,
             command: Command::ResolveJoin { choice },
@@ -70,21 +127,24 @@ impl EventLoop {
             self.let_users_join()?;
             self.give_up_joins(true)?;
         }
-        let Some(command) = self.prepare_stignore(command) else {
+        let Some(command) = self
+            .ignore
+            .prepare_stignore(&self.engine, &self.services, command)
+        else {
             return Ok(());
         };
         let (command, waiting) = match command {
             ControlCommand::Refresh { reply } => return self.refresh(reply),
             ControlCommand::GetJournal { reply } => {
-                let _ = reply.send(Ok(self.journal_summary()));
+                let _ = reply.send(Ok(self.services.journal_summary()));
                 return Ok(());
             }
             ControlCommand::IgnoreRules { reply } => {
-                let _ = reply.send(self.rules.clone().ok_or(ControlError::NotReady));
+                let _ = reply.send(self.ignore.rules.clone().ok_or(ControlError::NotReady));
                 return Ok(());
             }
             ControlCommand::Limits { choices, reply } => {
-                self.change_limits(choices, reply);
+                self.transfers.change_limits(&self.engine, choices, reply);
                 return Ok(());
             }
             ControlCommand::GetHistory {
@@ -125,7 +185,7 @@ impl EventLoop {
                 return Ok(());
             }
             ControlCommand::ConnectPeer { address, reply } => {
-                self.send(NetworkCommand::Dial { address });
+                self.services.send(NetworkCommand::Dial { address });
                 let _ = reply.send(Ok(()));
                 return Ok(());
             }
@@ -177,7 +237,7 @@ impl EventLoop {
             }
             ControlCommand::Rescan { path, reply } => {
                 // The engine may defer the scan, but new patterns must apply before the next hint is scanned.
-                self.reload_rules();
+                self.ignore.reload(&self.services);
                 (Command::Rescan { path }, Waiting::Done(reply))
             }
             ControlCommand::Why { path, reply } => (Command::Why { path }, Waiting::Why(reply)),
@@ -199,7 +259,7 @@ impl EventLoop {
                 reply,
             } => (Command::ReviewChanges { device, restore }, Waiting::Done(reply)),
         };
-        let id = self.await_reply(waiting);
+        let id = self.callers.await_reply(waiting);
         self.input(Input::Command { id, command })
     }
 
@@ -228,7 +288,7 @@ impl EventLoop {
         if !self.engine.is_joining() {
             self.services.slot.end_join();
         }
-        match self.waiting.remove(&id) {
+        match self.callers.waiting.remove(&id) {
             Some(Waiting::Invite(to)) => {
                 self.services.slot.invited();
                 let ticket = answer(reply, |reply| match reply {
@@ -246,7 +306,7 @@ impl EventLoop {
             }
             Some(Waiting::Done(to)) => drop(to.send(reply.map(|_| ()).map_err(ControlError::from))),
             Some(Waiting::Members(to)) => drop(to.send(reply.map_err(ControlError::from))),
-            Some(Waiting::Lock(to)) => self.answer_lock(to, reply),
+            Some(Waiting::Lock(to)) => self.callers.answer_lock(to, reply),
             Some(Waiting::Why(to)) => self.answer_why(to, reply),
             Some(Waiting::Cause(to)) => {
                 if let Ok(Reply::Why(report)) = reply {
@@ -268,22 +328,10 @@ impl EventLoop {
         }
     }
 
-    /// Answers a command about locks. A lock whose requester has gone is released.
-    fn answer_lock(&mut self, to: ReplyTo<LockReply>, reply: Result<Reply, CommandError>) {
-        let reply = answer(reply, |reply| match reply {
-            Reply::Lock(reply) => Some(*reply),
-            _ => None,
-        });
-        if let Err(Ok(LockReply::Held(lock))) = to.send(reply) {
-            let resource = lock.resources.into_iter().next();
-            self.given_back.extend(resource);
-        }
-    }
-
     /// Releases the locks whose requesters have gone.
-    pub(super) fn give_back(&mut self) -> Result<(), LoopError> {
-        while let Some(resource) = self.given_back.pop() {
-            let id = self.new_command();
+    pub(super) fn release_abandoned_locks(&mut self) -> Result<(), LoopError> {
+        while let Some(resource) = self.callers.abandoned_locks.pop() {
+            let id = self.callers.new_command();
             let command = Command::Lock(LockCommand::Release { resource });
             self.input(Input::Command { id, command })?;
         }
@@ -297,45 +345,5 @@ impl EventLoop {
             addresses.extend(doors.iter().map(ToString::to_string));
         }
         Ticket::new(group, secret, addresses)
-    }
-
-    pub(super) fn notify(&self, notification: Notification) {
-        match &notification {
-            Notification::MemberAdded { device, name, role } => {
-                info!(device = %device.short(), name, %role, "A device joined the group");
-            }
-            Notification::JoinRequested(request) => {
-                let (device, name) = (request.device.short(), &request.name);
-                info!(%device, name, "A device wants to join; see: syncctl approve");
-            }
-            Notification::MemberRemoved { device, name } => {
-                info!(device = %device.short(), name, "A device is no longer a member");
-            }
-            Notification::PeerConnected { device } => info!(device = %device.short(), "Connected"),
-            Notification::PeerDisconnected { device } => info!(device = %device.short(), "Disconnected"),
-            Notification::PeerMisbehaved { device, reason } => {
-                warn!(device = %device.short(), reason, "A device violated the protocol");
-                self.send(NetworkCommand::Disconnect(*device));
-            }
-            Notification::PeerLimited { device } => {
-                warn!(device = %device.short(), "A device exceeded the event rate limit; the events will be fetched later");
-            }
-            Notification::UpgradeNeeded { device } => {
-                warn!(device = %device.short(), "An event needs a newer version of this daemon");
-            }
-            Notification::Denied { device, path } => {
-                warn!(device = %device.short(), "Rejected a change that its author's role does not allow");
-                debug!(?path, "Path of the rejected change");
-            }
-            Notification::ChangeRejected { path } => {
-                debug!(%path, "No write access to a changed path");
-            }
-            Notification::PathStuck { path, reason } => debug!(%path, reason, "Cannot sync a path"),
-            Notification::PathSynced { path, .. } => trace!(%path, "Synced"),
-            Notification::PathPublished { path, .. } => trace!(%path, "Published"),
-            Notification::ConflictCopy { path, .. } => debug!(%path, "A conflict copy appeared"),
-        }
-        // Without subscribers there is no receiver.
-        let _ = self.services.notifications.send(notification);
     }
 }

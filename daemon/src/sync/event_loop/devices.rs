@@ -18,7 +18,7 @@ impl EventLoop {
     pub(super) fn device_command(&mut self, command: DeviceCommand) -> Result<(), LoopError> {
         match command {
             DeviceCommand::Leave { reply, .. }
-                if self.has_unsent_database() && !self.engine.is_leave_unfinished() =>
+                if self.scan_problems.has_unsent_database() && !self.engine.is_leave_unfinished() =>
             {
                 let _ = reply.send(Err(LeaveError::Unpublished));
                 Ok(())
@@ -28,24 +28,24 @@ impl EventLoop {
                 self.let_users_join()?;
                 // The ticket from the command line must not be tried again before the answer is out.
                 self.ticket = None;
-                let id = self.await_reply(Waiting::Departure(reply));
+                let id = self.callers.await_reply(Waiting::Departure(reply));
                 self.input(MemberInput::Leave { id, successor })
             }
             DeviceCommand::AutomateVoters { is_forced, reply } => {
-                let id = self.await_reply(Waiting::Lock(reply));
+                let id = self.callers.await_reply(Waiting::Lock(reply));
                 self.input(MemberInput::AutomateVoters { id, is_forced })
             }
             DeviceCommand::RenewRecovery(reply) => {
-                let id = self.await_reply(Waiting::Done(reply));
+                let id = self.callers.await_reply(Waiting::Done(reply));
                 self.input(MemberInput::RenewRecovery { id })
             }
             DeviceCommand::ResetLedger(reply) => {
-                self.forget_omissions();
-                let id = self.await_reply(Waiting::Done(reply));
+                self.services.monitor.forget_omissions();
+                let id = self.callers.await_reply(Waiting::Done(reply));
                 self.input(MemberInput::ResetLedger { id })
             }
             DeviceCommand::Withdraw(paths, reply) => {
-                self.forget_omissions();
+                self.services.monitor.forget_omissions();
                 self.report_when_durable(reply, |this, id, result| {
                     this.input(FolderInput::Withdraw {
                         id,
@@ -77,8 +77,7 @@ impl EventLoop {
     /// Cancels a leave whose caller has gone, so that it cannot take effect hours after a Ctrl-C.
     pub(super) fn cancel_abandoned_leave(&mut self) {
         let is_abandoned = |waiting: &Waiting| matches!(waiting, Waiting::Departure(to) if to.is_closed());
-        let abandoned = self.waiting.iter().filter(|(_, waiting)| is_abandoned(waiting));
-        for id in abandoned.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for id in self.callers.find(is_abandoned) {
             self.cancel_leave(id);
         }
     }
@@ -90,7 +89,7 @@ impl EventLoop {
             id,
             is_cancelled: &mut is_cancelled,
         });
-        is_cancelled.then(|| self.waiting.remove(&id))?
+        is_cancelled.then(|| self.callers.waiting.remove(&id))?
     }
 
     pub(super) fn device_warnings(&self) -> Vec<Warning> {

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 
 use p2p_sync_core::engine::Notification;
-use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::words::counted;
 
@@ -14,12 +13,27 @@ use crate::sync::samba::Bridge;
 
 impl EventLoop {
     pub(crate) fn documents(&self) -> Documents {
-        self.services.documents.clone()
+        self.services.lock_files.documents.clone()
     }
 
+    pub(super) fn own_lock_files(&self, mut paths: Vec<RelPath>) -> Vec<RelPath> {
+        let is_ignored = |path: &RelPath| self.ignore.is_ignored(path, false);
+        paths.retain(|path| is_ignored(path) || self.engine.has_written(path, &self.services.view));
+        paths
+    }
+}
+
+/// The loop's handle to the task that locks open documents.
+pub(crate) struct LockFiles {
+    pub(crate) documents: Documents,
+    /// Takes the lock files that may have changed.
+    pub(crate) changed: tokio::sync::mpsc::UnboundedSender<Vec<RelPath>>,
+}
+
+impl LockFiles {
     /// Passes on the lock files among paths that may have changed.
-    pub(super) fn report_lock_files(&self, paths: &[RelPath]) {
-        let conventions = &self.services.documents.conventions;
+    pub(super) fn report(&self, paths: &[RelPath]) {
+        let conventions = &self.documents.conventions;
         let paths: Vec<RelPath> = paths
             .iter()
             .filter(|path| conventions.is_lock_file(path))
@@ -27,30 +41,20 @@ impl EventLoop {
             .collect();
         if !paths.is_empty() {
             // The task ends only with the daemon.
-            let _ = self.services.lock_files.send(paths);
+            let _ = self.changed.send(paths);
         }
     }
 
     /// Reports a synced lock file again when its author is recorded.
-    pub(super) fn note_lock_file(&self, notification: &Notification) {
+    pub(super) fn note(&self, notification: &Notification) {
         if let Notification::PathPublished { path, .. } | Notification::PathSynced { path, .. } = notification
         {
-            self.report_lock_files(std::slice::from_ref(path));
+            self.report(std::slice::from_ref(path));
         }
     }
 
-    pub(super) fn own_lock_files(&self, mut paths: Vec<RelPath>) -> Vec<RelPath> {
-        let is_ignored = |path: &RelPath| {
-            self.rules
-                .as_ref()
-                .is_some_and(|rules| rules.is_ignored(path, false))
-        };
-        paths.retain(|path| is_ignored(path) || self.engine.has_written(path, &self.services.view));
-        paths
-    }
-
-    pub(super) fn document_warnings(&self) -> impl Iterator<Item = Warning> {
-        let documents = &self.services.documents;
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let documents = &self.documents;
         let bridge = (documents.samba.bridge() == Bridge::Lost).then(|| Warning {
             code: "SAMBA_BRIDGE_DOWN",
             message: "The Samba bridge is not reporting, so files that SMB clients open are neither locked nor protected; \

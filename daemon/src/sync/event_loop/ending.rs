@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::Input;
+use p2p_sync_core::engine::{Input, SyncEngine};
 use tracing::{error, info, warn};
 
 use super::{Channels, EventLoop, LoopError};
 use crate::sync::api::other_members;
 use crate::sync::api::waiting::Outgoing;
+use crate::transfer::TransferStats;
 
 /// How long a daemon that stops waits for its peers to have its last events.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -23,21 +24,19 @@ pub(super) struct Sent {
     changed_at: Option<Instant>,
 }
 
-impl EventLoop {
-    pub(super) fn note_sent(&mut self) {
-        let counters = (
-            self.engine.local_backlog(),
-            self.engine.own_seq(),
-            self.transfers.stats.bytes_out(),
-        );
-        if std::mem::replace(&mut self.sent.counters, counters) != counters {
-            self.sent.changed_at = Some(Instant::now());
+impl Sent {
+    pub(super) fn observe(&mut self, engine: &SyncEngine, stats: &TransferStats) {
+        let counters = (engine.local_backlog(), engine.own_seq(), stats.bytes_out());
+        if std::mem::replace(&mut self.counters, counters) != counters {
+            self.changed_at = Some(Instant::now());
         }
     }
+}
 
+impl EventLoop {
     /// Returns what remains to be sent; `None` if nothing can be.
     pub(super) fn outgoing(&mut self) -> Option<Outgoing> {
-        self.note_sent();
+        self.sent.observe(&self.engine, &self.transfers.stats);
         let status = self.engine.status();
         let connected = || other_members(&status).filter(|peer| peer.connected);
         if connected().next().is_none() || self.engine.is_paused() || self.failure.is_some() {

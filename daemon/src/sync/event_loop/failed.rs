@@ -54,14 +54,6 @@ impl EventLoop {
         self.fatal.is_some()
     }
 
-    /// Fails if the journal accepts nothing any more.
-    pub(super) fn check_journal(&self) -> Result<(), LoopError> {
-        self.services
-            .journal
-            .failure()
-            .map_or(Ok(()), |why| Err(LoopError::Journal(why)))
-    }
-
     /// Fails after a restore, before the engine's outputs take effect. A pause queues changes, which may have been scanned before
     /// the restore reached the journal, so its end needs a new check.
     pub(super) fn check_restore(&self, was_paused: bool) -> Result<(), LoopError> {
@@ -88,7 +80,10 @@ impl EventLoop {
                 _ = status.tick() => self.publish_status(),
                 Some(request) = channels.requests.recv() => self.answer_failed(request),
                 Some(question) = channels.judges.recv() => self.judge(question),
-                Some(event) = channels.network.recv() => self.serve_only(event),
+                // Only contents are served: any other answer could rest on state that is not durable.
+                Some(event) = channels.network.recv() => if let NetworkEvent::Stream { from, stream } = event {
+                    self.transfers.serve(from, stream);
+                },
                 Some(_) = channels.fetch.recv() => {}
                 Some(_) = channels.disk.recv() => {}
                 Some(_) = channels.persisted.recv() => {}
@@ -104,8 +99,8 @@ impl EventLoop {
         self.fatal = Some(why.to_owned());
         self.publish_status();
         // Callers that wait find the reason in the status.
-        self.waiting.clear();
-        self.scrubs.clear();
+        self.callers.waiting.clear();
+        self.scrubs = super::Scrubs::default();
         self.refreshing.clear();
         self.waits = super::waits::Waits::default();
     }
@@ -117,16 +112,9 @@ impl EventLoop {
             return;
         };
         match command {
-            ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.journal_summary()))),
+            ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.services.journal_summary()))),
             ControlCommand::Ledger(command) => self.read_ledger(command),
             _ => {}
-        }
-    }
-
-    /// Gives contents to those who ask; all else is left unanswered, since what is believed may not be durable.
-    fn serve_only(&self, event: NetworkEvent) {
-        if let NetworkEvent::Stream { from, stream } = event {
-            self.serve(from, stream);
         }
     }
 }

@@ -1,8 +1,6 @@
 //! Handles requests from the tasks that read and restore versions.
 
 use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, PurgeInput, StateView as _};
-use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -14,8 +12,8 @@ impl EventLoop {
     pub(super) fn ask(&mut self, ask: Ask) -> Result<(), LoopError> {
         match ask {
             Ask::Get { content, size, reply } => {
-                self.wanted.add(content, reply);
-                self.fetch_for_task(content, size);
+                self.transfers.wanted.add(content, reply);
+                self.transfers.fetch_for_task(&self.engine, content, size);
             }
             Ask::Survey {
                 contents,
@@ -37,10 +35,10 @@ impl EventLoop {
             }
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
-                let is_awaited = self.wanted.is_awaited(&content);
-                if self.wanted.release(&content) && !self.engine.uses_content(&content) {
+                let is_awaited = self.transfers.wanted.is_awaited(&content);
+                if self.transfers.wanted.release(&content) && !self.engine.uses_content(&content) {
                     if is_awaited {
-                        self.cancel_for_task(content);
+                        self.transfers.cancel_for_task(content);
                     } else {
                         self.drop_content(vec![content]);
                     }
@@ -48,9 +46,9 @@ impl EventLoop {
             }
             Ask::Drop(content) if self.engine.uses_content(&content) => {}
             Ask::Drop(content) => self.drop_content(vec![content]),
-            Ask::Restore { jobs, reply } => self.to_disk(DiskCommand::Restore { jobs, reply }),
-            Ask::Change { jobs, reply } => self.to_disk(DiskCommand::Change { jobs, reply }),
-            Ask::Rescan(paths) => self.rescan(paths),
+            Ask::Restore { jobs, reply } => self.services.to_disk(DiskCommand::Restore { jobs, reply }),
+            Ask::Change { jobs, reply } => self.services.to_disk(DiskCommand::Change { jobs, reply }),
+            Ask::Rescan(paths) => self.services.rescan(paths),
             Ask::Selection(ask) => return self.selection_asked(ask),
             Ask::Roles { events, reply } => {
                 let role = |(log, seq)| self.engine.role_at(log, seq);
@@ -61,7 +59,7 @@ impl EventLoop {
                 Some(error) => drop(reply.send(Err(error))),
                 None => return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply))),
             },
-            Ask::Rules(reply) => drop(reply.send(self.rules.clone())),
+            Ask::Rules(reply) => drop(reply.send(self.ignore.rules.clone())),
             Ask::KeepsVersions(reply) => {
                 let _ = reply.send(!self.services.changing.now.retention.keep.is_zero());
             }
@@ -87,8 +85,8 @@ impl EventLoop {
         command: Command,
         waiting: Option<Waiting>,
     ) -> Result<(), LoopError> {
-        let id = self.new_command();
-        self.waiting.extend(waiting.map(|waiting| (id, waiting)));
+        let id = self.callers.new_command();
+        self.callers.waiting.extend(waiting.map(|waiting| (id, waiting)));
         self.input(Input::Command { id, command })
     }
 
@@ -165,7 +163,6 @@ impl EventLoop {
         if role.is_some() && !self.engine.may_write(&path) {
             return Some(ControlError::MayNotWrite { path, role });
         }
-        let rules = self.rules.as_ref();
         if self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none() {
             let excluded = path
                 .ancestors()
@@ -179,20 +176,9 @@ impl EventLoop {
                 }
             });
         }
-        if rules.is_some_and(|rules| rules.is_ignored(&path, false)) {
+        if self.ignore.is_ignored(&path, false) {
             return Some(ControlError::Ignored { path });
         }
         self.may_not_restore()
-    }
-
-    /// Notifies tasks of the contents that arrived; returns those that are for the engine.
-    pub(super) fn came(&mut self, mut contents: Vec<ContentHash>) -> Vec<ContentHash> {
-        contents.retain(|content| {
-            self.cancelled.remove(content);
-            let wanted = self.wanted.contains(content);
-            self.wanted.answer(content, &Ok(()));
-            !wanted || self.engine.is_fetching(content)
-        });
-        contents
     }
 }

@@ -2,32 +2,32 @@
 
 use std::sync::{Arc, Weak};
 
-use p2p_sync_core::engine::MergeInput;
 use p2p_sync_core::engine::merging::{MergeError, MergeRecord};
+use p2p_sync_core::engine::{MergeInput, SyncEngine};
 use p2p_sync_folder::clock;
 
-use super::{EventLoop, LoopError, Waiting};
+use super::{EventLoop, LoopError, Services, Waiting};
 use crate::sync::api::MergeBackend;
 use crate::sync::history::{History, MergeAsk};
 
-impl EventLoop {
-    pub(crate) fn merge_backend(&self) -> Weak<dyn MergeBackend> {
-        Arc::<History>::downgrade(&self.services.history)
-    }
-
+impl Services {
     pub(super) fn log_merge(&self, record: &MergeRecord) {
-        if let Some(merge) = (self.services.describe_merge)(record, &self.services.status.borrow()) {
+        if let Some(merge) = (self.describe_merge)(record, &self.status.borrow()) {
             tracing::info!("Merge: {}", merge.sentence);
             tracing::debug!(path = %record.note.path, version = merge.version, "Path of the merge");
         }
     }
 
     /// Updates the merges that `status` shows.
-    pub(super) fn publish_merges(&self) {
-        let recent = self
-            .engine
-            .recent_merges(clock::now().wall_ms, &self.services.view);
-        self.services.history.set_recent_merges(recent);
+    pub(super) fn publish_merges(&self, engine: &SyncEngine) {
+        let recent = engine.recent_merges(clock::now().wall_ms, &self.view);
+        self.history.set_recent_merges(recent);
+    }
+}
+
+impl EventLoop {
+    pub(crate) fn merge_backend(&self) -> Weak<dyn MergeBackend> {
+        Arc::<History>::downgrade(&self.services.history)
     }
 
     /// Answers a task; one that has ended needs no reply.
@@ -38,7 +38,7 @@ impl EventLoop {
                 reply,
                 durable,
             } => {
-                let id = self.new_command();
+                let id = self.callers.new_command();
                 let mut write = Err(MergeError::Busy);
                 self.apply(MergeInput::Begin {
                     id,
@@ -46,7 +46,7 @@ impl EventLoop {
                     result: &mut write,
                 });
                 if write.is_ok() {
-                    self.waiting.insert(id, Waiting::Done(durable));
+                    self.callers.waiting.insert(id, Waiting::Done(durable));
                 }
                 let _ = reply.send(write);
                 self.drain()

@@ -1,12 +1,12 @@
 //! Send-only and receive-only folders: their warnings, and the override.
 
 use p2p_sync_core::engine::{
-    CommandError, CommandId, FolderInput, FolderMode, FolderState, OverrideReport, Status,
+    CommandError, CommandId, FolderInput, FolderMode, FolderState, OverrideReport, Status, SyncEngine,
 };
 use p2p_sync_proto::words::counted;
 use tokio::sync::oneshot;
 
-use super::{EventLoop, LoopError, Waiting};
+use super::{EventLoop, LoopError, Notices, Waiting};
 use crate::sync::api::{ControlError, ReplyTo, Warning, rejected_by_role};
 
 impl EventLoop {
@@ -36,7 +36,7 @@ impl EventLoop {
         command: impl FnOnce(&mut Self, CommandId, &mut Result<T, CommandError>) -> Result<(), LoopError>,
     ) -> Result<(), LoopError> {
         let (done, stored) = oneshot::channel();
-        let id = self.await_reply(Waiting::Done(done));
+        let id = self.callers.await_reply(Waiting::Done(done));
         let mut result = Ok(T::default());
         command(self, id, &mut result)?;
         match result {
@@ -48,24 +48,30 @@ impl EventLoop {
                 });
             }
             Err(error) => {
-                self.waiting.remove(&id);
+                self.callers.waiting.remove(&id);
                 let _ = reply.send(Err(error.into()));
             }
         }
         Ok(())
     }
+}
 
+impl Notices {
     /// Ends a receive-only folder's warning about rejected changes once all of them are undone.
-    pub(super) fn note_reverted(&mut self, status: &Status) {
-        let is_equal = status.state == FolderState::InSync && self.engine.local_only().next().is_none();
+    pub(super) fn note_reverted(&mut self, engine: &SyncEngine, status: &Status) {
+        let is_equal = status.state == FolderState::InSync && engine.local_only().next().is_none();
         if is_equal || status.rejected < self.reverted {
             self.reverted = status.rejected;
         }
     }
 
-    pub(super) fn mode_warnings(&self, status: &Status) -> impl Iterator<Item = Warning> + use<> {
-        let of_role = rejected_by_role(status).filter(|_| self.engine.mode() != FolderMode::ReceiveOnly);
-        let of_mode = match self.engine.mode() {
+    pub(super) fn mode_warnings(
+        &self,
+        engine: &SyncEngine,
+        status: &Status,
+    ) -> impl Iterator<Item = Warning> + use<> {
+        let of_role = rejected_by_role(status).filter(|_| engine.mode() != FolderMode::ReceiveOnly);
+        let of_mode = match engine.mode() {
             FolderMode::SendOnly if status.files_needed > 0 => Some(Warning {
                 code: crate::sync::progress::DIFFERS_WARNING,
                 message: format!(

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::{BatchNo, Cause, PeerStatus, StateView as _, Status, SyncEngine, WhyReport};
+use p2p_sync_core::engine::{BatchNo, Cause, StateView as _, Status, SyncEngine, WhyReport};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
@@ -18,9 +18,10 @@ use tracing::warn;
 use super::EventLoop;
 use super::omissions::Omissions;
 use crate::network::{DialLog, Halt, Markers, RelayState, unchecked_peer_of};
+use crate::store::StoreView;
 use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, other_members};
 use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
@@ -32,7 +33,7 @@ const FILE: &str = "last-seen";
 const NAMED_DELETIONS: usize = 20;
 
 pub(crate) struct Monitor {
-    health: Health,
+    pub(super) health: Health,
     dials: DialLog,
     pub(super) markers: watch::Sender<Markers>,
     pub(super) omissions: Omissions,
@@ -118,7 +119,7 @@ impl Monitor {
         engine: &SyncEngine,
     ) -> BTreeMap<DeviceId, DeviceHealth> {
         let (wall, now) = (SystemTime::now(), Instant::now());
-        let members = others(status).map(|peer| Sighting {
+        let members = other_members(status).map(|peer| Sighting {
             device: peer.device,
             is_connected: peer.connected,
             is_in_sync: peer.in_sync,
@@ -159,7 +160,7 @@ impl Monitor {
     }
 
     fn online_elsewhere(&self, status: &Status) -> BTreeSet<DeviceId> {
-        let away: BTreeSet<_> = others(status)
+        let away: BTreeSet<_> = other_members(status)
             .filter(|peer| !peer.connected)
             .map(|peer| peer.device)
             .collect();
@@ -177,7 +178,7 @@ impl Monitor {
     fn queued_join(&self, status: &Status) -> Option<Warning> {
         let folders = self.health.lock().other_folders.clone();
         let (offer, sender) = folders
-            .filter(|_| others(status).next().is_none())?
+            .filter(|_| other_members(status).next().is_none())?
             .awaited_offer()?;
         Some(Warning {
             code: JOIN_QUEUED,
@@ -203,12 +204,62 @@ impl Monitor {
         });
         leads.collect()
     }
+
+    fn read_log_ends(&mut self, view: &StoreView, durable: BatchNo) {
+        if self.read_after.replace(durable) == Some(durable) {
+            return;
+        }
+        let (sizes, mut stamps) = (std::mem::take(&mut self.logs), std::mem::take(&mut self.stamps));
+        for (log, header) in view.log_ends() {
+            let size = header.seq.saturating_add(1);
+            let unchanged = stamps.remove(&log).filter(|_| sizes.get(&log) == Some(&size));
+            let stamp = unchanged.unwrap_or_else(|| Stamp {
+                author: header.author,
+                wall_ms: header.wall_ms,
+                read_at: clock::now().boot,
+            });
+            self.logs.insert(log, size);
+            self.stamps.insert(log, stamp);
+        }
+    }
+
+    /// Returns the offline members that are not known to have the path's current state.
+    pub(super) fn offline_without(
+        &self,
+        engine: &SyncEngine,
+        view: &StoreView,
+        report: &WhyReport,
+    ) -> Vec<DeviceId> {
+        if !matches!(report.cause, Cause::InSync | Cause::Deleted) {
+            return Vec::new();
+        }
+        let Self { presence, logs, .. } = self;
+        let path = report.copy_of.as_ref().unwrap_or(&report.path);
+        let heads = view.path_state(path).unwrap_or_default().heads;
+        let has_it = |device: &DeviceId| {
+            if heads.is_empty() {
+                presence.events_behind(device, logs) == Some(0)
+            } else {
+                heads
+                    .iter()
+                    .all(|head| presence.has_confirmed(device, path, head.dot))
+            }
+        };
+        let status = engine.status();
+        let offline = other_members(&status).filter(|peer| !peer.connected);
+        offline
+            .map(|peer| peer.device)
+            .filter(|device| !has_it(device))
+            .collect()
+    }
 }
 
 impl EventLoop {
     pub(super) fn is_alone(&self) -> bool {
         let status = self.services.status.borrow();
-        self.ticket.is_none() && self.waiting.is_empty() && others(&status.engine).next().is_none()
+        self.ticket.is_none()
+            && self.callers.waiting.is_empty()
+            && other_members(&status.engine).next().is_none()
     }
 
     pub(crate) fn health(&self) -> Health {
@@ -222,9 +273,9 @@ impl EventLoop {
             self.services.monitor.announce(Some(Halt::Blocked));
             return Vec::new();
         }
-        self.read_log_ends();
-        self.announce_omissions(status);
-        let monitor = &mut self.services.monitor;
+        let (monitor, rules) = (&mut self.services.monitor, self.ignore.rules.as_ref());
+        monitor.read_log_ends(&self.services.view, self.durable);
+        monitor.announce_omissions(&self.engine, rules, &self.services.history, self.durable, status);
         let knows_members = status.role.is_some() && !self.engine.is_rebuilding();
         let listen = {
             let configured = &mut monitor.health.lock().listen;
@@ -301,28 +352,6 @@ impl EventLoop {
         warnings
     }
 
-    fn read_log_ends(&mut self) {
-        let monitor = &mut self.services.monitor;
-        if monitor.read_after.replace(self.durable) == Some(self.durable) {
-            return;
-        }
-        let (sizes, mut stamps) = (
-            std::mem::take(&mut monitor.logs),
-            std::mem::take(&mut monitor.stamps),
-        );
-        for (log, header) in self.services.view.log_ends() {
-            let size = header.seq.saturating_add(1);
-            let unchanged = stamps.remove(&log).filter(|_| sizes.get(&log) == Some(&size));
-            let stamp = unchanged.unwrap_or_else(|| Stamp {
-                author: header.author,
-                wall_ms: header.wall_ms,
-                read_at: clock::now().boot,
-            });
-            monitor.logs.insert(log, size);
-            monitor.stamps.insert(log, stamp);
-        }
-    }
-
     /// Saves the members' presence at shutdown.
     pub(super) async fn save_presence(&mut self) {
         self.services.monitor.finish_saving().await;
@@ -333,43 +362,13 @@ impl EventLoop {
             self.services.monitor.finish_saving().await;
         }
     }
-
-    /// Returns the offline members that are not known to have the path's current state.
-    pub(super) fn offline_without(&self, report: &WhyReport) -> Vec<DeviceId> {
-        if !matches!(report.cause, Cause::InSync | Cause::Deleted) {
-            return Vec::new();
-        }
-        let Monitor { presence, logs, .. } = &self.services.monitor;
-        let path = report.copy_of.as_ref().unwrap_or(&report.path);
-        let heads = self.services.view.path_state(path).unwrap_or_default().heads;
-        let has_it = |device: &DeviceId| {
-            if heads.is_empty() {
-                presence.events_behind(device, logs) == Some(0)
-            } else {
-                heads
-                    .iter()
-                    .all(|head| presence.has_confirmed(device, path, head.dot))
-            }
-        };
-        let status = self.engine.status();
-        let offline = others(&status).filter(|peer| !peer.connected);
-        offline
-            .map(|peer| peer.device)
-            .filter(|device| !has_it(device))
-            .collect()
-    }
-}
-
-fn others(status: &Status) -> impl Iterator<Item = &PeerStatus> {
-    let peers = status.peers.iter();
-    peers.filter(|peer| peer.role.is_some() && Some(peer.device) != status.device)
 }
 
 /// The messages contain no elapsed times, so that the status changes, and the hook runs, only when the facts change.
 fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
     let mut list = Vec::new();
     let mut warn = |code, message| list.push(Warning { code, message });
-    let members = || others(status).filter(|_| status.role.is_some());
+    let members = || other_members(status).filter(|_| status.role.is_some());
     if members().any(|peer| !report.paused.contains_key(&peer.device))
         && members().all(|peer| !peer.connected)
     {

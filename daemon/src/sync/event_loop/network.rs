@@ -4,8 +4,20 @@ use p2p_sync_core::engine::Input;
 use p2p_sync_core::ids::DeviceId;
 use tracing::{debug, info, warn};
 
-use super::{EventLoop, LoopError};
+use super::{EventLoop, LoopError, Transfers};
 use crate::network::NetworkEvent;
+
+impl Transfers {
+    pub(super) fn serve(&self, from: DeviceId, stream: libp2p::Stream) {
+        let provider = self.provider.clone();
+        let stream = self.limits.put_around(from, stream);
+        tokio::spawn(async move {
+            if let Err(error) = provider.serve(from, stream).await {
+                debug!(device = %from.short(), error = %p2p_sync_folder::error_chain(&error), "A content stream ended");
+            }
+        });
+    }
+}
 
 impl EventLoop {
     pub(super) fn network(&mut self, event: NetworkEvent) -> Result<(), LoopError> {
@@ -49,7 +61,7 @@ impl EventLoop {
             NetworkEvent::Gossip { from, message } => self.input(Input::Gossip { from, message }),
             NetworkEvent::LanPeer { device, group } => self.input(Input::LanPeer { device, group }),
             NetworkEvent::Stream { from, stream } => {
-                self.serve(from, stream);
+                self.transfers.serve(from, stream);
                 Ok(())
             }
             NetworkEvent::ListenFailed { address, reason } => {
@@ -58,15 +70,5 @@ impl EventLoop {
                 Ok(())
             }
         }
-    }
-
-    pub(super) fn serve(&self, from: DeviceId, stream: libp2p::Stream) {
-        let provider = self.transfers.provider.clone();
-        let stream = self.transfers.limits.put_around(from, stream);
-        tokio::spawn(async move {
-            if let Err(error) = provider.serve(from, stream).await {
-                debug!(device = %from.short(), error = %p2p_sync_folder::error_chain(&error), "A content stream ended");
-            }
-        });
     }
 }

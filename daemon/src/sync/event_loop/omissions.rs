@@ -4,18 +4,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use p2p_sync_core::engine::{BatchNo, FolderState, Status};
+use p2p_sync_core::engine::{BatchNo, FolderState, Status, SyncEngine};
 use p2p_sync_core::ignore::{IgnoreRules as _, OwnVerdict};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::ignore_rules::Place;
+use p2p_sync_folder::ignore_rules::{Place, Rules};
 use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
 
-use super::EventLoop;
+use super::Monitor;
 use crate::network::Omitted;
 use crate::sync::api::Warning;
 use crate::sync::api::files::WithdrawalScope;
 use crate::sync::health::Receipt;
+use crate::sync::history::History;
 
 /// The pause after a count, as a multiple of its duration. A count reads every path.
 const REST: u32 = 100;
@@ -32,11 +33,11 @@ pub(super) struct Omissions {
     undelivered: Arc<AtomicU64>,
 }
 
-impl EventLoop {
+impl Monitor {
     /// Warns while the files can still be kept from the first other member.
-    pub(super) fn recorded_warning(&self) -> Option<Warning> {
-        let files = self.services.monitor.markers.borrow().omitted?.files;
-        (files > 0 && self.engine.can_reset_ledger()).then(|| Warning {
+    pub(super) fn recorded_warning(&self, engine: &SyncEngine) -> Option<Warning> {
+        let files = self.markers.borrow().omitted?.files;
+        (files > 0 && engine.can_reset_ledger()).then(|| Warning {
             code: "IGNORED_BUT_RECORDED",
             message: format!(
                 "A device that joins would see the name of {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
@@ -47,12 +48,7 @@ impl EventLoop {
 
     /// Warns about files that the other members wait for in vain.
     pub(super) fn undelivered_warning(&self) -> Option<Warning> {
-        let files = self
-            .services
-            .monitor
-            .omissions
-            .undelivered
-            .load(Ordering::Relaxed);
+        let files = self.omissions.undelivered.load(Ordering::Relaxed);
         (files > 0).then(|| Warning {
             code: "IGNORED_BUT_QUEUED",
             message: format!(
@@ -63,13 +59,13 @@ impl EventLoop {
     }
 
     /// Returns `None` if nothing can be undelivered.
-    fn undelivered_scope(&self) -> Option<WithdrawalScope> {
-        let report = Arc::clone(&self.health().lock().report);
+    fn undelivered_scope(&self, rules: Option<&Arc<Rules>>) -> Option<WithdrawalScope> {
+        let report = Arc::clone(&self.health.lock().report);
         if report.devices.is_empty() || report.devices.values().any(|it| it.events_behind == Some(0)) {
             return None;
         }
         Some(WithdrawalScope {
-            rules: self.rules.clone()?,
+            rules: Arc::clone(rules?),
             paths: None,
             members: report,
             include_missing: true,
@@ -77,24 +73,31 @@ impl EventLoop {
     }
 
     pub(super) fn forget_omissions(&mut self) {
-        self.services.monitor.omissions = Omissions::default();
+        self.omissions = Omissions::default();
     }
 
     /// Counts while the folder is in sync, when every missing file is missing on purpose. The built-in rules alone can leave
     /// files out too, if another member has turned them off.
-    pub(super) fn announce_omissions(&mut self, status: &Status) {
-        let mut patterns = self.rules.iter().flat_map(|rules| rules.patterns());
+    pub(super) fn announce_omissions(
+        &mut self,
+        engine: &SyncEngine,
+        rules: Option<&Arc<Rules>>,
+        history: &Arc<History>,
+        durable: BatchNo,
+        status: &Status,
+    ) {
+        let mut patterns = rules.iter().flat_map(|rules| rules.patterns());
         let has_own_rules = patterns.any(|it| it.place != Place::BuiltIn)
-            || !self.engine.excluded_dirs().is_empty()
-            || self.engine.included_dirs().is_some()
-            || self.engine.withheld().next().is_some();
-        let markers = self.services.monitor.markers.clone();
+            || !engine.excluded_dirs().is_empty()
+            || engine.included_dirs().is_some()
+            || engine.withheld().next().is_some();
+        let markers = self.markers.clone();
         let may_omit = has_own_rules || markers.borrow().omitted.is_some_and(|it| it.files > 0);
         let announce = move |omitted| {
             markers.send_if_modified(|it| std::mem::replace(&mut it.omitted, omitted) != omitted)
         };
-        let scope = self.undelivered_scope().filter(|_| may_omit);
-        let own = &mut self.services.monitor.omissions;
+        let scope = self.undelivered_scope(rules).filter(|_| may_omit);
+        let own = &mut self.omissions;
         if scope.is_none() {
             own.undelivered.store(0, Ordering::Relaxed);
         }
@@ -108,15 +111,15 @@ impl EventLoop {
         }
         let members = scope.iter().flat_map(|scope| scope.members.devices.values());
         let due = (
-            self.durable,
+            durable,
             members.map(|it| Arc::clone(&it.receipt)).collect::<Vec<_>>(),
         );
         if status.state == FolderState::InSync
             && own.counting.is_empty()
             && own.counted_after.replace(due.clone()) != Some(due)
         {
-            let (history, undelivered) = (self.services.history.clone(), Arc::clone(&own.undelivered));
-            let built_in = self.rules.clone().filter(|_| !has_own_rules);
+            let (history, undelivered) = (history.clone(), Arc::clone(&own.undelivered));
+            let built_in = rules.cloned().filter(|_| !has_own_rules);
             let may_be_omitted = move |path: &RelPath| {
                 has_own_rules
                     || built_in

@@ -13,7 +13,7 @@ impl EventLoop {
             journal.own_log(&OwnLog::from(*log)).unwrap_or_default()
         });
         if let Some((log, size)) = note {
-            self.to_disk(DiskCommand::OwnLog(log.into(), size));
+            self.services.to_disk(DiskCommand::OwnLog(log.into(), size));
         }
     }
 }

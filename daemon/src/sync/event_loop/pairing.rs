@@ -47,7 +47,7 @@ impl EventLoop {
                 WaitingPair::Refuse(reply),
             ),
         };
-        let id = self.await_reply(Waiting::Pair(waiting));
+        let id = self.callers.await_reply(Waiting::Pair(waiting));
         let command = Command::Pair(command);
         self.input(Input::Command { id, command })
     }
@@ -66,7 +66,7 @@ impl EventLoop {
     }
 
     pub(super) fn approval_warning(&self) -> Option<Warning> {
-        let mut waiting = self.waiting.values();
+        let mut waiting = self.callers.waiting.values();
         waiting
             .any(|it| matches!(it, Waiting::Pair(WaitingPair::Join(..))))
             .then(|| Warning {
@@ -85,14 +85,8 @@ impl EventLoop {
             Waiting::Join(reply, _) => is_in_the_way && reply.is_closed(),
             _ => false,
         };
-        let gone: Vec<CommandId> = self
-            .waiting
-            .iter()
-            .filter(|(_, waiting)| is_gone(waiting))
-            .map(|(id, _)| *id)
-            .collect();
-        for join in gone {
-            let id = self.new_command();
+        for join in self.callers.find(is_gone) {
+            let id = self.callers.new_command();
             let command = Command::Pair(PairCommand::Cancel { join });
             self.input(Input::Command { id, command })?;
         }
@@ -129,7 +123,7 @@ impl EventLoop {
                 if let Ok(Reply::Pair(PairReply::Code { asked, code })) = reply {
                     let _ = steps.try_send(Ok(JoinStep::Code { asked, code }));
                     let waiting = Waiting::Pair(WaitingPair::Join(steps, choice));
-                    self.waiting.insert(id, waiting);
+                    self.callers.waiting.insert(id, waiting);
                     return;
                 }
                 let joined = answer(reply, joined);

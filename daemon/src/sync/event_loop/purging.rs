@@ -31,11 +31,11 @@ impl EventLoop {
                 let _ = reply.send(Ok(self.engine.purges()));
             }
             PurgeCommand::Order(path, reply) => {
-                let id = self.await_reply(Waiting::Done(reply));
+                let id = self.callers.await_reply(Waiting::Done(reply));
                 self.input(PurgeInput::Order { id, path: &path })?;
             }
             PurgeCommand::Review { ids, approve, reply } => {
-                let id = self.await_reply(Waiting::Done(reply));
+                let id = self.callers.await_reply(Waiting::Done(reply));
                 self.input(PurgeInput::Review {
                     id,
                     purges: &ids,

@@ -33,7 +33,7 @@ impl EventLoop {
 
     fn begin_refresh(&mut self) -> Result<(), LoopError> {
         self.refreshing.now = std::mem::take(&mut self.refreshing.next);
-        self.to_scan(ScanCommand::Hasten);
+        self.services.to_scan(ScanCommand::Hasten);
         if self.services.watcher.catch_up() {
             Ok(())
         } else {

@@ -12,7 +12,8 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::words::escape;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::EventLoop;
+use super::Services;
+use crate::store::StoreView;
 use crate::sync::api::Warning;
 use crate::sync::history::git::{CheckError, Depth, Findings, UserLocks};
 
@@ -131,9 +132,9 @@ fn shown(dir: &GitDir) -> String {
     dir.path().map_or_else(|| ".".to_owned(), ToString::to_string)
 }
 
-impl EventLoop {
+impl Repositories {
     /// Schedules a check of the repository in which a file changed.
-    pub(super) fn note_repository(&mut self, notification: &Notification) {
+    pub(super) fn note(&mut self, view: &StoreView, notification: &Notification) {
         let (path, was_removed) = match notification {
             Notification::PathSynced { path, removed, .. } => (path, *removed),
             Notification::PathPublished { path, .. } | Notification::ConflictCopy { origin: path, .. } => {
@@ -141,7 +142,7 @@ impl EventLoop {
             }
             _ => return,
         };
-        let exists = |entry: &RelPath| self.services.view.has_history(entry);
+        let exists = |entry: &RelPath| view.has_history(entry);
         // The configuration decides whether the repository can be repaired.
         let configured = || {
             let dir = (path.file_name() == b"config").then(|| GitDir::containing(path, exists));
@@ -150,9 +151,7 @@ impl EventLoop {
         if let Some((dir, role)) = GitDir::member(path, exists).or_else(configured) {
             let may_lack_objects = match role {
                 Role::Object => was_removed,
-                Role::Ref | Role::RefTable | Role::StackList => {
-                    SyncEngine::was_moved_here(path, &self.services.view)
-                }
+                Role::Ref | Role::RefTable | Role::StackList => SyncEngine::was_moved_here(path, view),
                 _ => false,
             };
             let depth = if may_lack_objects {
@@ -160,33 +159,32 @@ impl EventLoop {
             } else {
                 Depth::Refs
             };
-            self.repositories.schedule(dir, depth, 0);
+            self.schedule(dir, depth, 0);
         }
     }
 
     /// Collects a finished check and starts the next; returns whether it must be called again even if nothing else happens.
-    pub(super) fn check_repositories(&mut self) -> bool {
-        let (state, history) = (&mut self.repositories, self.services.history.clone());
-        if let Some(task) = &mut state.running {
+    pub(super) fn check(&mut self, engine: &SyncEngine, services: &Services) -> bool {
+        let (view, history) = (&services.view, services.history.clone());
+        if let Some(task) = &mut self.running {
             let Some(finished) = task.now_or_never() else {
                 return true;
             };
-            state.running = None;
-            finished.into_iter().for_each(|finished| state.finish(finished));
+            self.running = None;
+            finished.into_iter().for_each(|finished| self.finish(finished));
         }
-        if !std::mem::replace(&mut state.is_listed, true) {
-            state.running = Some(spawn_blocking(move || Finished::Listed(history.repositories())));
+        if !std::mem::replace(&mut self.is_listed, true) {
+            self.running = Some(spawn_blocking(move || Finished::Listed(history.repositories())));
             return true;
         }
-        let (engine, view) = (&self.engine, &self.services.view);
-        if !state.locked.is_empty() {
-            let before = std::mem::take(&mut state.locked);
-            state.locked = view.together(|view| engine.locked_repositories(&before, view));
-            for dir in &before - &state.locked {
-                state.schedule(dir, Depth::Refs, 0);
+        if !self.locked.is_empty() {
+            let before = std::mem::take(&mut self.locked);
+            self.locked = view.together(|view| engine.locked_repositories(&before, view));
+            for dir in &before - &self.locked {
+                self.schedule(dir, Depth::Refs, 0);
             }
         }
-        let ready = state
+        let ready = self
             .pending
             .iter()
             .filter(|(dir, check)| check.attempts < MAX_ATTEMPTS && engine.is_settled(dir));
@@ -195,31 +193,30 @@ impl EventLoop {
         };
         if check.due <= Instant::now() {
             let dir = dir.clone();
-            state.pending.remove(&dir);
+            self.pending.remove(&dir);
             // An excluded repository is incomplete here by design.
             if dir
                 .file("objects")
-                .is_some_and(|objects| self.engine.is_excluded(&objects))
+                .is_some_and(|objects| engine.is_excluded(&objects))
             {
-                state.warnings.remove(&dir);
+                self.warnings.remove(&dir);
                 return true;
             }
             if view.together(|view| engine.awaits_move(&dir, view)) {
-                state.finish(Finished::Checked(dir, check, Err(CheckError::Moving)));
+                self.finish(Finished::Checked(dir, check, Err(CheckError::Moving)));
                 return true;
             }
-            state
-                .locked
+            self.locked
                 .extend(view.together(|view| engine.locked_repositories([&dir], view)));
             let locks = UserLocks {
-                is_held: state.locked.contains(&dir),
+                is_held: self.locked.contains(&dir),
                 dirs: engine.ever_locked_dirs().cloned().collect(),
             };
             // A repair of a send-only folder would apply what other devices did.
-            let may_write = self.engine.mode() != p2p_sync_core::engine::FolderMode::SendOnly
-                && dir.file("HEAD").is_some_and(|head| self.engine.may_write(&head));
-            let me = self.engine.device();
-            state.running = Some(spawn_blocking(move || {
+            let may_write = engine.mode() != p2p_sync_core::engine::FolderMode::SendOnly
+                && dir.file("HEAD").is_some_and(|head| engine.may_write(&head));
+            let me = engine.device();
+            self.running = Some(spawn_blocking(move || {
                 let result = history.check_repository(
                     &dir,
                     me,

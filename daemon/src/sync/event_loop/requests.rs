@@ -56,7 +56,7 @@ impl EventLoop {
             }
             LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,
             LoopRequest::PauseUntil(wall_ms, reply) => {
-                let id = self.await_reply(Waiting::Done(reply));
+                let id = self.callers.await_reply(Waiting::Done(reply));
                 self.input(FolderInput::PauseUntil { id, wall_ms })?;
             }
             LoopRequest::PauseEnd(reply) => drop(reply.send(Ok(self.engine.paused_until()))),

@@ -19,7 +19,7 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
         }
         RewindAsk::SetRewinding(is_rewinding) => event_loop.apply(MassInput::Rewinding { is_rewinding }),
         RewindAsk::RestoreHeld(device, paths, reply) => {
-            let id = event_loop.await_reply(Waiting::Undo(reply));
+            let id = event_loop.callers.await_reply(Waiting::Undo(reply));
             event_loop.input(MassInput::Restore {
                 id,
                 change: (device, None),

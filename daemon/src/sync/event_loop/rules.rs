@@ -1,17 +1,19 @@
 //! Keeps the scanner's ignore rules in step with the engine: the group's current versions, and patterns that followed a rename.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use p2p_sync_core::engine::{CommandError, FolderInput, Input, SelectionInput};
-use p2p_sync_core::ignore::MovedPattern;
+use p2p_sync_core::engine::{CommandError, FolderInput, Input, SelectionInput, SyncEngine};
+use p2p_sync_core::ignore::{IgnoreRules as _, MovedPattern};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
 use tokio::sync::{mpsc, watch};
 use tracing::info;
 
-use super::{EventLoop, LoopError};
+use super::{EventLoop, LoopError, Services};
 use crate::sync::api::{GROUP_RULES_UNKNOWN, RulesCommand, Warning};
 use crate::sync::history::group_rules::CurrentRules;
 use crate::sync::tasks::install::DiskCommand;
@@ -22,9 +24,16 @@ const MAX_WARNINGS: usize = 20;
 const MAY_NOT_WRITE: &str = "This device may not write at the top of the folder, so it cannot change the rules of all devices. \
     Use a rule for this device, or ask an owner";
 
-/// The engine's inputs to the rules, as they were last passed on.
+/// The ignore rules in force, their problems, and the engine's inputs to them as they were last passed on.
 #[derive(Debug, Default)]
-pub(super) struct RuleFeed {
+pub(super) struct IgnoreState {
+    pub(super) folder: PathBuf,
+    /// `None` until the loop has begun.
+    pub(super) rules: Option<Arc<Rules>>,
+    /// The error of the last attempt to reload the patterns.
+    pub(super) reload_error: Option<String>,
+    /// The lines of `.stignore` that were not translated exactly.
+    pub(super) stignore_problems: Vec<String>,
     moved: Vec<MovedPattern>,
     versions: Option<watch::Sender<CurrentRules>>,
     /// When the current rules were read. Readings of different threads can arrive out of order.
@@ -35,7 +44,20 @@ pub(super) struct RuleFeed {
     pub(super) missing: Option<String>,
 }
 
-impl RuleFeed {
+impl IgnoreState {
+    pub(super) fn new(folder: PathBuf) -> Self {
+        let mut state = Self {
+            folder,
+            ..Self::default()
+        };
+        state.read_stignore_problems();
+        state
+    }
+
+    pub(super) fn is_ignored(&self, path: &RelPath, is_dir: bool) -> bool {
+        self.rules.as_ref().is_some_and(|it| it.is_ignored(path, is_dir))
+    }
+
     pub(super) fn warnings(&self, is_joining: bool) -> impl Iterator<Item = Warning> {
         let held = if is_joining {
             ", and this joining device publishes nothing"
@@ -65,7 +87,7 @@ impl EventLoop {
         match command {
             RulesCommand::Source(reply) => {
                 let source = self.services.changing.now.ignore.clone();
-                let _ = reply.send(Ok((source, self.rule_feed.moved.clone())));
+                let _ = reply.send(Ok((source, self.ignore.moved.clone())));
             }
             RulesCommand::Apply {
                 rules,
@@ -99,29 +121,30 @@ impl EventLoop {
     }
 
     pub(super) fn new_rules(&mut self, rules: Arc<Rules>, read_at: Instant) -> Result<(), LoopError> {
-        if Some(read_at) < self.rule_feed.read_at {
+        if Some(read_at) < self.ignore.read_at {
             return Ok(());
         }
-        self.rule_feed.read_at = Some(read_at);
-        match &self.rules {
+        self.ignore.read_at = Some(read_at);
+        match &self.ignore.rules {
             Some(old) if old.is_same_as(&rules) => return Ok(()),
             Some(_) => {
                 info!("The ignore patterns have changed");
-                self.to_disk(DiskCommand::RulesChanged);
+                self.services.to_disk(DiskCommand::RulesChanged);
             }
-            None => self.restore_kept_back(),
+            None => self.ignore.restore_kept_back(&mut self.engine),
         }
-        self.rule_problems = rules.problems().to_vec();
-        self.rules = Some(rules.clone());
+        self.ignore.rules = Some(rules.clone());
         self.services.saves.set_rules(&rules);
         self.transfers.served_rules.send_replace(rules.clone());
         self.transfers.provider.recheck_open_files();
         self.input(Input::IgnoreRules(rules))
     }
+}
 
+impl IgnoreState {
     /// Warns while the rules of a deleted group file apply, here or elsewhere.
-    pub(super) fn deleted_rules_warning(&self) -> Option<Warning> {
-        if self.engine.missed_deleted_group_rules(clock::now().wall_ms) {
+    pub(super) fn deleted_rules_warning(&self, engine: &SyncEngine) -> Option<Warning> {
+        if engine.missed_deleted_group_rules(clock::now().wall_ms) {
             return Some(Warning {
                 code: GROUP_RULES_UNKNOWN,
                 message: format!(
@@ -132,7 +155,7 @@ impl EventLoop {
         }
         let is_of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
         let patterns = self.rules.as_ref()?.patterns();
-        (self.engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| Warning {
+        (engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| Warning {
             code: "GROUP_RULES_DELETED",
             message: format!(
                 "{GROUP_FILE} was deleted, and its rules still apply. To bring it back: syncctl restore {GROUP_FILE}. To end the \
@@ -141,31 +164,31 @@ impl EventLoop {
         })
     }
 
-    pub(super) fn reload_rules(&self) {
-        self.to_scan(ScanCommand::ReloadRules(self.rule_feed.moved.clone()));
+    pub(super) fn reload(&self, services: &Services) {
+        services.to_scan(ScanCommand::ReloadRules(self.moved.clone()));
     }
 
     /// Passes on what the last input changed, before any scan that the engine requests.
-    pub(super) fn feed_rules(&mut self) {
-        self.copy_kept_back();
-        if self.rule_feed.moved != self.engine.moved_patterns() {
-            self.rule_feed.moved = self.engine.moved_patterns().to_vec();
-            self.reload_rules();
+    pub(super) fn feed(&mut self, engine: &mut SyncEngine, services: &Services) {
+        self.copy_kept_back(engine);
+        if self.moved != engine.moved_patterns() {
+            self.moved = engine.moved_patterns().to_vec();
+            self.reload(services);
         }
-        let Some(versions) = self.engine.group_rule_versions() else {
+        let Some(versions) = engine.group_rule_versions() else {
             return;
         };
         let current = CurrentRules {
             versions: versions.to_vec(),
-            keeps_old: self.engine.keeps_old_group_rules(),
+            keeps_old: engine.keeps_old_group_rules(),
         };
-        match &self.rule_feed.versions {
+        match &self.versions {
             Some(sender) if *sender.borrow() == current => {}
             Some(sender) => drop(sender.send_replace(current)),
             None => {
                 let (sender, receiver) = watch::channel(current);
-                self.rule_feed.versions = Some(sender);
-                self.services.history.store_group_rules(receiver);
+                self.versions = Some(sender);
+                services.history.store_group_rules(receiver);
             }
         }
     }

@@ -174,7 +174,7 @@ pub(super) fn check(event_loop: &mut EventLoop) -> Result<bool, LoopError> {
         return Ok(has_ended);
     }
     let saves = Arc::clone(&checks.saves);
-    let (id, mut files) = (event_loop.new_command(), Vec::new());
+    let (id, mut files) = (event_loop.callers.new_command(), Vec::new());
     event_loop.input(CopiesInput::CheckSaves {
         id,
         paths: &paths,

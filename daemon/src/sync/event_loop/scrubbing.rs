@@ -1,14 +1,40 @@
 //! Passes scrubs between the control service, the engine and the scrubber, and reports damage.
 
-use p2p_sync_core::engine::ScrubInput;
+use std::collections::BTreeMap;
+
 use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubId, ScrubReport};
+use p2p_sync_core::engine::{ScrubInput, SyncEngine};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::counted;
 use tracing::{info, warn};
 
 use super::{EventLoop, LoopError};
-use crate::sync::api::{ScrubCommand, Warning};
-use crate::sync::tasks::scrub::Scrubbed;
+use crate::store::StoreView;
+use crate::sync::api::{ScrubCommand, ScrubReply, Warning};
+
+/// The callers that wait for the report of a scrub.
+#[derive(Default)]
+pub(super) struct Scrubs(BTreeMap<ScrubId, ScrubReply<ScrubReport>>);
+
+impl Scrubs {
+    pub(super) fn cancel_abandoned(&mut self, engine: &mut SyncEngine, view: &StoreView) {
+        for (id, _) in self.0.extract_if(.., |_, reply| reply.is_closed()) {
+            engine.handle(ScrubInput::Cancel { id }, clock::now(), view);
+        }
+    }
+
+    pub(super) fn report(&mut self, id: ScrubId, report: ScrubReport) {
+        let (files, bytes, skipped, damaged) =
+            (report.files, report.bytes, report.skipped, report.damage.len());
+        info!(files, bytes, skipped, damaged, "Scrub finished");
+        if let Some((path, error)) = report.failures.first() {
+            warn!(count = report.failed, %path, error, "Cannot scrub some files");
+        }
+        if let Some(reply) = self.0.remove(&id) {
+            let _ = reply.send(Ok(report));
+        }
+    }
+}
 
 impl EventLoop {
     /// A caller that has gone needs no reply.
@@ -21,7 +47,7 @@ impl EventLoop {
                     result: &mut result,
                 });
                 match result {
-                    Ok(id) => drop(self.scrubs.insert(id, reply)),
+                    Ok(id) => drop(self.scrubs.0.insert(id, reply)),
                     Err(error) => drop(reply.send(Err(error))),
                 }
             }
@@ -36,28 +62,6 @@ impl EventLoop {
             }
         }
         self.drain()
-    }
-
-    pub(super) fn scrubbed(&mut self, (job, checks): Scrubbed) -> Result<(), LoopError> {
-        self.input(ScrubInput::Checked { job, checks })
-    }
-
-    pub(super) fn cancel_abandoned_scrubs(&mut self) {
-        for (id, _) in self.scrubs.extract_if(.., |_, reply| reply.is_closed()) {
-            (self.engine).handle(ScrubInput::Cancel { id }, clock::now(), &self.services.view);
-        }
-    }
-
-    pub(super) fn report_scrub(&mut self, id: ScrubId, report: ScrubReport) {
-        let (files, bytes, skipped, damaged) =
-            (report.files, report.bytes, report.skipped, report.damage.len());
-        info!(files, bytes, skipped, damaged, "Scrub finished");
-        if let Some((path, error)) = report.failures.first() {
-            warn!(count = report.failed, %path, error, "Cannot scrub some files");
-        }
-        if let Some(reply) = self.scrubs.remove(&id) {
-            let _ = reply.send(Ok(report));
-        }
     }
 
     pub(super) fn damage_warnings(&self) -> Vec<Warning> {

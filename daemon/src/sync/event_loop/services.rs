@@ -3,17 +3,16 @@
 use std::sync::Arc;
 
 use p2p_sync_core::engine::merging::MergeRecord;
-use p2p_sync_core::engine::{BatchNo, Notification, Summary};
+use p2p_sync_core::engine::{BatchNo, Notification, Summary, Vouch};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tokio::sync::{broadcast, mpsc, watch};
 
-use super::{Activity, Inbox, Monitor, changing};
+use super::{Activity, Inbox, LoopError, Monitor, changing};
 use crate::network::{NetworkCommand, NetworkEvent, Slot};
 use crate::store::{StoreError, StoreView, StoreWriter};
 use crate::support::worker;
-use crate::sync::adapters::StreamLimits;
 use crate::sync::api::{MergeText, StatusSnapshot};
 use crate::sync::history::{Ask, History};
 use crate::sync::ledger::{Judge, Ledger};
@@ -21,7 +20,7 @@ use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
 use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
 use crate::sync::tasks::versions::OldVersions;
-use crate::transfer::{ChunkReader, FetchEvent, FetchHandle, Provider, TransferStats};
+use crate::transfer::FetchEvent;
 use crate::watcher::{FileWatcher, Hints};
 
 /// The loop's ends of all channels.
@@ -73,19 +72,41 @@ pub(crate) struct Services {
     pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,
     pub(crate) notifications: broadcast::Sender<Notification>,
     pub(crate) is_shared: bool,
-    pub(crate) documents: crate::sync::documents::Documents,
-    /// Takes the lock files that may have changed.
-    pub(crate) lock_files: mpsc::UnboundedSender<Vec<RelPath>>,
+    pub(crate) lock_files: super::LockFiles,
 }
 
-/// The services that download and upload contents.
-pub(crate) struct Transfers {
-    pub(crate) fetcher: FetchHandle,
-    pub(crate) lender: Arc<crate::sync::adapters::lending::Lender>,
-    pub(crate) provider: Provider,
-    /// The rules whose paths the provider does not send.
-    pub(crate) served_rules: watch::Sender<Arc<p2p_sync_folder::ignore_rules::Rules>>,
-    pub(crate) chunk_reader: Arc<ChunkReader>,
-    pub(crate) limits: StreamLimits,
-    pub(crate) stats: Arc<TransferStats>,
+impl Services {
+    /// Queues a command for the network. The queue keeps the order and never refuses.
+    pub(super) fn send(&self, command: NetworkCommand) {
+        // The task ends only after this loop; its end is noticed by its events ending.
+        let _ = self.network.send(command);
+    }
+
+    pub(super) fn to_disk(&self, command: DiskCommand) {
+        // The thread ends only after this loop.
+        let _ = self.disk.send(command);
+    }
+
+    pub(super) fn to_scan(&self, command: ScanCommand) {
+        let _ = self.scan.send(command);
+    }
+
+    pub(super) fn rescan(&self, paths: Vec<RelPath>) {
+        self.to_scan(ScanCommand::Paths(paths));
+    }
+
+    /// Fails if the journal refuses further writes.
+    pub(super) fn check_journal(&self) -> Result<(), LoopError> {
+        self.journal
+            .failure()
+            .map_or(Ok(()), |why| Err(LoopError::Journal(why)))
+    }
+
+    pub(super) fn vouch(&self, vouch: Vouch) {
+        let (id, network) = (vouch.id, self.network.clone());
+        self.history.vouch(vouch, move |response| {
+            // The task ends only after this loop.
+            let _ = network.send(NetworkCommand::Respond { id, response });
+        });
+    }
 }

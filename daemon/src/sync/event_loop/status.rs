@@ -6,20 +6,20 @@ mod upgrades;
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _};
+use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
-use p2p_sync_folder::file_set::is_unsent_database;
 use p2p_sync_proto::words::counted;
 use tracing::info;
 
-use super::{EventLoop, LoopError};
-use crate::sync::api::{StatusSnapshot, Warning};
+use super::{EventLoop, IgnoreState, LoopError, Transfers};
+use crate::store::StoreView;
+use crate::sync::api::{StatusSnapshot, Warning, other_members};
 use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
 
 /// The time between two measurements of the progress, while anything moves.
 pub(super) const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
-/// Paths that could not be looked at which a snapshot names.
+/// The most unreadable paths that a snapshot names.
 const MAX_UNREADABLE: usize = 100;
 /// Displaced files that the status names.
 const MAX_DISPLACED: usize = 10;
@@ -56,6 +56,18 @@ fn closed(dir: &RelPath) -> Warning {
     }
 }
 
+/// Events of this run that the status warns about. After a fatal failure there is no `view` to check them against.
+#[derive(Debug, Default)]
+pub(super) struct Notices {
+    /// The newest files that a program kept writing to after they were replaced.
+    displaced: Vec<RelPath>,
+    pub(super) closed_dirs: Vec<RelPath>,
+    /// A conflict copy of a local save, and the holder of the lock that caused it.
+    pub(super) fenced: Option<(RelPath, String)>,
+    /// The number of rejected changes when the folder last equalled the group's.
+    pub(super) reverted: u64,
+}
+
 /// The progress at the last measurement.
 #[derive(Debug, Default)]
 pub(super) struct Measured {
@@ -85,9 +97,13 @@ impl Measured {
 impl EventLoop {
     /// Publishes what `status` and `peers` show.
     pub(super) fn publish_status(&mut self) {
-        self.note_locks();
+        if self.fatal.is_none() {
+            self.services
+                .activity
+                .note_locks(&self.engine, &self.services.view);
+        }
         self.cancel_abandoned_leave();
-        self.publish_merges();
+        self.services.publish_merges(&self.engine);
         let wall_ms = clock::now().wall_ms;
         let reports = self.engine.mass_reports(wall_ms);
         self.services
@@ -97,7 +113,7 @@ impl EventLoop {
         self.services.versions.set_frozen(is_frozen);
         self.services.saves.set_frozen(is_frozen);
         let mut engine = self.engine.status();
-        let has_unsent = self.unsent_databases() > 0;
+        let has_unsent = self.scan_problems.has_unsent_database();
         if engine.state == FolderState::InSync && (has_unsent || self.repositories.is_unchecked()) {
             engine.state = FolderState::Syncing;
         }
@@ -110,42 +126,45 @@ impl EventLoop {
             let (files, needed, conflicts) = (engine.files_total, engine.files_needed, engine.conflicts);
             info!(state = ?engine.state, files, needed, conflicts, "Folder state changed");
         }
-        let unreadable = self.scan_problems.iter().take(MAX_UNREADABLE).cloned().collect();
+        let problems = &self.scan_problems.0;
+        let unreadable = problems.iter().take(MAX_UNREADABLE).cloned().collect();
         let releases = self.engine.upgrade_status();
         let failure = self.fatal.as_ref().or(self.failure.as_ref()).cloned();
         let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
-        self.note_reverted(&engine);
+        self.notices.note_reverted(&self.engine, &engine);
         let connections = self.update_health(&engine);
+        let view = Some(&self.services.view).filter(|_| self.fatal.is_none());
         let warnings = self
-            .rule_warnings()
-            .chain(self.rule_feed.warnings(self.engine.waits_for_group_rules()))
-            .chain(self.deleted_rules_warning())
-            .chain(self.withheld_warning())
-            .chain(self.recorded_warning())
-            .chain(self.undelivered_warning())
-            .chain(self.hidden_warnings())
-            .chain(self.mode_warnings(&engine))
+            .ignore
+            .pattern_warnings()
+            .chain(self.ignore.warnings(self.engine.waits_for_group_rules()))
+            .chain(self.ignore.deleted_rules_warning(&self.engine))
+            .chain(IgnoreState::withheld_warning(&self.engine))
+            .chain(self.services.monitor.recorded_warning(&self.engine))
+            .chain(self.services.monitor.undelivered_warning())
+            .chain(self.ignore.hidden_warnings(&self.engine))
+            .chain(self.notices.mode_warnings(&self.engine, &engine))
             .chain(self.local_only_warning())
-            .chain(self.stignore_warnings())
+            .chain(self.ignore.stignore_warnings())
             .chain(self.repositories.warnings())
-            .chain(self.displaced_warnings())
-            .chain(self.closed_dirs.iter().map(closed))
+            .chain(self.notices.displaced_warnings(view))
+            .chain(self.notices.closed_dirs.iter().map(closed))
             .chain(self.purge_warning())
             .chain(self.services.saves.warning())
             .chain(self.healing_warnings())
             .chain(self.device_warnings())
             .chain(self.damage_warnings())
-            .chain(self.document_warnings())
-            .chain(self.fenced_warning())
+            .chain(self.services.lock_files.warnings())
+            .chain(self.notices.fenced_warning(view))
             .chain(self.approval_warning())
             .chain(connections)
             .chain(short_retention(self.services.changing.now.retention.keep))
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();
-        let author_bytes = match &self.fatal {
-            None => self.services.view.author_bytes(),
-            Some(_) => self.services.status.borrow().author_bytes.clone(),
+        let author_bytes = match view {
+            Some(view) => view.author_bytes(),
+            None => self.services.status.borrow().author_bytes.clone(),
         };
         let progress = match &self.fatal {
             None => self.progress.newest.clone(),
@@ -160,12 +179,9 @@ impl EventLoop {
             watcher_degraded: self.services.watcher.degraded(),
             failure,
             warnings,
-            left_out: match &self.fatal {
-                None => self.left_out(),
-                Some(_) => Vec::new(),
-            },
+            left_out: view.map_or_else(Vec::new, |view| self.ignore.left_out(&self.engine, view)),
             unreadable,
-            unreadable_count: self.scan_problems.len() as u64,
+            unreadable_count: self.scan_problems.0.len() as u64,
             bytes_in: self.transfers.stats.bytes_in(),
             bytes_out: self.transfers.stats.bytes_out(),
             limits: self.transfers.limits.limiter.now(),
@@ -181,12 +197,9 @@ impl EventLoop {
             changed
         });
     }
+}
 
-    /// Returns whether a database has commits that the scanner cannot read, so that the engine does not know of them.
-    pub(super) fn has_unsent_database(&self) -> bool {
-        self.unsent_databases() > 0
-    }
-
+impl Notices {
     pub(super) fn note_displaced(&mut self, paths: &[RelPath]) {
         self.displaced = paths
             .iter()
@@ -196,9 +209,8 @@ impl EventLoop {
             .collect();
     }
 
-    fn displaced_warnings(&self) -> impl Iterator<Item = Warning> {
-        let exists =
-            move |path: &&RelPath| self.fatal.is_none() && self.services.view.installed(path).is_some();
+    fn displaced_warnings(&self, view: Option<&StoreView>) -> impl Iterator<Item = Warning> {
+        let exists = move |path: &&RelPath| view.is_some_and(|view| view.installed(path).is_some());
         self.displaced.iter().filter(exists).map(|path| Warning {
             code: "FILE_DISPLACED",
             message: format!(
@@ -207,11 +219,13 @@ impl EventLoop {
             ),
         })
     }
+}
 
-    fn rule_warnings(&self) -> impl Iterator<Item = Warning> {
-        let bad = self.rule_problems.iter().take(20);
+impl IgnoreState {
+    fn pattern_warnings(&self) -> impl Iterator<Item = Warning> {
+        let bad = self.rules.iter().flat_map(|it| it.problems()).take(20);
         let bad = bad.map(|why| format!("Bad ignore pattern: {why}"));
-        let failed = self.rules_failed.iter();
+        let failed = self.reload_error.iter();
         let failed =
             failed.map(|why| format!("Cannot reload the ignore patterns; keeping the previous ones: {why}"));
         bad.chain(failed).map(|message| Warning {
@@ -219,10 +233,12 @@ impl EventLoop {
             message,
         })
     }
+}
 
-    /// Looks how far everything is; returns whether anything is still to be done, here or on a connected device.
+impl EventLoop {
+    /// Measures the progress; returns whether work remains, here or on a connected device.
     pub(super) fn measure(&mut self) -> Result<bool, LoopError> {
-        self.note_sent();
+        self.sent.observe(&self.engine, &self.transfers.stats);
         let stats = self.transfers.stats.clone();
         stats.keep_coming(|content| self.engine.paths_lacking(content).next().is_some());
         let parts = stats.coming().into_iter().map(|(content, it)| (content, it.here));
@@ -235,17 +251,9 @@ impl EventLoop {
         Ok(is_moving)
     }
 
-    /// Returns the number of databases that may have commits which cannot be published now.
-    fn unsent_databases(&self) -> usize {
-        let problems = self.scan_problems.iter();
-        problems.filter(|(_, why)| is_unsent_database(why)).count()
-    }
-
     fn sample(&self) -> Sample {
         let status = self.engine.status();
-        let others = status.peers.iter();
-        let others = others.filter(|peer| peer.role.is_some() && Some(peer.device) != status.device);
-        let devices = others.map(|peer| DeviceSample {
+        let devices = other_members(&status).map(|peer| DeviceSample {
             device: peer.device,
             is_connected: peer.connected,
             has_all: peer.in_sync,
@@ -256,13 +264,13 @@ impl EventLoop {
             at: clock::now().boot,
             is_known: self.failure.is_none()
                 && matches!(status.state, FolderState::Syncing | FolderState::InSync),
-            lacks: self.to_download(),
+            lacks: to_download(&self.engine),
             content_in: self.transfers.stats.content_in(),
             receiving: self.transfers.stats.receiving(),
-            unpublished: (self.engine.local_backlog() + self.unsent_databases()) as u64,
+            unpublished: (self.engine.local_backlog() + self.scan_problems.unsent_databases()) as u64,
             is_looking: self.is_looking()
                 || self.engine.has_unpublished_files()
-                || self.has_unsent_database(),
+                || self.scan_problems.has_unsent_database(),
             has_local_only: self
                 .engine
                 .local_only()
@@ -270,38 +278,42 @@ impl EventLoop {
                 .next()
                 .is_some(),
             held: status.join_held,
-            files: self.files_under_way(),
+            files: self
+                .transfers
+                .files_in_progress(&self.engine, &self.services.view),
             devices: devices.collect(),
         }
     }
+}
 
-    /// Returns what this device lacks, without the changes that wait for an answer.
-    fn to_download(&self) -> Lacks {
-        let mut lacks = self.engine.lacking();
-        lacks.paths = lacks.paths.saturating_sub(self.engine.installs_held() as u64);
-        if lacks.paths == 0 { Lacks::default() } else { lacks }
-    }
-
-    fn files_under_way(&self) -> Vec<FileSample> {
-        let stats = &self.transfers.stats;
-        let coming = stats.coming().into_iter().filter_map(|(content, it)| {
+impl Transfers {
+    fn files_in_progress(&self, engine: &SyncEngine, view: &StoreView) -> Vec<FileSample> {
+        let stats = &self.stats;
+        let downloads = stats.coming().into_iter().filter_map(|(content, it)| {
             Some(FileSample {
                 content,
                 to: None,
-                path: self.engine.paths_lacking(&content).next()?.clone(),
+                path: engine.paths_lacking(&content).next()?.clone(),
                 size: it.size,
                 done: it.here,
             })
         });
-        let going = stats.going().into_iter().filter_map(|((device, content), it)| {
+        let uploads = stats.going().into_iter().filter_map(|((device, content), it)| {
             Some(FileSample {
                 content,
                 to: Some(device),
-                path: self.services.view.path_with_content(&content)?,
+                path: view.path_with_content(&content)?,
                 size: it.size,
                 done: it.reached,
             })
         });
-        coming.chain(going).collect()
+        downloads.chain(uploads).collect()
     }
+}
+
+/// Returns the remaining downloads, without the changes that await confirmation.
+fn to_download(engine: &SyncEngine) -> Lacks {
+    let mut lacks = engine.lacking();
+    lacks.paths = lacks.paths.saturating_sub(engine.installs_held() as u64);
+    if lacks.paths == 0 { Lacks::default() } else { lacks }
 }

@@ -1,15 +1,21 @@
 //! Translates a `.stignore` that has appeared between the folder's start and its first join, and reports inexact lines.
 
+use p2p_sync_core::engine::SyncEngine;
 use p2p_sync_folder::ignore_rules::IGNORE_FILE;
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::stignore;
 
-use super::EventLoop;
+use super::{IgnoreState, Services};
 use crate::sync::api::{ControlCommand, ControlError, PairingCommand, Warning, other_members};
 
-impl EventLoop {
+impl IgnoreState {
     /// Runs before each command. Returns `None` after refusing a join whose patterns cannot be stored.
-    pub(super) fn prepare_stignore(&mut self, command: ControlCommand) -> Option<ControlCommand> {
+    pub(super) fn prepare_stignore(
+        &mut self,
+        engine: &SyncEngine,
+        services: &Services,
+        command: ControlCommand,
+    ) -> Option<ControlCommand> {
         match &command {
             ControlCommand::Join { .. } | ControlCommand::Pairing(PairingCommand::Join { .. }) => {}
             ControlCommand::Rescan { .. } => {
@@ -19,16 +25,15 @@ impl EventLoop {
             _ => return Some(command),
         }
         // In a shared folder, the file may come from another device.
-        if other_members(&self.engine.status()).next().is_some() {
+        if other_members(&engine.status()).next().is_some() {
             return Some(command);
         }
-        let folder = self.services.status.borrow().folder.clone();
-        let Err(source) = stignore::import(&folder) else {
+        let Err(source) = stignore::import(&self.folder) else {
             self.read_stignore_problems();
-            self.reload_rules();
+            self.reload(services);
             return Some(command);
         };
-        let path = own_dir::resolve(&folder, IGNORE_FILE);
+        let path = own_dir::resolve(&self.folder, IGNORE_FILE);
         let error = ControlError::Write { path, source };
         match command {
             ControlCommand::Join { reply, .. } => drop(reply.send(Err(error))),
@@ -38,8 +43,8 @@ impl EventLoop {
         None
     }
 
-    fn read_stignore_problems(&mut self) {
-        self.stignore_problems = problems(&self.services);
+    pub(super) fn read_stignore_problems(&mut self) {
+        self.stignore_problems = stignore::imported(&self.folder).unwrap_or_default();
     }
 
     pub(super) fn stignore_warnings(&self) -> impl Iterator<Item = Warning> {
@@ -50,9 +55,4 @@ impl EventLoop {
             ),
         })
     }
-}
-
-pub(super) fn problems(services: &super::Services) -> Vec<String> {
-    let folder = services.status.borrow().folder.clone();
-    stignore::imported(&folder).unwrap_or_default()
 }

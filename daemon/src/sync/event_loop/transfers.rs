@@ -1,92 +1,132 @@
 //! Passes the engine's scheduling decisions to the transfer service, and users' requests about transfers to the engine.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use p2p_sync_core::engine::{
     FetchChanges, FetchFailure, FetchJob, FolderInput, Input, Notification, Remaining, StateView as _,
+    SyncEngine,
 };
 use p2p_sync_core::ids::ContentHash;
-use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::Rules;
+use tokio::sync::watch;
 
 use super::{EventLoop, LoopError};
+use crate::sync::adapters::StreamLimits;
+use crate::sync::adapters::lending::Lender;
 use crate::sync::api::FetchState;
+use crate::sync::history::ContentRequests;
 use crate::sync::tasks::scan::ScanCommand;
-use crate::transfer::FetchEvent;
+use crate::transfer::{ChunkReader, FetchEvent, FetchHandle, Provider, TransferStats};
 
 /// Who cancelled a fetch. The engine and the tasks of `history` share the fetcher, and neither may take the other's cancellation
 /// for a failure.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Canceller {
+pub(crate) enum Canceller {
     Engine,
     Task,
 }
 
-/// Cancellations that the fetcher has not answered yet.
-pub(super) type Cancelled = BTreeMap<ContentHash, Canceller>;
+/// The services that download and upload contents, and the downloads that tasks wait for.
+pub(crate) struct Transfers {
+    pub(crate) fetcher: FetchHandle,
+    pub(crate) lender: Arc<Lender>,
+    pub(crate) provider: Provider,
+    /// The rules whose paths the provider does not send.
+    pub(crate) served_rules: watch::Sender<Arc<Rules>>,
+    pub(crate) chunk_reader: Arc<ChunkReader>,
+    pub(crate) limits: StreamLimits,
+    pub(crate) stats: Arc<TransferStats>,
+    /// Contents that are wanted to read or restore old versions.
+    pub(crate) wanted: ContentRequests,
+    /// Cancellations that the fetcher has not answered yet.
+    pub(crate) cancelled: BTreeMap<ContentHash, Canceller>,
+}
 
-impl EventLoop {
-    pub(super) fn fetch(&mut self, event: FetchEvent) -> Result<(), LoopError> {
-        match event {
-            FetchEvent::Fetched(contents) => {
-                let contents = self.came(contents);
-                self.input(Input::Fetched(contents))
-            }
-            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
-            FetchEvent::Misbehaved { device, reason } => {
-                self.notify(Notification::PeerMisbehaved { device, reason });
-                Ok(())
-            }
-            FetchEvent::Stale(path) => {
-                self.to_scan(ScanCommand::Doubt(vec![path]));
-                Ok(())
-            }
-        }
-    }
-
-    pub(super) fn steer_transfers(&mut self, changes: FetchChanges) {
+impl Transfers {
+    pub(super) fn steer(&mut self, engine: &SyncEngine, changes: FetchChanges) {
         if !changes.cancelled.is_empty() {
             let contents = changes.cancelled.iter().map(|(content, _)| *content);
-            self.transfers.fetcher.cancel(contents.collect());
+            self.fetcher.cancel(contents.collect());
         }
         for (content, size) in changes.cancelled {
             self.cancelled.insert(content, Canceller::Engine);
             if self.wanted.is_awaited(&content) {
-                self.fetch_for_task(content, size);
+                self.fetch_for_task(engine, content, size);
             }
         }
         if !changes.recent.is_empty() {
-            self.transfers.fetcher.hasten(changes.recent);
+            self.fetcher.hasten(changes.recent);
         }
         if !changes.urgent.is_empty() {
-            self.transfers.fetcher.prioritize(changes.urgent);
+            self.fetcher.prioritize(changes.urgent);
         }
     }
 
-    pub(super) fn start_fetches(&self, jobs: Vec<FetchJob>) {
-        self.transfers.lender.set_members(&self.engine.status());
-        self.transfers.fetcher.fetch(jobs);
+    pub(super) fn start_fetches(&self, engine: &SyncEngine, jobs: Vec<FetchJob>) {
+        self.lender.set_members(&engine.status());
+        self.fetcher.fetch(jobs);
     }
 
     /// Fetches a content that a task of `history` waits for.
-    pub(super) fn fetch_for_task(&self, content: ContentHash, size: u64) {
-        let peers = self.engine.status().peers.into_iter();
+    pub(super) fn fetch_for_task(&self, engine: &SyncEngine, content: ContentHash, size: u64) {
+        let peers = engine.status().peers.into_iter();
         let members = peers.filter(|peer| peer.connected && peer.role.is_some());
-        self.start_fetches(vec![FetchJob {
-            content,
-            size,
-            from: members.map(|peer| peer.device).collect(),
-            sure: 0,
-            bases: Vec::new(),
-            similar: None,
-        }]);
-        self.transfers.fetcher.prioritize(vec![content]);
+        self.start_fetches(
+            engine,
+            vec![FetchJob {
+                content,
+                size,
+                from: members.map(|peer| peer.device).collect(),
+                sure: 0,
+                bases: Vec::new(),
+                similar: None,
+            }],
+        );
+        self.fetcher.prioritize(vec![content]);
     }
 
     /// Cancels the fetch of a content that its tasks gave up waiting for.
     pub(super) fn cancel_for_task(&mut self, content: ContentHash) {
         self.cancelled.insert(content, Canceller::Task);
-        self.transfers.fetcher.cancel(vec![content]);
+        self.fetcher.cancel(vec![content]);
+    }
+
+    /// Notifies tasks of the contents that arrived; returns those that are for the engine.
+    pub(super) fn record_arrivals(
+        &mut self,
+        engine: &SyncEngine,
+        mut contents: Vec<ContentHash>,
+    ) -> Vec<ContentHash> {
+        contents.retain(|content| {
+            self.cancelled.remove(content);
+            let wanted = self.wanted.contains(content);
+            self.wanted.answer(content, &Ok(()));
+            !wanted || engine.is_fetching(content)
+        });
+        contents
+    }
+}
+
+impl EventLoop {
+    pub(super) fn fetch(&mut self, event: FetchEvent) -> Result<(), LoopError> {
+        match event {
+            FetchEvent::Fetched(contents) => {
+                let contents = self.transfers.record_arrivals(&self.engine, contents);
+                self.input(Input::Fetched(contents))
+            }
+            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
+            FetchEvent::Misbehaved { device, reason } => {
+                self.services
+                    .notify(Notification::PeerMisbehaved { device, reason });
+                Ok(())
+            }
+            FetchEvent::Stale(path) => {
+                self.services.to_scan(ScanCommand::Doubt(vec![path]));
+                Ok(())
+            }
+        }
     }
 
     pub(super) fn fetch_failed(
@@ -94,7 +134,7 @@ impl EventLoop {
         content: ContentHash,
         reason: FetchFailure,
     ) -> Result<(), LoopError> {
-        match self.cancelled.remove(&content) {
+        match self.transfers.cancelled.remove(&content) {
             Some(Canceller::Task) => {
                 if !self.engine.uses_content(&content) {
                     self.drop_content(vec![content]);
@@ -102,7 +142,7 @@ impl EventLoop {
                 return Ok(());
             }
             Some(Canceller::Engine) => {}
-            None => self.wanted.answer(&content, &Err(reason.clone())),
+            None => self.transfers.wanted.answer(&content, &Err(reason.clone())),
         }
         self.input(Input::FetchFailed { content, reason })
     }
@@ -124,11 +164,7 @@ impl EventLoop {
             .view
             .path_state(path)
             .is_some_and(|state| state.winner().is_some());
-        let is_ignored = |is_dir| {
-            self.rules
-                .as_ref()
-                .is_some_and(|rules| rules.is_ignored(path, is_dir))
-        };
+        let is_ignored = |is_dir| self.ignore.is_ignored(path, is_dir);
         Ok(if self.engine.is_excluded(path) {
             FetchState::Excluded
         } else if is_ignored(false) || (is_wanted && is_ignored(true)) {

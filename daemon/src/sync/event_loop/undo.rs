@@ -35,7 +35,7 @@ impl EventLoop {
         target: Option<UndoTarget>,
         reply: ReplyTo<RestoreReport>,
     ) -> Result<(), LoopError> {
-        let id = self.await_reply(Waiting::Undo(reply));
+        let id = self.callers.await_reply(Waiting::Undo(reply));
         self.input(match target {
             Some(it) => MassInput::Restore {
                 id,

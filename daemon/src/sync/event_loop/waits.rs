@@ -60,7 +60,7 @@ impl EventLoop {
                 let row = path.as_ref().and_then(|path| self.services.view.installed(path));
                 let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);
                 let depth = if is_large { CopyDepth::Records } else { depth };
-                let id = self.new_command();
+                let id = self.callers.new_command();
                 self.waits.checks.insert(id, steps);
                 self.input(CopiesInput::Check {
                     id,
@@ -80,7 +80,7 @@ impl EventLoop {
             if let Some(stage) = self.next_stage(stage)? {
                 self.waits.settling.push((stage, reply));
             } else {
-                let _ = reply.send(Ok(self.unread()));
+                let _ = reply.send(Ok(self.scan_problems.unread(&self.engine)));
             }
         }
         let engine = &mut self.engine;
@@ -129,7 +129,7 @@ impl EventLoop {
     }
 
     pub(super) fn has_unscanned_changes(&self) -> bool {
-        self.has_unsent_database()
+        self.scan_problems.has_unsent_database()
             || self.services.watcher.is_hurrying()
             || self.echoes.is_any_waiting()
             || self.progress.is_looking()

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use p2p_sync_core::engine::{Cause, CommandError, Reply, StateView as _};
-use p2p_sync_core::ignore::IgnoreRules;
+use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::vfs::Root;
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -33,12 +33,15 @@ impl EventLoop {
                 retry_in: None,
             };
         }
-        let offline = self.offline_without(&report);
+        let offline = self
+            .services
+            .monitor
+            .offline_without(&self.engine, &self.services.view, &report);
         report.behind.extend(offline);
-        let unreadable = self.unreadable(&report.path);
+        let unreadable = self.scan_problems.obstacle(&report.path);
         let is_excluded =
             report.cause == Cause::InSync && !report.present && self.engine.is_excluded(&report.path);
-        let rules = self.rules.clone();
+        let rules = self.ignore.rules.clone();
         let is_absent_dir = !report.present
             && self
                 .services
@@ -69,19 +72,6 @@ impl EventLoop {
             // The caller may have gone.
             let _ = to.send(Ok(answer));
         });
-    }
-
-    /// Returns why a path cannot be scanned; the reason of a directory applies to everything below it.
-    fn unreadable(&self, path: &RelPath) -> Option<Obstacle> {
-        let problem = |at: &RelPath| {
-            let mut problems = self.scan_problems.iter();
-            problems
-                .find(|(problem, _)| problem == at)
-                .map(|(_, why)| why.clone())
-        };
-        std::iter::once(path.clone())
-            .chain(path.ancestors())
-            .find_map(|at| problem(&at).map(Obstacle::Unreadable))
     }
 }
 

@@ -6,7 +6,7 @@ use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::SelectionInput;
+use p2p_sync_core::engine::{SelectionInput, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::word_file;
@@ -15,7 +15,7 @@ use p2p_sync_proto::words::counted;
 use tokio::sync::mpsc;
 use tracing::debug;
 
-use super::{EventLoop, LoopError};
+use super::{EventLoop, IgnoreState, LoopError};
 use crate::sync::api::{FILES_WITHHELD, Warning};
 
 /// The first page of the copy, and the directory of the others.
@@ -24,10 +24,10 @@ const PAGES: &str = ".p2p-sync/kept-back.d";
 /// The number of entries that the warning names.
 const MAX_LISTED: usize = 10;
 
-impl EventLoop {
-    pub(super) fn withheld_warning(&self) -> Option<Warning> {
-        let count = Some(self.engine.withheld().count()).filter(|count| *count > 0)?;
-        let listed = self.engine.withheld().take(MAX_LISTED);
+impl IgnoreState {
+    pub(super) fn withheld_warning(engine: &SyncEngine) -> Option<Warning> {
+        let count = Some(engine.withheld().count()).filter(|count| *count > 0)?;
+        let listed = engine.withheld().take(MAX_LISTED);
         let mut names: Vec<String> = listed.map(ToString::to_string).collect();
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
         Some(Warning {
@@ -41,14 +41,10 @@ impl EventLoop {
         })
     }
 
-    pub(super) fn hidden_warnings(&self) -> impl Iterator<Item = Warning> {
+    pub(super) fn hidden_warnings(&self, engine: &SyncEngine) -> impl Iterator<Item = Warning> {
         // The scanner does not report the deletion of an ignored file.
-        let exists = |path: &&RelPath| {
-            self.folder_path()
-                .join(OsStr::from_bytes(path.as_bytes()))
-                .exists()
-        };
-        let hidden = self.engine.hidden_by_built_in().take(MAX_LISTED);
+        let exists = |path: &&RelPath| self.folder.join(OsStr::from_bytes(path.as_bytes())).exists();
+        let hidden = engine.hidden_by_built_in().take(MAX_LISTED);
         hidden.filter(exists).map(|path| Warning {
             code: "FILE_NOW_IGNORED",
             message: format!(
@@ -58,6 +54,38 @@ impl EventLoop {
         })
     }
 
+    pub(super) fn restore_kept_back(&self, engine: &mut SyncEngine) {
+        let last = if own_dir::resolve(&self.folder, PAGES).exists() {
+            u8::MAX
+        } else {
+            0
+        };
+        for page in 0..=last {
+            match std::fs::read(page_path(&self.folder, page)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                // An unreadable page counts as damaged.
+                copy => engine.restore_kept_back(&copy.unwrap_or_default()),
+            }
+        }
+    }
+
+    pub(super) fn copy_kept_back(&mut self, engine: &mut SyncEngine) {
+        let pages = engine.poll_kept_back_pages();
+        if pages.is_empty() {
+            return;
+        }
+        let folder = self.folder.clone();
+        let start = || {
+            let (sender, receiver) = mpsc::unbounded_channel();
+            tokio::spawn(copy_pages(folder, receiver));
+            sender
+        };
+        // The task ends only at shutdown.
+        let _ = self.record.get_or_insert_with(start).send(pages);
+    }
+}
+
+impl EventLoop {
     /// Releases the entries at and below these paths, or all; returns the outermost of them.
     pub(super) fn release_withheld(
         &mut self,
@@ -80,41 +108,6 @@ impl EventLoop {
             count: &mut 0,
         })?;
         Ok(released.into_iter().collect())
-    }
-
-    pub(super) fn restore_kept_back(&mut self) {
-        let folder = self.folder_path();
-        let last = if own_dir::resolve(&folder, PAGES).exists() {
-            u8::MAX
-        } else {
-            0
-        };
-        for page in 0..=last {
-            match std::fs::read(page_path(&folder, page)) {
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                // An unreadable page counts as damaged.
-                copy => self.engine.restore_kept_back(&copy.unwrap_or_default()),
-            }
-        }
-    }
-
-    pub(super) fn copy_kept_back(&mut self) {
-        let pages = self.engine.poll_kept_back_pages();
-        if pages.is_empty() {
-            return;
-        }
-        let folder = self.folder_path();
-        let start = || {
-            let (sender, receiver) = mpsc::unbounded_channel();
-            tokio::spawn(copy_pages(folder, receiver));
-            sender
-        };
-        // The task ends only at shutdown.
-        let _ = self.rule_feed.record.get_or_insert_with(start).send(pages);
-    }
-
-    fn folder_path(&self) -> PathBuf {
-        self.services.status.borrow().folder.clone()
     }
 }
 
