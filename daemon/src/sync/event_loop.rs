@@ -364,42 +364,26 @@ impl EventLoop {
                 self.tokens.push_back((self.submitted, token));
                 self.echoes.installed(self.submitted);
                 self.finish_installs();
-                Ok(())
             }
-            DiskEvent::Closed(dirs) => {
-                self.notices.closed_dirs = dirs;
-                Ok(())
-            }
+            DiskEvent::Closed(dirs) => self.notices.closed_dirs = dirs,
             DiskEvent::Displaced(paths) => {
                 self.notices.note_displaced(&paths);
                 self.services.rescan(paths);
-                Ok(())
             }
-            DiskEvent::JournalFailed => self.services.check_journal(),
+            DiskEvent::JournalFailed => self.services.check_journal()?,
         }
+        Ok(())
     }
 
     fn scan(&mut self, event: ScanEvent) -> Result<(), LoopError> {
         match event {
-            ScanEvent::Changes(changes) => self.changed(changes),
-            ScanEvent::Committed(answers) => {
-                self.apply(MassInput::Tracked { files: answers });
-                Ok(())
-            }
-            ScanEvent::Sighted(found) => self.input(SelectionInput::Sightings { sightings: &found }),
-            ScanEvent::Rules(rules, read_at) => self.new_rules(rules, read_at),
-            ScanEvent::RulesFailed(reason) => {
-                self.ignore.reload_error = reason;
-                Ok(())
-            }
-            ScanEvent::LockFiles(paths) => {
-                self.services.lock_files.report(&paths);
-                Ok(())
-            }
-            ScanEvent::Problems(problems) => {
-                self.scan_problems = ScanProblems(problems);
-                Ok(())
-            }
+            ScanEvent::Changes(changes) => self.changed(changes)?,
+            ScanEvent::Committed(answers) => self.apply(MassInput::Tracked { files: answers }),
+            ScanEvent::Sighted(found) => self.input(SelectionInput::Sightings { sightings: &found })?,
+            ScanEvent::Rules(rules, read_at) => self.new_rules(rules, read_at)?,
+            ScanEvent::RulesFailed(reason) => self.ignore.reload_error = reason,
+            ScanEvent::LockFiles(paths) => self.services.lock_files.report(&paths),
+            ScanEvent::Problems(problems) => self.scan_problems = ScanProblems(problems),
             ScanEvent::Finished(no) => {
                 self.failure = None;
                 if self.services.activity.end_recovery() {
@@ -410,18 +394,19 @@ impl EventLoop {
                     self.refuse_leave_if_unread();
                 }
                 self.input(Input::ScanFinished(no))?;
-                self.choose_held()
+                self.choose_held()?;
             }
-            ScanEvent::Looked(no) => self.input(Input::Looked(no)),
+            ScanEvent::Looked(no) => self.input(Input::Looked(no))?,
             ScanEvent::Rested(no) => {
                 self.progress.looks_ended(no);
-                self.drop_unfinished()
+                self.drop_unfinished()?;
             }
             ScanEvent::Failed(reason) => {
                 self.failure = Some(reason);
-                self.input(Input::ScanFailed)
+                self.input(Input::ScanFailed)?;
             }
         }
+        Ok(())
     }
 
     fn hint(&mut self, hint: Hint) -> Result<(), LoopError> {

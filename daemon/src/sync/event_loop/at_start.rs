@@ -3,7 +3,7 @@
 //! It is redeemed as a ticket given to `syncctl join` is. While no device of the ticket can be reached, the attempt is
 //! repeated, and commands of users take precedence; a refusal is shown by `status` until the user has decided.
 
-use p2p_sync_core::engine::{Command, CommandError, Input, MemberInput, PairCommand, PairReply, Reply};
+use p2p_sync_core::engine::{Command, CommandError, MemberInput, PairCommand, PairReply, Reply};
 use p2p_sync_core::ticket::Ticket;
 use tracing::{error, info};
 
@@ -28,9 +28,7 @@ impl EventLoop {
             return Ok(());
         }
         let ticket = ticket.to_string();
-        let id = self.callers.await_reply(Waiting::AtStart);
-        let command = Command::Join { ticket };
-        self.input(Input::Command { id, command })
+        self.submit(Command::Join { ticket }, Waiting::AtStart)
     }
 
     /// Makes way for what a user wants to join or leave. Until he has, the ticket was not taken.
@@ -38,14 +36,12 @@ impl EventLoop {
         let [join, ..] = self.callers.find(|it| matches!(it, Waiting::AtStart))[..] else {
             return Ok(());
         };
-        let command = Command::Pair(PairCommand::Cancel { join });
         if self.engine.status().refused.is_none() {
             self.apply(MemberInput::Refused {
                 reason: Some(CommandError::Unreachable),
             });
         }
-        let id = self.callers.new_command();
-        self.input(Input::Command { id, command })
+        self.submit_unawaited(Command::Pair(PairCommand::Cancel { join }))
     }
 
     /// Takes the engine's answer to the ticket. If its user has decided otherwise since, it is of no interest any more.

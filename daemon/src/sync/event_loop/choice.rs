@@ -147,7 +147,7 @@ impl EventLoop {
 
     /// Requests a full scan; like every reply of the engine, `reply` follows once all earlier writes are durable.
     fn rescan_when_stored(&mut self, reply: ReplyTo<()>) -> Result<(), LoopError> {
-        self.do_for_task(Command::Rescan { path: None }, Some(Waiting::Done(reply)))
+        self.submit(Command::Rescan { path: None }, Waiting::Done(reply))
     }
 
     /// Adds exclusions for the ignore patterns that an earlier release wrote for `syncctl choose without`. The patterns stay: a

@@ -1,8 +1,6 @@
 //! Users' commands, from the control API to the engine and back.
 
-use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, Input, LockCommand, LockReply, Notification, Reply,
-};
+use p2p_sync_core::engine::{Command, CommandError, CommandId, LockCommand, LockReply, Notification, Reply};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
@@ -98,11 +96,7 @@ impl EventLoop {
             return Ok(());
         }
         self.join_choice = None;
-        let id = self.callers.new_command();
-        self.input(Input::Command {
-            id,
-            command: Command::ResolveJoin { choice },
-        })
+        self.submit_unawaited(Command::ResolveJoin { choice })
     }
 
     /// Directs the folder's connections to the group of a ticket, if the engine is about to redeem it.
@@ -133,61 +127,36 @@ impl EventLoop {
         else {
             return Ok(());
         };
-        let (command, waiting) = match command {
-            ControlCommand::Refresh { reply } => return self.refresh(reply),
-            ControlCommand::GetJournal { reply } => {
-                let _ = reply.send(Ok(self.services.journal_summary()));
-                return Ok(());
-            }
+        match command {
+            ControlCommand::Refresh { reply } => self.refresh(reply)?,
+            ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.services.journal_summary()))),
             ControlCommand::IgnoreRules { reply } => {
                 let _ = reply.send(self.ignore.rules.clone().ok_or(ControlError::NotReady));
-                return Ok(());
             }
             ControlCommand::Limits { choices, reply } => {
                 self.transfers.change_limits(&self.engine, choices, reply);
-                return Ok(());
             }
             ControlCommand::GetHistory {
                 path,
                 skip,
                 limit,
                 reply,
-            } => {
-                self.services.history.list(path, skip, limit, reply);
-                return Ok(());
-            }
-            ControlCommand::Ledger(command) => {
-                self.read_ledger(command);
-                return Ok(());
-            }
-            ControlCommand::Quarantine(command) => {
-                self.quarantine(command);
-                return Ok(());
-            }
-            ControlCommand::Conflict(command) => {
-                self.conflict(command);
-                return Ok(());
-            }
-            ControlCommand::Choice(command) => {
-                self.choose(command);
-                return Ok(());
-            }
+            } => self.services.history.list(path, skip, limit, reply),
+            ControlCommand::Ledger(command) => self.read_ledger(command),
+            ControlCommand::Quarantine(command) => self.quarantine(command),
+            ControlCommand::Conflict(command) => self.conflict(command),
+            ControlCommand::Choice(command) => self.choose(command),
             ControlCommand::ReadVersion { path, pick, parts } => {
                 self.services.history.read_version(path, pick, parts);
-                return Ok(());
             }
-            ControlCommand::Restore { path, pick, steps } => {
-                match self.may_not_restore() {
-                    // The queue is empty, so there is room.
-                    Some(error) => drop(steps.try_send(Err(error))),
-                    None => self.services.history.restore(path, pick, steps),
-                }
-                return Ok(());
-            }
+            ControlCommand::Restore { path, pick, steps } => match self.may_not_restore() {
+                // The queue is empty, so it accepts this.
+                Some(error) => drop(steps.try_send(Err(error))),
+                None => self.services.history.restore(path, pick, steps),
+            },
             ControlCommand::ConnectPeer { address, reply } => {
                 self.services.send(NetworkCommand::Dial { address });
                 let _ = reply.send(Ok(()));
-                return Ok(());
             }
             ControlCommand::CreateInvite {
                 role,
@@ -202,22 +171,21 @@ impl EventLoop {
                     let _ = reply.send(Err(error));
                     return Ok(());
                 };
-                let expires_ms = expires.map(clock::wall_ms);
-                (
-                    Command::CreateInvite {
-                        role,
-                        expires_ms,
-                        max_uses,
-                        scopes,
-                        person,
-                        secret,
-                    },
-                    Waiting::Invite(reply),
-                )
+                let command = Command::CreateInvite {
+                    role,
+                    expires_ms: expires.map(clock::wall_ms),
+                    max_uses,
+                    scopes,
+                    person,
+                    secret,
+                };
+                self.submit(command, Waiting::Invite(reply))?;
             }
-            ControlCommand::Lock { command, reply } => (Command::Lock(command), Waiting::Lock(reply)),
+            ControlCommand::Lock { command, reply } => {
+                self.submit(Command::Lock(command), Waiting::Lock(reply))?;
+            }
             ControlCommand::Members { command, reply } => {
-                (Command::Members(command), Waiting::Members(reply))
+                self.submit(Command::Members(command), Waiting::Members(reply))?;
             }
             ControlCommand::Join {
                 ticket,
@@ -229,38 +197,37 @@ impl EventLoop {
                     return Ok(());
                 }
                 let ticket = ticket.to_string();
-                (Command::Join { ticket }, Waiting::Join(reply, choice))
+                self.submit(Command::Join { ticket }, Waiting::Join(reply, choice))?;
             }
-            ControlCommand::Pairing(command) => return self.pairing(command),
+            ControlCommand::Pairing(command) => self.pairing(command)?,
             ControlCommand::ResolveJoin { choice, reply } => {
-                (Command::ResolveJoin { choice }, Waiting::Done(reply))
+                self.submit(Command::ResolveJoin { choice }, Waiting::Done(reply))?;
             }
             ControlCommand::Rescan { path, reply } => {
                 // The engine may defer the scan, but new patterns must apply before the next hint is scanned.
                 self.ignore.reload(&self.services);
-                (Command::Rescan { path }, Waiting::Done(reply))
+                self.submit(Command::Rescan { path }, Waiting::Done(reply))?;
             }
-            ControlCommand::Why { path, reply } => (Command::Why { path }, Waiting::Why(reply)),
+            ControlCommand::Why { path, reply } => self.submit(Command::Why { path }, Waiting::Why(reply))?,
             ControlCommand::SetPaused { paused, reply } => {
-                (Command::SetPaused { paused }, Waiting::Done(reply))
+                self.submit(Command::SetPaused { paused }, Waiting::Done(reply))?;
             }
             ControlCommand::Leave { reply } => {
                 self.join_choice = None;
-                // It must not be tried once more before the answer is out.
+                // The ticket must not be tried again before the reply is sent.
                 self.ticket = None;
-                (Command::Leave, Waiting::Leave(reply))
+                self.submit(Command::Leave, Waiting::Leave(reply))?;
             }
             ControlCommand::ConfirmDeletes { restore, reply } => {
-                (Command::ConfirmDeletes { restore }, Waiting::Done(reply))
+                self.submit(Command::ConfirmDeletes { restore }, Waiting::Done(reply))?;
             }
             ControlCommand::ReviewChanges {
                 device,
                 restore,
                 reply,
-            } => (Command::ReviewChanges { device, restore }, Waiting::Done(reply)),
-        };
-        let id = self.callers.await_reply(waiting);
-        self.input(Input::Command { id, command })
+            } => self.submit(Command::ReviewChanges { device, restore }, Waiting::Done(reply))?,
+        }
+        Ok(())
     }
 
     /// Hands a question about the ledger over; reading it needs nothing of the loop but verdicts.
@@ -331,9 +298,7 @@ impl EventLoop {
     /// Releases the locks whose requesters have gone.
     pub(super) fn release_abandoned_locks(&mut self) -> Result<(), LoopError> {
         while let Some(resource) = self.callers.abandoned_locks.pop() {
-            let id = self.callers.new_command();
-            let command = Command::Lock(LockCommand::Release { resource });
-            self.input(Input::Command { id, command })?;
+            self.submit_unawaited(Command::Lock(LockCommand::Release { resource }))?;
         }
         Ok(())
     }

@@ -21,7 +21,6 @@ impl EventLoop {
                 if self.scan_problems.has_unsent_database() && !self.engine.is_leave_unfinished() =>
             {
                 let _ = reply.send(Err(LeaveError::Unpublished));
-                Ok(())
             }
             DeviceCommand::Leave { successor, reply } => {
                 self.cancel_abandoned_leave();
@@ -29,20 +28,20 @@ impl EventLoop {
                 // The ticket from the command line must not be tried again before the answer is out.
                 self.ticket = None;
                 let id = self.callers.await_reply(Waiting::Departure(reply));
-                self.input(MemberInput::Leave { id, successor })
+                self.input(MemberInput::Leave { id, successor })?;
             }
             DeviceCommand::AutomateVoters { is_forced, reply } => {
                 let id = self.callers.await_reply(Waiting::Lock(reply));
-                self.input(MemberInput::AutomateVoters { id, is_forced })
+                self.input(MemberInput::AutomateVoters { id, is_forced })?;
             }
             DeviceCommand::RenewRecovery(reply) => {
                 let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(MemberInput::RenewRecovery { id })
+                self.input(MemberInput::RenewRecovery { id })?;
             }
             DeviceCommand::ResetLedger(reply) => {
                 self.services.monitor.forget_omissions();
                 let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(MemberInput::ResetLedger { id })
+                self.input(MemberInput::ResetLedger { id })?;
             }
             DeviceCommand::Withdraw(paths, reply) => {
                 self.services.monitor.forget_omissions();
@@ -52,13 +51,13 @@ impl EventLoop {
                         paths: &paths,
                         result,
                     })
-                })
+                })?;
             }
             DeviceCommand::LockStatus(reply) => {
                 let _ = reply.send(self.engine.lock_status(clock::now().wall_ms));
-                Ok(())
             }
         }
+        Ok(())
     }
 
     pub(super) fn answer_departure(

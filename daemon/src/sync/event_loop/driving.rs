@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use p2p_sync_core::engine::{CommandId, EngineInput, EngineOutput, Output};
+use p2p_sync_core::engine::{Command, CommandId, EngineInput, EngineOutput, Input, Output};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_folder::clock;
 
@@ -52,6 +52,18 @@ impl EventLoop {
         self.apply(input);
         self.check_restore(was_paused)?;
         self.drain()
+    }
+
+    /// Passes a command to the engine; its reply goes to `waiting`.
+    pub(super) fn submit(&mut self, command: Command, waiting: Waiting) -> Result<(), LoopError> {
+        let id = self.callers.await_reply(waiting);
+        self.input(Input::Command { id, command })
+    }
+
+    /// Passes a command to the engine, and discards its reply.
+    pub(super) fn submit_unawaited(&mut self, command: Command) -> Result<(), LoopError> {
+        let id = self.callers.new_command();
+        self.input(Input::Command { id, command })
     }
 
     /// Handles an input with one snapshot of the store. Any outputs wait for the next [`Self::drain`].

@@ -101,7 +101,7 @@ impl EventLoop {
         // Callers that wait find the reason in the status.
         self.callers.waiting.clear();
         self.scrubs = super::Scrubs::default();
-        self.refreshing.clear();
+        self.refreshing = super::Refreshing::default();
         self.waits = super::waits::Waits::default();
     }
 

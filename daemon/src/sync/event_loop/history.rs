@@ -1,6 +1,6 @@
 //! Handles requests from the tasks that read and restore versions.
 
-use p2p_sync_core::engine::{Command, CommandError, FolderState, Input, PurgeInput, StateView as _};
+use p2p_sync_core::engine::{Command, CommandError, FolderState, PurgeInput, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -30,9 +30,7 @@ impl EventLoop {
             }
             Ask::Rewind(ask) => return super::rewinding::answer(self, ask),
             Ask::Purge(command) => return self.purge_command(command),
-            Ask::Purged(job, outcome) => {
-                return self.input(PurgeInput::Finish { job: &job, outcome });
-            }
+            Ask::Purged(job, outcome) => return self.input(PurgeInput::Finish { job: &job, outcome }),
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
                 let is_awaited = self.transfers.wanted.is_awaited(&content);
@@ -52,42 +50,27 @@ impl EventLoop {
             Ask::Selection(ask) => return self.selection_asked(ask),
             Ask::Roles { events, reply } => {
                 let role = |(log, seq)| self.engine.role_at(log, seq);
-                // A task that went away wants no answer.
+                // The caller may have been cancelled.
                 let _ = reply.send(events.into_iter().map(role).collect());
             }
             Ask::Writable { path, reply } => match self.may_not_accept(&path) {
                 Some(error) => drop(reply.send(Err(error))),
-                None => return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply))),
+                None => return self.submit(Command::Why { path }, Waiting::Why(reply)),
             },
             Ask::Rules(reply) => drop(reply.send(self.ignore.rules.clone())),
             Ask::KeepsVersions(reply) => {
                 let _ = reply.send(!self.services.changing.now.retention.keep.is_zero());
             }
-            Ask::Why { path, reply } => {
-                return self.do_for_task(Command::Why { path }, Some(Waiting::Why(reply)));
-            }
+            Ask::Why { path, reply } => return self.submit(Command::Why { path }, Waiting::Why(reply)),
             Ask::Name { device, reply } => {
                 let status = self.services.status.borrow();
                 let peer = status.engine.peers.iter().find(|peer| peer.device == device);
                 let name = peer.map(|peer| peer.name.clone()).filter(|name| !name.is_empty());
                 let _ = reply.send(name.unwrap_or_else(|| device.short().to_hex()));
             }
-            Ask::Cause { path, reply } => {
-                return self.do_for_task(Command::Why { path }, Some(Waiting::Cause(reply)));
-            }
+            Ask::Cause { path, reply } => return self.submit(Command::Why { path }, Waiting::Cause(reply)),
         }
         Ok(())
-    }
-
-    /// Has the engine do something for a task, which may wait for the reply.
-    pub(super) fn do_for_task(
-        &mut self,
-        command: Command,
-        waiting: Option<Waiting>,
-    ) -> Result<(), LoopError> {
-        let id = self.callers.new_command();
-        self.callers.waiting.extend(waiting.map(|waiting| (id, waiting)));
-        self.input(Input::Command { id, command })
     }
 
     /// Returns why versions cannot be restored on this device; `None` if they can.

@@ -49,18 +49,17 @@ impl EventLoop {
                     self.callers.waiting.insert(id, Waiting::Done(durable));
                 }
                 let _ = reply.send(write);
-                self.drain()
+                self.drain()?;
             }
-            MergeAsk::Cancel(path) => self.input(MergeInput::Cancel { path: &path }),
-            MergeAsk::Finish(plan, result) => self.input(MergeInput::Finish { plan: &plan, result }),
+            MergeAsk::Cancel(path) => self.input(MergeInput::Cancel { path: &path })?,
+            MergeAsk::Finish(plan, result) => self.input(MergeInput::Finish { plan: &plan, result })?,
             MergeAsk::PathOf(version, reply) => {
                 let _ = reply.send(self.engine.path_of_merge(&version, &self.services.view));
-                Ok(())
             }
             MergeAsk::MayWrite(path, reply) => {
                 let _ = reply.send(self.may_not_accept(&path).map_or(Ok(()), Err));
-                Ok(())
             }
         }
+        Ok(())
     }
 }

@@ -25,12 +25,10 @@ impl EventLoop {
             NetworkEvent::Listening(address) => {
                 info!(%address, "Listening");
                 self.listening.add(address);
-                Ok(())
             }
             NetworkEvent::NotListening(address) => {
                 info!(%address, "No longer listening on an address");
                 self.listening.remove(&address);
-                Ok(())
             }
             NetworkEvent::Connected {
                 device,
@@ -50,25 +48,23 @@ impl EventLoop {
                 if peer.is_some_and(|peer| peer.role.is_some()) {
                     self.transfers.fetcher.peer_came(device);
                 }
-                Ok(())
             }
             NetworkEvent::Disconnected { device } => {
                 self.transfers.fetcher.peer_gone(device);
-                self.input(Input::Disconnected { device })
+                self.input(Input::Disconnected { device })?;
             }
-            NetworkEvent::Request { from, id, request } => self.input(Input::Request { from, id, request }),
-            NetworkEvent::Response { id, result } => self.input(Input::Response { id, result }),
-            NetworkEvent::Gossip { from, message } => self.input(Input::Gossip { from, message }),
-            NetworkEvent::LanPeer { device, group } => self.input(Input::LanPeer { device, group }),
-            NetworkEvent::Stream { from, stream } => {
-                self.transfers.serve(from, stream);
-                Ok(())
+            NetworkEvent::Request { from, id, request } => {
+                self.input(Input::Request { from, id, request })?;
             }
+            NetworkEvent::Response { id, result } => self.input(Input::Response { id, result })?,
+            NetworkEvent::Gossip { from, message } => self.input(Input::Gossip { from, message })?,
+            NetworkEvent::LanPeer { device, group } => self.input(Input::LanPeer { device, group })?,
+            NetworkEvent::Stream { from, stream } => self.transfers.serve(from, stream),
             NetworkEvent::ListenFailed { address, reason } => {
                 warn!(%address, reason, "Cannot listen");
                 self.listening.fail(address, reason);
-                Ok(())
             }
         }
+        Ok(())
     }
 }

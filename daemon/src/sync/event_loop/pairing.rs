@@ -1,7 +1,7 @@
 //! Pairing by name: from a user's command to the engine, and back.
 
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, Input, JoinChoice, LanDevice, PairCommand, PairReply, Reply,
+    Command, CommandError, CommandId, JoinChoice, LanDevice, PairCommand, PairReply, Reply,
 };
 use tokio::sync::mpsc;
 
@@ -47,9 +47,7 @@ impl EventLoop {
                 WaitingPair::Refuse(reply),
             ),
         };
-        let id = self.callers.await_reply(Waiting::Pair(waiting));
-        let command = Command::Pair(command);
-        self.input(Input::Command { id, command })
+        self.submit(Command::Pair(command), Waiting::Pair(waiting))
     }
 
     /// Replaces the name of exactly one join request with its id. A stranger chooses its name, so an id goes first.
@@ -86,9 +84,7 @@ impl EventLoop {
             _ => false,
         };
         for join in self.callers.find(is_gone) {
-            let id = self.callers.new_command();
-            let command = Command::Pair(PairCommand::Cancel { join });
-            self.input(Input::Command { id, command })?;
+            self.submit_unawaited(Command::Pair(PairCommand::Cancel { join }))?;
         }
         Ok(())
     }

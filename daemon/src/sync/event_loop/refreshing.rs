@@ -14,13 +14,6 @@ pub(super) struct Refreshing {
     next: Vec<ReplyTo<()>>,
 }
 
-impl Refreshing {
-    /// Sends the callers away; they find the reason in the status.
-    pub(super) fn clear(&mut self) {
-        *self = Self::default();
-    }
-}
-
 impl EventLoop {
     pub(super) fn refresh(&mut self, reply: ReplyTo<()>) -> Result<(), LoopError> {
         self.refreshing.next.push(reply);

@@ -114,19 +114,16 @@ impl EventLoop {
         match event {
             FetchEvent::Fetched(contents) => {
                 let contents = self.transfers.record_arrivals(&self.engine, contents);
-                self.input(Input::Fetched(contents))
+                self.input(Input::Fetched(contents))?;
             }
-            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason),
+            FetchEvent::Failed { content, reason } => self.fetch_failed(content, reason)?,
             FetchEvent::Misbehaved { device, reason } => {
                 self.services
                     .notify(Notification::PeerMisbehaved { device, reason });
-                Ok(())
             }
-            FetchEvent::Stale(path) => {
-                self.services.to_scan(ScanCommand::Doubt(vec![path]));
-                Ok(())
-            }
+            FetchEvent::Stale(path) => self.services.to_scan(ScanCommand::Doubt(vec![path])),
         }
+        Ok(())
     }
 
     pub(super) fn fetch_failed(

@@ -17,17 +17,12 @@ impl EventLoop {
                 target,
                 dry_run: true,
                 reply,
-            } => {
-                self.preview_undo(target, reply);
-                Ok(())
-            }
-            UndoCommand::Restore { target, reply, .. } => self.begin_undo(target, reply),
-            UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply),
-            UndoCommand::Mode(reply) => {
-                let _ = reply.send(Ok(self.engine.mode()));
-                Ok(())
-            }
+            } => self.preview_undo(target, reply),
+            UndoCommand::Restore { target, reply, .. } => self.begin_undo(target, reply)?,
+            UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply)?,
+            UndoCommand::Mode(reply) => drop(reply.send(Ok(self.engine.mode()))),
         }
+        Ok(())
     }
 
     fn begin_undo(

@@ -47,14 +47,12 @@ impl EventLoop {
                     self.hint(Hint::Overflow)?;
                 }
                 self.waits.settling.push((Stage::Scanned { until_synced }, reply));
-                Ok(())
             }
             WaitCommand::Outgoing { hurry, reply } => {
                 if hurry {
                     self.services.watcher.hurry();
                 }
                 let _ = reply.send(self.outgoing());
-                Ok(())
             }
             WaitCommand::CheckCopies { path, depth, steps } => {
                 let row = path.as_ref().and_then(|path| self.services.view.installed(path));
@@ -66,9 +64,10 @@ impl EventLoop {
                     id,
                     path: path.as_ref(),
                     depth,
-                })
+                })?;
             }
         }
+        Ok(())
     }
 
     /// Answers the callers whose wait is over. It runs after every event.
