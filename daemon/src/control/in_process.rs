@@ -90,10 +90,7 @@ impl Queries for Rpcs {
     }
 
     async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status> {
-        let answer = self
-            .client
-            .ask(|reply| ControlCommand::Why { path, reply })
-            .await?;
+        let answer = self.client.why(path).await?;
         Ok(convert::why(answer, &self.client.status()))
     }
 

@@ -1,6 +1,5 @@
 //! Progress RPCs, unary and streaming.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +7,6 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::progress_service_server::ProgressService;
 use tokio::sync::watch as latest;
-use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 use super::convert;
@@ -20,11 +18,9 @@ use crate::sync::progress::{Amount, DeviceProgress, Elsewhere, FileProgress, Hol
 /// When nothing happens for so long, a heartbeat is sent.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
-type FollowStream = Pin<Box<dyn Stream<Item = Result<v1::FollowProgressResponse, Status>> + Send>>;
-
 #[tonic::async_trait]
 impl ProgressService for Rpcs {
-    type FollowProgressStream = FollowStream;
+    type FollowProgressStream = super::history::Reply<v1::FollowProgressResponse>;
 
     async fn get_progress(
         &self,

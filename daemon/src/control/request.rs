@@ -20,6 +20,12 @@ pub(super) struct Request<C, R, T> {
     pub(super) answer: fn(R) -> Option<T>,
 }
 
+impl<C, R, T> Request<C, R, T> {
+    const fn new(command: C, answer: fn(R) -> Option<T>) -> Self {
+        Self { command, answer }
+    }
+}
+
 /// A command about members.
 pub(super) type MembersRequest<T> = Request<MembersCommand, Reply, T>;
 /// A command about locks.
@@ -27,24 +33,18 @@ pub(super) type LockRequest<T> = Request<LockCommand, LockReply, T>;
 
 /// The members, and those who were.
 pub(super) fn list_members() -> MembersRequest<Vec<MemberReport>> {
-    Request {
-        command: MembersCommand::List,
-        answer: |reply| match reply {
-            Reply::Members(MembersReply::Members(reports)) => Some(reports),
-            _ => None,
-        },
-    }
+    Request::new(MembersCommand::List, |reply| match reply {
+        Reply::Members(MembersReply::Members(reports)) => Some(reports),
+        _ => None,
+    })
 }
 
 /// The invites.
 pub(super) fn list_invites() -> MembersRequest<Vec<InviteReport>> {
-    Request {
-        command: MembersCommand::ListInvites,
-        answer: |reply| match reply {
-            Reply::Members(MembersReply::Invites(reports)) => Some(reports),
-            _ => None,
-        },
-    }
+    Request::new(MembersCommand::ListInvites, |reply| match reply {
+        Reply::Members(MembersReply::Invites(reports)) => Some(reports),
+        _ => None,
+    })
 }
 
 /// Members that were removed.
@@ -56,43 +56,32 @@ pub(super) struct Removed {
 
 /// Ends memberships.
 pub(super) fn remove_members(devices: Vec<DeviceId>, how: Removal) -> MembersRequest<Removed> {
-    Request {
-        command: MembersCommand::Remove { devices, how },
-        answer: |reply| match reply {
-            Reply::Members(MembersReply::Removed { devices, again }) => Some(Removed { devices, again }),
-            _ => None,
-        },
-    }
+    let command = MembersCommand::Remove { devices, how };
+    Request::new(command, |reply| match reply {
+        Reply::Members(MembersReply::Removed { devices, again }) => Some(Removed { devices, again }),
+        _ => None,
+    })
 }
 
 /// The secret of the recovery key.
 pub(super) fn show_recovery() -> MembersRequest<RecoverySecret> {
-    Request {
-        command: MembersCommand::ShowRecovery,
-        answer: |reply| match reply {
-            Reply::Members(MembersReply::Recovery(secret)) => Some(secret),
-            _ => None,
-        },
-    }
+    Request::new(MembersCommand::ShowRecovery, |reply| match reply {
+        Reply::Members(MembersReply::Recovery(secret)) => Some(secret),
+        _ => None,
+    })
 }
 
 /// A command that is answered once it is done.
 pub(super) fn change_members(command: MembersCommand) -> MembersRequest<()> {
-    Request {
-        command,
-        answer: |reply| matches!(reply, Reply::Done).then_some(()),
-    }
+    Request::new(command, |reply| matches!(reply, Reply::Done).then_some(()))
 }
 
 /// A lock for this device; `command` is [`LockCommand::Acquire`].
 pub(super) fn acquire_lock(command: LockCommand) -> LockRequest<LockReport> {
-    Request {
-        command,
-        answer: |reply| match reply {
-            LockReply::Held(lock) => Some(lock),
-            _ => None,
-        },
-    }
+    Request::new(command, |reply| match reply {
+        LockReply::Held(lock) => Some(lock),
+        _ => None,
+    })
 }
 
 /// A lock that has ended.
@@ -110,29 +99,20 @@ fn ended(reply: LockReply) -> Option<EndedLock> {
 
 /// Releases a lock of this device.
 pub(super) fn release_lock(resource: Resource) -> LockRequest<EndedLock> {
-    Request {
-        command: LockCommand::Release { resource },
-        answer: ended,
-    }
+    Request::new(LockCommand::Release { resource }, ended)
 }
 
 /// Ends the lock of another device.
 pub(super) fn break_lock(resource: Resource, reason: String) -> LockRequest<EndedLock> {
-    Request {
-        command: LockCommand::Break { resource, reason },
-        answer: ended,
-    }
+    Request::new(LockCommand::Break { resource, reason }, ended)
 }
 
 /// The locks that are held, and the voters.
 pub(super) fn list_locks() -> LockRequest<(Vec<LockReport>, Vec<VoterReport>)> {
-    Request {
-        command: LockCommand::List,
-        answer: |reply| match reply {
-            LockReply::List { locks, voters } => Some((locks, voters)),
-            _ => None,
-        },
-    }
+    Request::new(LockCommand::List, |reply| match reply {
+        LockReply::List { locks, voters } => Some((locks, voters)),
+        _ => None,
+    })
 }
 
 fn voters(reply: LockReply) -> Option<VotersReport> {
@@ -144,21 +124,16 @@ fn voters(reply: LockReply) -> Option<VotersReport> {
 
 /// The devices that grant locks.
 pub(super) fn list_voters() -> LockRequest<VotersReport> {
-    Request {
-        command: LockCommand::ListVoters,
-        answer: voters,
-    }
+    Request::new(LockCommand::ListVoters, voters)
 }
 
 /// Chooses the devices that grant locks.
 pub(super) fn set_voters(devices: Vec<DeviceId>, is_forced: bool) -> LockRequest<VotersReport> {
-    Request {
-        command: LockCommand::SetVoters {
-            voters: devices,
-            is_forced,
-        },
-        answer: voters,
-    }
+    let command = LockCommand::SetVoters {
+        voters: devices,
+        is_forced,
+    };
+    Request::new(command, voters)
 }
 
 /// The policies for locks, by path; `None` stands for the whole folder.
@@ -173,16 +148,10 @@ fn policies(reply: LockReply) -> Option<Policies> {
 
 /// The rules for locks.
 pub(super) fn list_policies() -> LockRequest<Policies> {
-    Request {
-        command: LockCommand::ListPolicies,
-        answer: policies,
-    }
+    Request::new(LockCommand::ListPolicies, policies)
 }
 
 /// Changes the rule for locks at a path.
 pub(super) fn set_policy(path: Option<RelPath>, policy: Policy) -> LockRequest<Policies> {
-    Request {
-        command: LockCommand::SetPolicy { path, policy },
-        answer: policies,
-    }
+    Request::new(LockCommand::SetPolicy { path, policy }, policies)
 }

@@ -1,14 +1,13 @@
 //! RPC handlers: each converts its request, sends it to the event loop, and converts the reply.
 
-use std::pin::Pin;
 use std::time::SystemTime;
 
 use futures::{FutureExt as _, TryStreamExt as _};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_proto::v1::control_service_server::ControlService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, watch as latest};
-use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -24,7 +23,7 @@ use super::waiting::WaitRpcs;
 use super::{convert, history, naming, pairing, ticket_addresses, watch};
 use crate::sync::api::history::PathVersion;
 use crate::sync::api::history::Pick;
-use crate::sync::api::{ControlCommand, PairingCommand};
+use crate::sync::api::{ControlCommand, PairingCommand, WhyAnswer};
 
 /// The services of `FolderApi`, which the web UI needs on one type. The other services have types of their own.
 #[derive(Debug, Clone)]
@@ -41,11 +40,9 @@ pub(super) struct Rpcs {
     pub(super) stopping: latest::Receiver<bool>,
 }
 
-type WatchStream = Pin<Box<dyn Stream<Item = Result<v1::WatchResponse, Status>> + Send>>;
-
 #[tonic::async_trait]
 impl ControlService for Rpcs {
-    type WatchStream = WatchStream;
+    type WatchStream = history::Reply<v1::WatchResponse>;
     type ReadVersionStream = history::Reply<v1::ReadVersionResponse>;
     type RestoreStream = history::Reply<v1::RestoreResponse>;
     type JoinByNameStream = history::Reply<v1::JoinByNameResponse>;
@@ -70,7 +67,7 @@ impl ControlService for Rpcs {
         Ok(Response::new(self.peer_list()))
     }
 
-    async fn watch(&self, _request: Request<v1::WatchRequest>) -> Result<Response<WatchStream>, Status> {
+    async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
         // The first message is the status, and `resume && wait` must not receive a paused folder.
         self.client.refresh().await;
         let stream = watch::stream(&self.client.backend, self.stopping.clone());
@@ -391,10 +388,7 @@ impl ControlService for Rpcs {
         };
         let merge = self.merges.merges_of(path.clone()).await?.pop();
         let holders = self.waits.copies_of(path.clone()).await;
-        let answer = self
-            .client
-            .ask(|reply| ControlCommand::Why { path, reply })
-            .await?;
+        let answer = self.client.why(path).await?;
         let mut response = convert::why(answer, &self.client.status());
         (response.merge, response.holders) = (merge, holders);
         Ok(Response::new(response))
@@ -441,5 +435,9 @@ impl LoopClient {
     async fn set_paused(&self, paused: bool) -> Result<(), Status> {
         self.ask(|reply| ControlCommand::SetPaused { paused, reply })
             .await
+    }
+
+    pub(super) async fn why(&self, path: RelPath) -> Result<WhyAnswer, Status> {
+        self.ask(|reply| ControlCommand::Why { path, reply }).await
     }
 }

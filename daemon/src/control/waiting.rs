@@ -1,6 +1,5 @@
 //! The RPCs that wait for recent changes and check for copies on other devices.
 
-use std::pin::Pin;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{CopyDepth, CopyState};
@@ -8,7 +7,6 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::wait_service_server::WaitService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::watch;
-use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
@@ -25,7 +23,7 @@ pub(super) struct WaitRpcs(pub(super) LoopClient);
 
 #[tonic::async_trait]
 impl WaitService for WaitRpcs {
-    type CheckCopiesStream = Pin<Box<dyn Stream<Item = Result<v1::CheckCopiesResponse, Status>> + Send>>;
+    type CheckCopiesStream = super::history::Reply<v1::CheckCopiesResponse>;
 
     async fn settle(
         &self,

@@ -16,7 +16,7 @@ use super::RuleEditor;
 use crate::control::convert;
 use crate::control::locks::LockClient;
 use crate::control::status::{cannot_run, refused};
-use crate::sync::api::{ControlCommand, RulesCommand};
+use crate::sync::api::RulesCommand;
 
 /// Ends the lock of an edit that was interrupted.
 const LOCK_FOR: Duration = Duration::from_secs(60);
@@ -68,11 +68,7 @@ impl RuleEditor {
         let path = RelPath::parse(GROUP_FILE).map_err(|error| cannot_run(&error.to_string()))?;
         self.ask_rules(|reply| RulesCommand::CheckWritable(path.clone(), reply))
             .await?;
-        let report = self
-            .0
-            .ask(|reply| ControlCommand::Why { path, reply })
-            .await?
-            .report;
+        let report = self.0.why(path).await?.report;
         if let Some(lock) = report.locks.iter().find(|lock| lock.durable && !lock.is_own) {
             let holder = device_text(&convert::named(lock.holder, &self.0.status()));
             let why =
