@@ -12,7 +12,7 @@ use p2p_sync_folder::clock;
 use p2p_sync_proto::words::counted;
 use tracing::info;
 
-use super::{EventLoop, IgnoreState, LoopError, Transfers};
+use super::{EventLoop, IgnoreState, LoopError, Services, Transfers};
 use crate::store::StoreView;
 use crate::sync::api::{StatusSnapshot, Warning, other_members};
 use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
@@ -97,20 +97,18 @@ impl Measured {
 impl EventLoop {
     /// Publishes what `status` and `peers` show.
     pub(super) fn publish_status(&mut self) {
+        let Services { activity, view, .. } = &mut self.services;
         if self.fatal.is_none() {
-            self.services
-                .activity
-                .note_locks(&self.engine, &self.services.view);
+            activity.note_locks(&self.engine, view);
         }
         self.cancel_abandoned_leave();
         self.services.publish_merges(&self.engine);
         let wall_ms = clock::now().wall_ms;
         let reports = self.engine.mass_reports(wall_ms);
-        self.services
-            .versions
-            .set_mass_changes(self.engine.listed_events(wall_ms), reports.clone());
+        let versions = &self.services.versions;
+        versions.set_mass_changes(self.engine.listed_events(wall_ms), reports.clone());
         let is_frozen = self.fatal.is_some() || self.engine.needs_all_versions();
-        self.services.versions.set_frozen(is_frozen);
+        versions.set_frozen(is_frozen);
         self.services.saves.set_frozen(is_frozen);
         let mut engine = self.engine.status();
         let has_unsent = self.scan_problems.has_unsent_database();
@@ -166,10 +164,7 @@ impl EventLoop {
             Some(view) => view.author_bytes(),
             None => self.services.status.borrow().author_bytes.clone(),
         };
-        let progress = match &self.fatal {
-            None => self.progress.newest.clone(),
-            Some(_) => Arc::default(),
-        };
+        let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
         let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),
             engine,
