@@ -36,13 +36,7 @@ pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {
 }
 
 fn peer_counts(snapshot: &StatusSnapshot) -> v1::PeerCounts {
-    let engine = &snapshot.engine;
-    let others = || {
-        engine
-            .peers
-            .iter()
-            .filter(|p| p.role.is_some() && Some(p.device) != engine.device)
-    };
+    let others = || crate::sync::api::other_members(&snapshot.engine);
     v1::PeerCounts {
         total: count(others().count()),
         connected: count(others().filter(|p| p.connected).count()),

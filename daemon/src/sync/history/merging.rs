@@ -11,6 +11,7 @@ use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
 use tokio::sync::oneshot;
 
+use super::browsing::answer;
 use super::conflicts::check;
 use super::merge_program::{Program, Sides};
 use super::{Ask, History, lookup, read_part};
@@ -84,17 +85,11 @@ impl History {
     pub(crate) fn merge_with_program(
         self: &Arc<Self>,
         path: RelPath,
-        mut reply: ReplyTo<Option<(String, ConflictChoice)>>,
+        reply: ReplyTo<Option<(String, ConflictChoice)>>,
     ) {
         let this = Arc::clone(self);
-        tokio::spawn(async move {
-            let result = tokio::select! {
-                // The program ends when its caller has gone.
-                () = reply.closed() => return,
-                result = this.choose_by_program(path) => result,
-            };
-            let _ = reply.send(result);
-        });
+        // The program ends when its caller has gone.
+        tokio::spawn(async move { answer(reply, this.choose_by_program(path)).await });
     }
 
     async fn choose_by_program(

@@ -16,6 +16,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
 
+use super::browsing::answer;
 use super::events::Events;
 use super::{History, lookup, settling};
 use crate::store::StoreView;
@@ -48,20 +49,9 @@ impl History {
     }
 
     /// Restores a version in quarantine, and lists it no more.
-    pub(crate) fn accept(
-        self: &Arc<Self>,
-        path: RelPath,
-        wanted: Option<String>,
-        mut reply: ReplyTo<Accepted>,
-    ) {
+    pub(crate) fn accept(self: &Arc<Self>, path: RelPath, wanted: Option<String>, reply: ReplyTo<Accepted>) {
         let this = Arc::clone(self);
-        tokio::spawn(async move {
-            let result = tokio::select! {
-                () = reply.closed() => return,
-                result = this.run_accept(path, wanted) => result,
-            };
-            let _ = reply.send(result);
-        });
+        tokio::spawn(async move { answer(reply, this.run_accept(path, wanted)).await });
     }
 
     async fn run_accept(
