@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::SEND_ONLY_DIFFERS;
 use p2p_sync_daemon_api::folder::Queries as _;
-use p2p_sync_proto::findings::{of_warning, sort};
+use p2p_sync_proto::findings::{Code, of_warning, sort};
 use p2p_sync_proto::v1::doctor_service_server::DoctorService;
 use p2p_sync_proto::v1::overview_service_server::OverviewService;
 use p2p_sync_proto::v1::{self, Finding, Severity};
@@ -20,7 +20,6 @@ use super::health::peer_list;
 use super::service::Rpcs;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::{Disk, Report};
-use crate::sync::progress::DIFFERS_WARNING;
 
 /// How long the event loop may take to publish its status; `syncctl` waits 15 s for all checks.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -37,7 +36,7 @@ impl DoctorService for Rpcs {
         let (mut findings, _) = self.findings().await;
         findings.extend(is_hung.then(|| {
             Check("daemon").error(
-                "NOT_RESPONDING",
+                Code::NOT_RESPONDING,
                 "The sync engine does not respond",
                 "check the disk and the log; if this lasts, restart the daemon",
             )
@@ -153,8 +152,8 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
 
 /// A save that lost to a lock is one of the conflicts.
 fn merge_lost_save(findings: &mut Vec<Finding>) {
-    let position = |code| findings.iter().position(|it| it.code == code);
-    if let (Some(save), Some(all)) = (position("SAVED_UNDER_LOCK"), position("CONFLICTS")) {
+    let position = |code: Code| findings.iter().position(|it| it.code == code);
+    if let (Some(save), Some(all)) = (position(Code::SAVED_UNDER_LOCK), position(Code::CONFLICTS)) {
         findings[all].message = format!("{}. {}", findings[save].message, findings[all].message);
         findings.remove(save);
     }
@@ -166,9 +165,9 @@ fn merge_differences(findings: &mut Vec<Finding>, snapshot: &StatusSnapshot) {
     let is_one_cause = snapshot.unreadable_count == 0
         && (1..=snapshot.differing_paths()).contains(&engine.stuck_count)
         && engine.stuck.iter().all(|(_, reason)| reason == SEND_ONLY_DIFFERS);
-    if is_one_cause && let Some(differs) = findings.iter_mut().find(|it| it.code == DIFFERS_WARNING) {
+    if is_one_cause && let Some(differs) = findings.iter_mut().find(|it| it.code == Code::SEND_ONLY_DIFFERS) {
         differs.set_severity(Severity::Error);
-        findings.retain(|it| it.code != "PATH_STUCK");
+        findings.retain(|it| it.code != Code::PATH_STUCK);
     }
 }
 
@@ -191,12 +190,12 @@ impl Check {
         self.finding(Severity::Skipped, "", message.into(), String::new())
     }
 
-    fn warning(self, code: &str, message: impl Into<String>, fix: impl Into<String>) -> Finding {
-        self.finding(Severity::Warning, code, message.into(), fix.into())
+    fn warning(self, code: Code, message: impl Into<String>, fix: impl Into<String>) -> Finding {
+        self.finding(Severity::Warning, code.name(), message.into(), fix.into())
     }
 
-    fn error(self, code: &str, message: impl Into<String>, fix: impl Into<String>) -> Finding {
-        self.finding(Severity::Error, code, message.into(), fix.into())
+    fn error(self, code: Code, message: impl Into<String>, fix: impl Into<String>) -> Finding {
+        self.finding(Severity::Error, code.name(), message.into(), fix.into())
     }
 
     fn finding(self, severity: Severity, code: &str, message: String, fix: String) -> Finding {

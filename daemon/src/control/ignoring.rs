@@ -16,6 +16,7 @@ use p2p_sync_daemon_api::rule_files::{RuleEdit, RuleFiles};
 use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, RuleFile, Rules};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Request, Response, Status};
@@ -24,9 +25,7 @@ use super::client::LoopClient;
 use super::convert;
 use super::service::Rpcs;
 use super::status::{bad_argument, cannot_run, from_error, refused};
-use crate::sync::api::{
-    ControlCommand, ControlError, GROUP_RULES_UNKNOWN, LoopRequest, ReplyTo, RulesCommand,
-};
+use crate::sync::api::{ControlCommand, ControlError, LoopRequest, ReplyTo, RulesCommand};
 
 /// Paths that one call may ask about.
 const MAX_PATHS: usize = 1000;
@@ -157,7 +156,11 @@ impl RuleEditor {
         if of_group && path.symlink_metadata().is_err() {
             // A new file would end those rules on the other devices, which would then publish what they ignore.
             let status = self.0.status();
-            if let Some(warning) = status.warnings.iter().find(|it| it.code == GROUP_RULES_UNKNOWN) {
+            if let Some(warning) = status
+                .warnings
+                .iter()
+                .find(|it| it.code == Code::GROUP_RULES_UNKNOWN)
+            {
                 return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
             }
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::progress_service_server::ProgressService;
 use tokio::sync::watch as latest;
@@ -89,13 +90,10 @@ impl Follower {
 /// Returns how far everything is as a message.
 fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
     let progress = &snapshot.progress;
-    let local_only = snapshot.warnings.iter().find(|warning| {
-        [
-            crate::sync::progress::LOCAL_ONLY_WARNING,
-            crate::sync::api::FILES_WITHHELD,
-        ]
-        .contains(&warning.code)
-    });
+    let local_only = snapshot
+        .warnings
+        .iter()
+        .find(|warning| warning.code == Code::LOCAL_ONLY || warning.code == Code::FILES_WITHHELD);
     v1::Progress {
         state: convert::folder_state(snapshot).into(),
         folder: Some(amount(&progress.folder)),

@@ -29,8 +29,8 @@ pub(crate) use self::request::{
     DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
     UndoCommand, UndoTarget,
 };
-pub(crate) use self::status::{FILES_WITHHELD, GROUP_RULES_UNKNOWN, WITHHELD_REASON, other_members};
 pub use self::status::{StatusSnapshot, Warning};
+pub(crate) use self::status::{WITHHELD_REASON, other_members};
 pub(crate) use self::warnings::{mass_change_warnings, missing_voters, rejected_by_role};
 
 /// The sender of a command's answer. A closed receiver means that the caller has gone, which is no error.

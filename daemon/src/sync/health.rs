@@ -29,13 +29,6 @@ use crate::network::{DialFailure, Identity, RelayHealth};
 
 use crate::transfer::bandwidth::Both;
 
-/// The code of the warning that no other member is connected.
-pub(crate) const ALL_PEERS_OFFLINE: &str = "ALL_PEERS_OFFLINE";
-/// The code of the warning about a member that has been offline for longer than `notify.absent_after`.
-pub(crate) const DEVICE_ABSENT: &str = "DEVICE_ABSENT";
-/// The code of the warning about a relay without a reservation.
-pub(crate) const RELAY_DOWN: &str = "RELAY_DOWN";
-
 /// The paused devices, each with the end of its pause if that is timed.
 pub(crate) type PausedDevices = BTreeMap<DeviceId, Option<SystemTime>>;
 

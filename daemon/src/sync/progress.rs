@@ -27,11 +27,6 @@ const FILE_COST: u64 = 64 << 10;
 /// Files that are named.
 const MAX_FILES: usize = 100;
 
-/// The code of the warning that lists the files which exist only on this device.
-pub(crate) const LOCAL_ONLY_WARNING: &str = "LOCAL_ONLY";
-/// The code of the warning that a send-only folder differs from the group.
-pub(crate) const DIFFERS_WARNING: &str = "SEND_ONLY_DIFFERS";
-
 /// The progress.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Progress {

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::engine::RecoveryStatus;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::findings::{JOIN_QUEUED, of_warning};
+use p2p_sync_proto::findings::{Code, of_warning};
 use p2p_sync_proto::v1::{self, Finding, PeerState, RelayState};
 use p2p_sync_proto::words::{counted, device_text, listed, span};
 
@@ -12,7 +12,7 @@ use super::Check;
 use crate::control::convert::named;
 use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::health::{ALL_PEERS_OFFLINE, DEVICE_ABSENT, PausedDevices, RELAY_DOWN, Report};
+use crate::sync::health::{PausedDevices, Report};
 
 /// A smaller difference between clocks is not worth reporting.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(5 * 60);
@@ -31,7 +31,7 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
         .iter()
         .filter(|peer| peer.state() == PeerState::Disconnected);
     let mut findings = vec![match (total, connected) {
-        (0, _) if status.warnings.iter().any(|it| it.code == JOIN_QUEUED) => {
+        (0, _) if status.warnings.iter().any(|it| it.code == Code::JOIN_QUEUED) => {
             check.skipped("The folder has not joined yet")
         }
         (0, _) => check.ok("The folder is not shared yet"),
@@ -39,7 +39,7 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
             check.skipped("All other devices are paused")
         }
         (_, 0) => check.error(
-            ALL_PEERS_OFFLINE,
+            Code::ALL_PEERS_OFFLINE,
             format!(
                 "No other device is connected, so changes stay on this one: {}",
                 listed(offline.map(|peer| with_absence(peer, report)).collect()).unwrap_or_default()
@@ -64,15 +64,15 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
             }
         };
         let fix = "check that the relay is running and its port is open, or correct [network] relays";
-        findings.push(check.warning(RELAY_DOWN, message, fix));
+        findings.push(check.warning(Code::RELAY_DOWN, message, fix));
     }
     for warning in status
         .warnings
         .iter()
-        .filter(|warning| warning.code == DEVICE_ABSENT)
+        .filter(|warning| warning.code == Code::DEVICE_ABSENT)
     {
         let Finding { message, fix, .. } = of_warning(warning);
-        findings.push(check.warning(DEVICE_ABSENT, message, fix));
+        findings.push(check.warning(Code::DEVICE_ABSENT, message, fix));
     }
     findings
 }
@@ -85,7 +85,7 @@ pub(super) fn paused_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> Op
         .filter(|(_, device)| device.identity.is_paused);
     let names = listed(paused.map(|(id, _)| device_text(&named(*id, snapshot))).collect())?;
     Some(Check("peers").warning(
-        "PAUSED_ELSEWHERE",
+        Code::PAUSED_ELSEWHERE,
         format!("The folder is paused on {names}, so changes made there do not arrive"),
         "to continue, run there: syncctl resume",
     ))
@@ -104,7 +104,7 @@ pub(super) fn blocked_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> O
             .collect(),
     )?;
     Some(Check("peers").warning(
-        "BLOCKED_ELSEWHERE",
+        Code::BLOCKED_ELSEWHERE,
         format!("The folder needs attention on {names}, so some changes do not sync there"),
         "to see why, run there: syncctl status",
     ))
@@ -159,7 +159,7 @@ pub(super) fn locking(snapshot: &StatusSnapshot, report: &Report) -> Vec<Finding
     };
     let message = format!("{}. {consequence}", finding.message);
     vec![
-        Check("voters").error("LOCKS_BLOCKED", message, &finding.fix),
+        Check("voters").error(Code::LOCKS_BLOCKED, message, &finding.fix),
         finding,
     ]
 }
@@ -203,13 +203,13 @@ pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
             }
         };
         check.error(
-            "LOCKS_UNAVAILABLE",
+            Code::LOCKS_UNAVAILABLE,
             message,
             "if a device is gone for good, an owner can run: syncctl voters auto --force",
         )
     } else if let Some(removed) = names(&|voter| voter.removed) {
         check.warning(
-            "VOTER_REMOVED",
+            Code::VOTER_REMOVED,
             format!("Removed from the group but still counted as a lock voter: {removed}"),
             "as an owner, choose other voters: syncctl voters set DEVICE...",
         )
@@ -223,7 +223,11 @@ pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime)
     let check = Check("clock");
     let fix = |on: &str| format!("enable time synchronisation on {on}: sudo timedatectl set-ntp true");
     if now < UNIX_EPOCH + EARLIEST_TIME {
-        return check.error("CLOCK_UNSET", "The system clock is not set", fix("this device"));
+        return check.error(
+            Code::CLOCK_UNSET,
+            "The system clock is not set",
+            fix("this device"),
+        );
     }
     let own = snapshot.engine.device;
     let leads = report.clock_leads.iter();
@@ -234,7 +238,7 @@ pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime)
     {
         None => check.ok("No change is dated in the future"),
         Some((device, lead)) if Some(*device) == own => check.warning(
-            "CLOCK_SKEW",
+            Code::CLOCK_SKEW,
             format!(
                 "This device's last change is dated {} in the future",
                 span(lead.as_secs())
@@ -242,7 +246,7 @@ pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime)
             fix("this device"),
         ),
         Some((device, lead)) => check.warning(
-            "CLOCK_SKEW",
+            Code::CLOCK_SKEW,
             format!(
                 "At its last change, the clock of {} was {} ahead of this one",
                 device_text(&named(*device, snapshot)),
@@ -257,7 +261,7 @@ pub(super) fn recovery(is_unread: bool, status: Option<&RecoveryStatus>) -> Find
     let check = Check("recovery");
     if let Some(key) = status.and_then(|status| status.orphans.first()) {
         check.warning(
-            "RECOVERY_ORPHANED",
+            Code::RECOVERY_ORPHANED,
             "A former owner's recovery phrase is still valid",
             format!(
                 "a more senior owner can revoke it: syncctl member remove {}",
@@ -266,13 +270,13 @@ pub(super) fn recovery(is_unread: bool, status: Option<&RecoveryStatus>) -> Find
         )
     } else if is_unread {
         check.warning(
-            "RECOVERY_UNREAD",
+            Code::RECOVERY_UNREAD,
             "The recovery phrase is not backed up",
             "write it down: syncctl recovery show",
         )
     } else if status.is_some_and(|status| !status.is_covered) {
         check.warning(
-            "RECOVERY_MISSING",
+            Code::RECOVERY_MISSING,
             "The group has no usable recovery phrase, unless you have one from a former owner",
             "create one on an owner: syncctl recovery new",
         )
@@ -288,7 +292,7 @@ pub(super) fn reverted_edits(paths: &[RelPath]) -> Option<Finding> {
         _ => format!("Your edits of {names} were undone and kept as old versions"),
     };
     Some(Check("status").warning(
-        "EDIT_REVERTED",
+        Code::EDIT_REVERTED,
         format!("{edits}, because this device may not publish changes there"),
         "Find the version: syncctl history PATH. Then save a copy: syncctl restore PATH --version ID -o COPY",
     ))

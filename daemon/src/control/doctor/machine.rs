@@ -2,7 +2,7 @@
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
-use p2p_sync_proto::findings::of_warning;
+use p2p_sync_proto::findings::{Code, of_warning};
 use p2p_sync_proto::v1::{self, Finding, FolderState};
 use p2p_sync_proto::words::{escape, size};
 
@@ -20,17 +20,17 @@ pub(super) fn daemon(status: &v1::Status) -> Finding {
     match folder.state() {
         FolderState::Failed => failed(&path, folder.failure),
         FolderState::Removed => check.error(
-            "DEVICE_REMOVED",
+            Code::DEVICE_REMOVED,
             "This device was removed from the group",
             "ask for a new ticket, then run: syncctl join TICKET",
         ),
         FolderState::Paused => check.warning(
-            "FOLDER_PAUSED",
+            Code::FOLDER_PAUSED,
             format!("Syncing {path} is paused"),
             "to continue: syncctl resume",
         ),
         FolderState::Starting => check.warning(
-            "FOLDER_STARTING",
+            Code::FOLDER_STARTING,
             format!("{path} is waiting for a group or for its ledger"),
             "connect a member, or join a group: syncctl join TICKET",
         ),
@@ -39,11 +39,11 @@ pub(super) fn daemon(status: &v1::Status) -> Finding {
 }
 
 fn failed(path: &str, mut message: String) -> Finding {
-    let code = "FOLDER_FAILED";
+    let code = Code::FOLDER_FAILED;
     let mut fix = "check that the disk is mounted, writable and not full; the log has details".to_owned();
     if message.contains(": syncctl ") {
         Finding { message, fix, .. } = of_warning(&v1::Warning {
-            code: code.to_owned(),
+            code: code.name().to_owned(),
             message,
         });
     }
@@ -62,7 +62,7 @@ pub(super) fn disk(disk: &Disk, needed: u64) -> Finding {
         Err(error) => {
             let message = format!("Cannot access {path}: {error}");
             return check.error(
-                "DISK_UNAVAILABLE",
+                Code::DISK_UNAVAILABLE,
                 message,
                 "mount the disk, or put the directory back",
             );
@@ -78,13 +78,13 @@ pub(super) fn disk(disk: &Disk, needed: u64) -> Finding {
         let fix =
             "check the kernel log for disk errors, then remount it; a service needs it in ReadWritePaths=";
         check.error(
-            "DISK_READ_ONLY",
+            Code::DISK_READ_ONLY,
             format!("{path} is on a read-only file system"),
             fix,
         )
     } else if space.is_out_of_inodes {
         check.error(
-            "DISK_FULL",
+            Code::DISK_FULL,
             format!("No inodes are free for {path}"),
             "delete files on that file system",
         )
@@ -94,18 +94,18 @@ pub(super) fn disk(disk: &Disk, needed: u64) -> Finding {
         ))
     } else if usable == 0 {
         check.error(
-            "DISK_FULL",
+            Code::DISK_FULL,
             format!("Only {free}; {} must stay free", size(space.reserved)),
             fix,
         )
     } else if usable < needed {
         check.warning(
-            "DISK_LOW",
+            Code::DISK_LOW,
             format!("Only {free}, and {} to download", size(needed)),
             fix,
         )
     } else if usable < (space.total / 20).min(AMPLE_SPACE) {
-        check.warning("DISK_LOW", format!("Only {free}"), fix)
+        check.warning(Code::DISK_LOW, format!("Only {free}"), fix)
     } else {
         check.ok(free)
     }
@@ -118,7 +118,7 @@ pub(super) fn watches(degraded: Option<&str>) -> Finding {
     };
     let (problem, fix) = why.rsplit_once("; ").unwrap_or((why, "raise the inotify limits"));
     check.warning(
-        "WATCHER_DEGRADED",
+        Code::WATCHER_DEGRADED,
         problem,
         format!("{fix} (with sysctl, and in /etc/sysctl.d)"),
     )
@@ -140,10 +140,10 @@ pub(super) fn port(wanted: &[u16], listening: &[String], error: Option<&str>) ->
     let retried =
         "the daemon keeps trying; make the address available, or set another in [network] listen and restart";
     match (error, wanted.iter().find(|port| !ports.contains(port))) {
-        (Some(error), _) if ports.is_empty() => check.error("NOT_LISTENING", format!("Cannot listen on {error}"), retried),
+        (Some(error), _) if ports.is_empty() => check.error(Code::NOT_LISTENING, format!("Cannot listen on {error}"), retried),
         (None, _) if ports.is_empty() => check.skipped("Not listening yet"),
         (_, Some(port)) => check.warning(
-            "PORT_UNAVAILABLE",
+            Code::PORT_UNAVAILABLE,
             format!("Listening on TCP port {listed} but not on {port}, so firewall and router rules for {port} do not apply"),
             fix,
         ),

@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use p2p_sync_core::engine::{PeerStatus, Status};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::findings::Code;
 
 use crate::sync::progress::Progress;
 use crate::transfer::bandwidth::LimitsNow;
@@ -101,11 +102,13 @@ pub struct Warning {
     pub message: String,
 }
 
-/// The code of the warning that this device lacks the rules of a deleted group ignore file.
-pub(crate) const GROUP_RULES_UNKNOWN: &str = "GROUP_RULES_UNKNOWN";
+impl Warning {
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
+        let (code, message) = (code.name(), message.into());
+        Self { code, message }
+    }
+}
 
-/// The code of the warning that lists withheld entries.
-pub(crate) const FILES_WITHHELD: &str = "FILES_WITHHELD";
 /// The reason that `why` gives for a withheld entry.
 pub(crate) const WITHHELD_REASON: &str = "withheld because an ignore rule applied earlier";
 

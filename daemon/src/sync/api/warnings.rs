@@ -7,6 +7,7 @@ mod members;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{FolderState, LockStatus, VoterStatus};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
 pub(crate) use self::mass_changes::warnings as mass_change_warnings;
@@ -15,8 +16,6 @@ use super::{StatusSnapshot, Warning};
 
 /// How long after the start there is a warning that the folder was restored or reset.
 const RESET_WARNING: Duration = Duration::from_secs(24 * 3600);
-
-const EJECTED: &str = "FOLDER_EJECTED";
 
 impl StatusSnapshot {
     /// Returns the status of this folder after it was ejected.
@@ -27,18 +26,18 @@ impl StatusSnapshot {
         for peer in &mut status.engine.peers {
             peer.connected = false;
         }
-        status.warnings.push(Warning {
-            code: EJECTED,
-            message:
-                "The folder is ejected; mount its disk again, or if it is still mounted, run: syncctl resume"
-                    .to_owned(),
-        });
+        status.warnings.push(Warning::new(
+            Code::FOLDER_EJECTED,
+            "The folder is ejected; mount its disk again, or if it is still mounted, run: syncctl resume",
+        ));
         status
     }
 
     /// Returns the warning of an ejected folder.
     pub(crate) fn ejection(&self) -> Option<&Warning> {
-        self.warnings.iter().find(|warning| warning.code == EJECTED)
+        self.warnings
+            .iter()
+            .find(|warning| warning.code == Code::FOLDER_EJECTED)
     }
 
     /// Returns why the folder takes no commands, if it has failed or is ejected.
@@ -53,7 +52,7 @@ impl StatusSnapshot {
         let differs = self
             .warnings
             .iter()
-            .any(|warning| warning.code == crate::sync::progress::DIFFERS_WARNING);
+            .any(|warning| warning.code == Code::SEND_ONLY_DIFFERS);
         if differs { self.engine.files_needed } else { 0 }
     }
 
@@ -69,15 +68,15 @@ impl StatusSnapshot {
 fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     let engine = &snapshot.engine;
     let mut list = Vec::new();
-    let mut warn = |code, message| list.push(Warning { code, message });
+    let mut warn = |code, message| list.push(Warning::new(code, message));
     let is_rebuilding = snapshot
         .warnings
         .iter()
-        .any(|warning| warning.code == "DATABASE_REBUILDING");
+        .any(|warning| warning.code == Code::DATABASE_REBUILDING);
     if engine.own_events_missing > 0 && !is_rebuilding && !joining::is_lost(engine) {
         let missing = counted(engine.own_events_missing, "event", "events");
         warn(
-            "STATE_OLD",
+            Code::STATE_OLD,
             format!(
                 "This device's database is an old copy and is missing {missing}. Local changes will not \
                  sync until an up-to-date member connects. If there is none, start the daemon once with \
@@ -88,26 +87,28 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     let age = snapshot.started_at.elapsed().unwrap_or_default();
     if snapshot.was_put_back && age < RESET_WARNING {
         warn(
-            "FOLDER_PUT_BACK",
+            Code::FOLDER_PUT_BACK,
             "The folder was restored from a backup or snapshot. Its files are updated to the group's current state. \
              If it was syncing during the restore, some old files may have been sent; check the log".to_owned(),
         );
     }
     if snapshot.was_bare && age < RESET_WARNING {
         warn(
-            "FOLDER_RESET",
+            Code::FOLDER_RESET,
             "The directory .p2p-sync was deleted, along with the old versions in it. All files were checked \
              against the group's versions"
                 .to_owned(),
         );
     }
-    list.extend(joining::warnings(engine).filter(|warning| !is_rebuilding || warning.code != "STATE_LOST"));
+    list.extend(
+        joining::warnings(engine).filter(|warning| !is_rebuilding || warning.code != Code::STATE_LOST),
+    );
     list.extend(joining::requests(&engine.join_requests));
-    let mut warn = |code, message| list.push(Warning { code, message });
+    let mut warn = |code, message| list.push(Warning::new(code, message));
     if engine.join_held > 0 {
         let held = counted(engine.join_held, "local file differs", "local files differ");
         warn(
-            "JOIN_HELD",
+            Code::JOIN_HELD,
             format!(
                 "{held} from the group's version; choose with: syncctl join --keep-both or --prefer-group"
             ),
@@ -116,7 +117,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     if engine.deletions_held > 0 {
         let held = counted(engine.deletions_held, "entry is", "entries are");
         warn(
-            "DELETIONS_HELD",
+            Code::DELETIONS_HELD,
             format!(
                 "Deletions are paused: {held} unexpectedly missing. To restore the files: syncctl \
                  undo held. To delete them on all devices: syncctl confirm-deletes"
@@ -125,7 +126,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     }
     if engine.conflicts > 0 {
         warn(
-            "CONFLICTS",
+            Code::CONFLICTS,
             format!(
                 "{}; to resolve, run: syncctl conflict",
                 counted(engine.conflicts, "conflict", "conflicts")
@@ -135,10 +136,13 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     let stuck = engine.stuck_count + snapshot.unreadable_count;
     if stuck > 0 {
         let stuck = counted(stuck, "path", "paths");
-        warn("PATH_STUCK", format!("{stuck} cannot be synced"));
+        warn(Code::PATH_STUCK, format!("{stuck} cannot be synced"));
     }
     if let Some(why) = &snapshot.watcher_degraded {
-        warn("WATCHER_DEGRADED", format!("Changes may be detected late: {why}"));
+        warn(
+            Code::WATCHER_DEGRADED,
+            format!("Changes may be detected late: {why}"),
+        );
     }
     list.extend(members::warnings(engine));
     list.extend(members::over_quota(snapshot));

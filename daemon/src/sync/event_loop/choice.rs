@@ -7,6 +7,7 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::pattern_of;
+use p2p_sync_proto::findings::Code;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, IgnoreState, LoopError, Waiting};
@@ -14,7 +15,6 @@ use crate::store::StoreView;
 use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members};
 use crate::sync::history::choice::{Selection, SelectionAsk};
 use crate::sync::history::tree::live_children;
-use crate::sync::progress::LOCAL_ONLY_WARNING;
 
 /// The number of local-only files that the warning names.
 const MAX_LISTED: usize = 20;
@@ -176,9 +176,9 @@ impl EventLoop {
             FolderMode::ReceiveOnly => "because its folder is receive-only",
             FolderMode::SendReceive | FolderMode::SendOnly => "because its role may not add files there",
         };
-        Some(Warning {
-            code: LOCAL_ONLY_WARNING,
-            message: format!("{subject} only on this device, {why}: {}", names.join(", ")),
-        })
+        Some(Warning::new(
+            Code::LOCAL_ONLY,
+            format!("{subject} only on this device, {why}: {}", names.join(", ")),
+        ))
     }
 }

@@ -6,6 +6,7 @@ use p2p_sync_core::engine::{
     BrokenLock, CommandError, CommandId, FolderInput, LeaveError, MemberInput, Reply,
 };
 use p2p_sync_folder::clock;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -95,22 +96,20 @@ impl EventLoop {
         let locks = self.engine.lock_status(clock::now().wall_ms);
         let mut list: Vec<Warning> = locks.broken.iter().map(broken_lock).collect();
         if locks.lacks_quorum {
-            list.push(Warning {
-                code: "LOCKS_UNAVAILABLE",
-                message: format!(
+            list.push(Warning::new(
+                Code::LOCKS_UNAVAILABLE,
+                format!(
                     "Files cannot be locked now: {}. Existing locks still hold. If a voter is gone for good, an owner can run: \
                      syncctl voters auto --force",
                     missing_voters(&locks)
                 ),
-            });
+            ));
         }
         if self.engine.is_leave_unfinished() {
-            list.push(Warning {
-                code: "LEAVE_UNFINISHED",
-                message:
-                    "This device has recorded its departure and no longer syncs. To finish: syncctl leave"
-                        .to_owned(),
-            });
+            list.push(Warning::new(
+                Code::LEAVE_UNFINISHED,
+                "This device has recorded its departure and no longer syncs. To finish: syncctl leave",
+            ));
         }
         list
     }
@@ -122,11 +121,11 @@ fn broken_lock(lock: &BrokenLock) -> Warning {
         "" => String::new(),
         reason => format!(" ({})", escape(reason.as_bytes())),
     };
-    Warning {
-        code: "LOCK_BROKEN",
-        message: format!(
+    Warning::new(
+        Code::LOCK_BROKEN,
+        format!(
             "{by} broke your lock on {resource}{reason}. Others can change it now; before you continue, run: \
              syncctl lock PATH"
         ),
-    }
+    )
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
 use super::EventLoop;
@@ -55,18 +56,20 @@ impl LockFiles {
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
         let documents = &self.documents;
-        let bridge = (documents.samba.bridge() == Bridge::Lost).then(|| Warning {
-            code: "SAMBA_BRIDGE_DOWN",
-            message: "The Samba bridge is not reporting, so files that SMB clients open are neither locked nor protected; \
-                      run: sudo systemctl restart p2p-sync-samba".to_owned(),
-        });
+        let bridge = (documents.samba.bridge() == Bridge::Lost).then(|| Warning::new(
+            Code::SAMBA_BRIDGE_DOWN,
+            "The Samba bridge is not reporting, so files that SMB clients open are neither locked nor protected; \
+                      run: sudo systemctl restart p2p-sync-samba",
+        ));
         let excess = documents.excess.load(Ordering::Relaxed) as u64;
-        let overflow = (excess > 0).then(|| Warning {
-            code: "TOO_MANY_OPEN_DOCUMENTS",
-            message: format!(
-                "{} not locked, because this device already holds {LOCKS_MAX} locks",
-                counted(excess, "open file is", "open files are")
-            ),
+        let overflow = (excess > 0).then(|| {
+            Warning::new(
+                Code::TOO_MANY_OPEN_DOCUMENTS,
+                format!(
+                    "{} not locked, because this device already holds {LOCKS_MAX} locks",
+                    counted(excess, "open file is", "open files are")
+                ),
+            )
         });
         bridge.into_iter().chain(overflow)
     }

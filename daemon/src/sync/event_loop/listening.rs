@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use p2p_sync_proto::findings::Code;
 
 use crate::network::{Reach, is_relayed};
 use crate::support::address::{host_port, port_of};
@@ -77,18 +78,18 @@ impl Listening {
             .collect();
         let (code, effect) = if ports.is_empty() {
             (
-                "NOT_LISTENING",
+                Code::NOT_LISTENING,
                 "Other devices cannot connect directly until it is available".to_owned(),
             )
         } else {
             let ports = Vec::from_iter(ports).join(", ");
             (
-                "PORT_UNAVAILABLE",
+                Code::PORT_UNAVAILABLE,
                 format!("The addresses in use have port {ports}; to choose them, set [network] listen"),
             )
         };
         let message = format!("Cannot listen on {error}. {effect}");
-        Some(Warning { code, message })
+        Some(Warning::new(code, message))
     }
 
     pub(super) fn addresses(&self) -> &[Multiaddr] {

@@ -3,6 +3,7 @@
 use p2p_sync_core::engine::{
     CommandError, CommandId, FolderInput, FolderMode, FolderState, OverrideReport, Status, SyncEngine,
 };
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tokio::sync::oneshot;
 
@@ -72,21 +73,21 @@ impl Notices {
     ) -> impl Iterator<Item = Warning> + use<> {
         let of_role = rejected_by_role(status).filter(|_| engine.mode() != FolderMode::ReceiveOnly);
         let of_mode = match engine.mode() {
-            FolderMode::SendOnly if status.files_needed > 0 => Some(Warning {
-                code: crate::sync::progress::DIFFERS_WARNING,
-                message: format!(
+            FolderMode::SendOnly if status.files_needed > 0 => Some(Warning::new(
+                Code::SEND_ONLY_DIFFERS,
+                format!(
                     "This folder is send-only, and {} from the group. To undo the other devices' changes: \
                      syncctl override",
                     counted(status.files_needed, "path differs", "paths differ")
                 ),
-            }),
-            FolderMode::ReceiveOnly if status.rejected > self.reverted => Some(Warning {
-                code: "CHANGES_REJECTED",
-                message: format!(
+            )),
+            FolderMode::ReceiveOnly if status.rejected > self.reverted => Some(Warning::new(
+                Code::CHANGES_REJECTED,
+                format!(
                     "{} not published: this folder is receive-only",
                     counted(status.rejected - self.reverted, "change was", "changes were")
                 ),
-            }),
+            )),
             _ => None,
         };
         of_role.into_iter().chain(of_mode)

@@ -9,7 +9,7 @@ use p2p_sync_core::engine::{BatchNo, Cause, StateView as _, Status, SyncEngine, 
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
-use p2p_sync_proto::findings::JOIN_QUEUED;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -22,7 +22,7 @@ use crate::store::StoreView;
 use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::{Warning, other_members};
-use crate::sync::health::{self, DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
+use crate::sync::health::{DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
@@ -180,13 +180,13 @@ impl Monitor {
         let (offer, sender) = folders
             .filter(|_| other_members(status).next().is_none())?
             .awaited_offer()?;
-        Some(Warning {
-            code: JOIN_QUEUED,
-            message: format!(
+        Some(Warning::new(
+            Code::JOIN_QUEUED,
+            format!(
                 "Waiting for {}: this folder joins when that device connects; to cancel: syncctl folder decline {offer}",
                 escape(sender.as_bytes())
             ),
-        })
+        ))
     }
 
     /// An event is never received before it is written, so its author's clock is now at least its time plus the time since.
@@ -335,18 +335,17 @@ impl EventLoop {
         warnings.extend(self.listening.warning());
         warnings.extend(monitor.queued_join(status));
         let mut shared = monitor.health.lock();
-        warnings.extend(shared.metrics_error.clone().map(|message| Warning {
-            code: "METRICS_UNAVAILABLE",
-            message,
-        }));
+        warnings.extend(
+            shared
+                .metrics_error
+                .clone()
+                .map(|message| Warning::new(Code::METRICS_UNAVAILABLE, message)),
+        );
         let web_problem = shared
             .web_problem
             .as_ref()
             .and_then(|problem| problem.borrow().clone());
-        warnings.extend(web_problem.map(|message| Warning {
-            code: "WEB_UNAVAILABLE",
-            message,
-        }));
+        warnings.extend(web_problem.map(|message| Warning::new(Code::WEB_UNAVAILABLE, message)));
         shared.min_free = self.services.changing.now.min_free;
         shared.report = Arc::new(report);
         warnings
@@ -367,13 +366,13 @@ impl EventLoop {
 /// The messages contain no elapsed times, so that the status changes, and the hook runs, only when the facts change.
 fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
     let mut list = Vec::new();
-    let mut warn = |code, message| list.push(Warning { code, message });
+    let mut warn = |code, message| list.push(Warning::new(code, message));
     let members = || other_members(status).filter(|_| status.role.is_some());
     if members().any(|peer| !report.paused.contains_key(&peer.device))
         && members().all(|peer| !peer.connected)
     {
         let message = "No other device is connected, so changes stay on this one; see: syncctl peers";
-        warn(health::ALL_PEERS_OFFLINE, message.to_owned());
+        warn(Code::ALL_PEERS_OFFLINE, message.to_owned());
     }
     for relay in report
         .relays
@@ -382,7 +381,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
     {
         let address = host_port(&relay.address);
         warn(
-            health::RELAY_DOWN,
+            Code::RELAY_DOWN,
             format!("This device cannot be reached through the relay {address}; see: syncctl peers"),
         );
     }
@@ -391,7 +390,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
         let name = if peer.name.is_empty() { &id } else { &peer.name };
         if report.paused.contains_key(&peer.device) {
             warn(
-                "DEVICE_PAUSED",
+                Code::DEVICE_PAUSED,
                 format!("The connection to {name} is paused; to continue: syncctl resume --device {id}"),
             );
             continue;
@@ -404,7 +403,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
             None => "has not connected for a long time".to_owned(),
         };
         warn(
-            health::DEVICE_ABSENT,
+            Code::DEVICE_ABSENT,
             format!("{name} {state}; bring it online, or if it is gone for good: syncctl member remove {id}"),
         );
     }

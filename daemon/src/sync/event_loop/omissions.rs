@@ -8,6 +8,7 @@ use p2p_sync_core::engine::{BatchNo, FolderState, Status, SyncEngine};
 use p2p_sync_core::ignore::{IgnoreRules as _, OwnVerdict};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{Place, Rules};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
 
@@ -37,25 +38,25 @@ impl Monitor {
     /// Warns while the files can still be kept from the first other member.
     pub(super) fn recorded_warning(&self, engine: &SyncEngine) -> Option<Warning> {
         let files = self.markers.borrow().omitted?.files;
-        (files > 0 && engine.can_reset_ledger()).then(|| Warning {
-            code: "IGNORED_BUT_RECORDED",
-            message: format!(
+        (files > 0 && engine.can_reset_ledger()).then(|| Warning::new(
+            Code::IGNORED_BUT_RECORDED,
+            format!(
                 "A device that joins would see the name of {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
                 counted(files, "ignored file", "ignored files")
             ),
-        })
+        ))
     }
 
     /// Warns about files that the other members wait for in vain.
     pub(super) fn undelivered_warning(&self) -> Option<Warning> {
         let files = self.omissions.undelivered.load(Ordering::Relaxed);
-        (files > 0).then(|| Warning {
-            code: "IGNORED_BUT_QUEUED",
-            message: format!(
+        (files > 0).then(|| Warning::new(
+            Code::IGNORED_BUT_QUEUED,
+            format!(
                 "Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw",
                 counted(files, "ignored file", "ignored files")
             ),
-        })
+        ))
     }
 
     /// Returns `None` if nothing can be undelivered.

@@ -3,6 +3,7 @@
 use p2p_sync_core::engine::{
     Command, CommandError, CommandId, JoinChoice, LanDevice, PairCommand, PairReply, Reply,
 };
+use p2p_sync_proto::findings::Code;
 use tokio::sync::mpsc;
 
 use super::commands::{answer, joined};
@@ -67,10 +68,11 @@ impl EventLoop {
         let mut waiting = self.callers.waiting.values();
         waiting
             .any(|it| matches!(it, Waiting::Pair(WaitingPair::Join(..))))
-            .then(|| Warning {
-                code: "JOIN_UNAPPROVED",
-                message: "This device is waiting for approval; on the other device, run: syncctl approve"
-                    .to_owned(),
+            .then(|| {
+                Warning::new(
+                    Code::JOIN_UNAPPROVED,
+                    "This device is waiting for approval; on the other device, run: syncctl approve",
+                )
             })
     }
 

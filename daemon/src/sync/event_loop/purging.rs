@@ -4,6 +4,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Weak};
 
 use p2p_sync_core::engine::PurgeInput;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -57,12 +58,14 @@ impl EventLoop {
 
     pub(super) fn purge_warning(&self) -> Option<Warning> {
         let held = self.engine.held_purges() as u64;
-        (held > 0).then(|| Warning {
-            code: "PURGES_HELD",
-            message: format!(
-                "{} your approval before old versions are erased here; review with: syncctl purge",
-                counted(held, "purge needs", "purges need")
-            ),
+        (held > 0).then(|| {
+            Warning::new(
+                Code::PURGES_HELD,
+                format!(
+                    "{} your approval before old versions are erased here; review with: syncctl purge",
+                    counted(held, "purge needs", "purges need")
+                ),
+            )
         })
     }
 }

@@ -9,6 +9,7 @@ use p2p_sync_core::file_set::Role;
 use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::file_set::git::names::unescape;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
 use tokio::task::{JoinHandle, spawn_blocking};
 
@@ -88,8 +89,8 @@ impl Repositories {
                      at a time; if two changed it, see syncctl conflict list and run: git fsck",
                     shown(&dir)
                 );
-                let code = "GIT_UNSUPPORTED";
-                self.warnings.insert(dir, vec![Warning { code, message }]);
+                let code = Code::GIT_UNSUPPORTED;
+                self.warnings.insert(dir, vec![Warning::new(code, message)]);
             }
             Finished::Checked(dir, check, Err(error)) => {
                 tracing::debug!(repository = shown(&dir), %error, "Retrying the check of a git repository");
@@ -98,8 +99,9 @@ impl Repositories {
                         "Cannot check git repository {}: {error}. Before you commit there, run: git fsck; git status",
                         shown(&dir)
                     );
-                    let code = "GIT_UNCHECKED";
-                    self.warnings.insert(dir.clone(), vec![Warning { code, message }]);
+                    let code = Code::GIT_UNCHECKED;
+                    self.warnings
+                        .insert(dir.clone(), vec![Warning::new(code, message)]);
                 }
                 self.schedule(dir, check.depth, check.attempts + 1);
             }
@@ -109,22 +111,22 @@ impl Repositories {
 
 fn warnings(dir: &GitDir, findings: &Findings) -> Vec<Warning> {
     let (dir, refs) = (shown(dir), &findings.rescue_refs);
-    let diverged = (!refs.is_empty()).then(|| Warning {
-        code: "GIT_DIVERGED",
-        message: format!(
+    let diverged = (!refs.is_empty()).then(|| Warning::new(
+        Code::GIT_DIVERGED,
+        format!(
             "Git repository {dir} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
              then delete the ref (git update-ref -d REF)",
             escape(&unescape(refs[..refs.len().min(MAX_NAMED)].join(", "))),
         ),
-    });
-    let shared = findings.shared_worktrees.iter().map(|name| Warning {
-        code: "GIT_WORKTREE_SHARED",
-        message: format!(
+    ));
+    let shared = findings.shared_worktrees.iter().map(|name| Warning::new(
+        Code::GIT_WORKTREE_SHARED,
+        format!(
             "Two devices added a worktree named {} to git repository {dir}, so both now use one branch and index. Do not commit \
              there. On each device, rename its directory, run git worktree prune, and add a worktree with a different name",
             escape(&unescape(name)),
         ),
-    });
+    ));
     diverged.into_iter().chain(shared).collect()
 }
 

@@ -14,6 +14,7 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
 
 use super::{EventLoop, LoopError};
@@ -94,16 +95,16 @@ impl SaveChecks {
 
     pub(super) fn warning(&self) -> Option<Warning> {
         let (count, example) = self.saves.unkept()?;
-        Some(Warning {
-            code: "SAVES_NOT_KEPT",
-            message: format!(
+        Some(Warning::new(
+            Code::SAVES_NOT_KEPT,
+            format!(
                 "No space for a copy of {} that no other device has confirmed ({}{}). Connect another device, free disk \
                  space, or raise [versions] own_saves",
                 counted(count, "save", "saves"),
                 escape(example.as_bytes()),
                 if count > 1 { ", \u{2026}" } else { "" }
             ),
-        })
+        ))
     }
 
     /// Applies the result of a check that has ended; returns whether there was one.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubId, ScrubReport};
 use p2p_sync_core::engine::{ScrubInput, SyncEngine};
 use p2p_sync_folder::clock;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tracing::{info, warn};
 
@@ -72,25 +73,25 @@ impl EventLoop {
         let kinds = [
             (
                 DamageState::AwaitingRepair,
-                "DAMAGE_UNREPAIRED",
+                Code::DAMAGE_UNREPAIRED,
                 "Not repaired yet",
                 "Connect a device with an intact copy; for other options run: syncctl scrub",
             ),
             (
                 DamageState::KeptBoth,
-                "DAMAGE_SUSPECTED",
+                Code::DAMAGE_SUSPECTED,
                 "Kept both versions, since it may be an edit that preserved the modification time",
                 "Compare them and choose: syncctl conflict list",
             ),
             (
                 DamageState::Published,
-                "EDIT_ASSUMED",
+                Code::EDIT_ASSUMED,
                 "Synced as an edit: it changed while the daemon was stopped, but kept its modification time",
                 "If nobody edited it, run: syncctl restore PATH; to list and dismiss these files, run: syncctl scrub",
             ),
             (
                 DamageState::Repaired,
-                "DAMAGE_REPAIRED",
+                Code::DAMAGE_REPAIRED,
                 "Repaired; the damaged bytes are kept as an old version",
                 "Check the disk; for details run: syncctl scrub",
             ),
@@ -103,7 +104,7 @@ impl EventLoop {
                 more => format!("{first} and {}", counted(more, "other file", "other files")),
             };
             let message = format!("Possible disk damage in {subject}. {outcome}. {next}");
-            Some(Warning { code, message })
+            Some(Warning::new(code, message))
         });
         warnings.collect()
     }

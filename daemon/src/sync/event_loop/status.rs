@@ -9,6 +9,7 @@ use std::time::Duration;
 use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tracing::info;
 
@@ -26,34 +27,35 @@ const MAX_DISPLACED: usize = 10;
 
 /// The warning about file systems that other machines change, too.
 fn shared() -> Warning {
-    Warning {
-        code: "FOLDER_SHARED",
-        message: "This file system (a network share or FUSE) does not report remote changes; they are found \
-            by periodic scans (folder.scan_interval)"
-            .to_owned(),
-    }
+    Warning::new(
+        Code::FOLDER_SHARED,
+        "This file system (a network share or FUSE) does not report remote changes; they are found \
+            by periodic scans (folder.scan_interval)",
+    )
 }
 
 /// Only the unit `m` gives less than an hour, and it is easily taken for months.
 fn short_retention(keep: Duration) -> Option<Warning> {
     let minutes = keep.as_secs() / 60;
-    (1..60).contains(&minutes).then(|| Warning {
-        code: "SHORT_RETENTION",
-        message: format!(
-            "Old versions are kept for only {}. For months, set [versions] keep = \"{minutes}mo\"",
-            counted(minutes, "minute", "minutes")
-        ),
+    (1..60).contains(&minutes).then(|| {
+        Warning::new(
+            Code::SHORT_RETENTION,
+            format!(
+                "Old versions are kept for only {}. For months, set [versions] keep = \"{minutes}mo\"",
+                counted(minutes, "minute", "minutes")
+            ),
+        )
     })
 }
 
 fn closed(dir: &RelPath) -> Warning {
-    Warning {
-        code: "DIRECTORY_CLOSED",
-        message: format!(
+    Warning::new(
+        Code::DIRECTORY_CLOSED,
+        format!(
             "Access to {dir} is restricted because its group or ACL could not be preserved when it was renamed. \
              Set them again, then open it with chmod"
         ),
-    }
+    )
 }
 
 /// Events of this run that the status warns about. After a fatal failure there is no `view` to check them against.
@@ -206,13 +208,13 @@ impl Notices {
 
     fn displaced_warnings(&self, view: Option<&StoreView>) -> impl Iterator<Item = Warning> {
         let exists = move |path: &&RelPath| view.is_some_and(|view| view.installed(path).is_some());
-        self.displaced.iter().filter(exists).map(|path| Warning {
-            code: "FILE_DISPLACED",
-            message: format!(
+        self.displaced.iter().filter(exists).map(|path| Warning::new(
+            Code::FILE_DISPLACED,
+            format!(
                 "A program kept writing to a replaced file; its data is in {path}. Compare the two, then rename \
                  or delete that file"
             ),
-        })
+        ))
     }
 }
 
@@ -223,10 +225,8 @@ impl IgnoreState {
         let failed = self.reload_error.iter();
         let failed =
             failed.map(|why| format!("Cannot reload the ignore patterns; keeping the previous ones: {why}"));
-        bad.chain(failed).map(|message| Warning {
-            code: "BAD_PATTERN",
-            message,
-        })
+        bad.chain(failed)
+            .map(|message| Warning::new(Code::BAD_PATTERN, message))
     }
 }
 

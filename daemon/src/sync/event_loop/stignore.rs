@@ -2,8 +2,8 @@
 
 use p2p_sync_core::engine::SyncEngine;
 use p2p_sync_folder::ignore_rules::IGNORE_FILE;
-use p2p_sync_folder::own_dir;
-use p2p_sync_folder::stignore;
+use p2p_sync_folder::{own_dir, stignore};
+use p2p_sync_proto::findings::Code;
 
 use super::{IgnoreState, Services};
 use crate::sync::api::{ControlCommand, ControlError, PairingCommand, Warning, other_members};
@@ -48,11 +48,11 @@ impl IgnoreState {
     }
 
     pub(super) fn stignore_warnings(&self) -> impl Iterator<Item = Warning> {
-        self.stignore_problems.iter().map(|problem| Warning {
-            code: "STIGNORE_INEXACT",
-            message: format!(
+        self.stignore_problems.iter().map(|problem| Warning::new(
+            Code::STIGNORE_INEXACT,
+            format!(
                 "{problem}. Check the patterns in {IGNORE_FILE}, delete this note there, and run: syncctl rescan"
             ),
-        })
+        ))
     }
 }

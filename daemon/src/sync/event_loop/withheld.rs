@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::{SelectionInput, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::own_dir;
-use p2p_sync_folder::word_file;
+use p2p_sync_folder::{own_dir, word_file};
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::{EventLoop, IgnoreState, LoopError};
-use crate::sync::api::{FILES_WITHHELD, Warning};
+use crate::sync::api::Warning;
 
 /// The first page of the copy, and the directory of the others.
 const FIRST_PAGE: &str = ".p2p-sync/kept-back";
@@ -30,28 +30,28 @@ impl IgnoreState {
         let listed = engine.withheld().take(MAX_LISTED);
         let mut names: Vec<String> = listed.map(ToString::to_string).collect();
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
-        Some(Warning {
-            code: FILES_WITHHELD,
-            message: format!(
+        Some(Warning::new(
+            Code::FILES_WITHHELD,
+            format!(
                 "{} withheld because an ignore rule applied earlier: {}. To publish: syncctl ignore release PATH. To keep \
                  private: syncctl ignore add PATTERN",
                 counted(count as u64, "entry is", "entries are"),
                 names.join(", ")
             ),
-        })
+        ))
     }
 
     pub(super) fn hidden_warnings(&self, engine: &SyncEngine) -> impl Iterator<Item = Warning> {
         // The scanner does not report the deletion of an ignored file.
         let exists = |path: &&RelPath| self.folder.join(OsStr::from_bytes(path.as_bytes())).exists();
         let hidden = engine.hidden_by_built_in().take(MAX_LISTED);
-        hidden.filter(exists).map(|path| Warning {
-            code: "FILE_NOW_IGNORED",
-            message: format!(
+        hidden.filter(exists).map(|path| Warning::new(
+            Code::FILE_NOW_IGNORED,
+            format!(
                 "A synced file was renamed to {path}, which a built-in pattern ignores, so other devices delete it. To sync \
                  it, rename it again or run: syncctl ignore add '!PATTERN'"
             ),
-        })
+        ))
     }
 
     pub(super) fn restore_kept_back(&self, engine: &mut SyncEngine) {

@@ -4,10 +4,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape_line;
 
 use crate::support::user_program;
-use crate::sync::api::{FILES_WITHHELD, Warning};
+use crate::sync::api::Warning;
 
 /// The shortest time between two notifications of a folder. What comes up meanwhile is combined.
 pub(super) const INTERVAL: Duration = Duration::from_secs(30);
@@ -15,20 +16,20 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LINES_MAX: usize = 4;
 
 /// The notices that need a person, most urgent first, with their titles.
-const TITLES: [(&str, &str); 13] = [
-    ("FOLDER_FAILED", "Sync has stopped"),
-    ("SAVED_UNDER_LOCK", "You saved a locked file"),
-    ("LOCK_BROKEN", "Your lock was broken"),
-    ("MASS_CHANGES", "Changes await your decision"),
-    ("DELETIONS_HELD", "Deletions await your decision"),
-    ("JOIN_HELD", "Differing files await your decision"),
-    ("PURGES_HELD", "A purge awaits your decision"),
-    ("MASS_CHANGE_APPLIED", "Many files were changed"),
-    ("DAMAGE_UNREPAIRED", "A file is damaged"),
-    ("DAMAGE_SUSPECTED", "A file may be damaged"),
-    ("CONFLICTS", "New sync conflict"),
-    (FILES_WITHHELD, "Files are withheld"),
-    ("JOIN_REQUESTED", "A device asks to join"),
+const TITLES: [(Code, &str); 13] = [
+    (Code::FOLDER_FAILED, "Sync has stopped"),
+    (Code::SAVED_UNDER_LOCK, "You saved a locked file"),
+    (Code::LOCK_BROKEN, "Your lock was broken"),
+    (Code::MASS_CHANGES, "Changes await your decision"),
+    (Code::DELETIONS_HELD, "Deletions await your decision"),
+    (Code::JOIN_HELD, "Differing files await your decision"),
+    (Code::PURGES_HELD, "A purge awaits your decision"),
+    (Code::MASS_CHANGE_APPLIED, "Many files were changed"),
+    (Code::DAMAGE_UNREPAIRED, "A file is damaged"),
+    (Code::DAMAGE_SUSPECTED, "A file may be damaged"),
+    (Code::CONFLICTS, "New sync conflict"),
+    (Code::FILES_WITHHELD, "Files are withheld"),
+    (Code::JOIN_REQUESTED, "A device asks to join"),
 ];
 
 /// Returns whether the user has a session bus. System services have none.

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use p2p_sync_core::engine::FolderState;
+use p2p_sync_proto::findings::{Code, Entry};
 use p2p_sync_proto::words::escape_line;
 use tokio::sync::watch;
 
@@ -16,30 +17,15 @@ use super::desktop;
 use crate::config::NOTICE;
 use crate::support::user_program;
 use crate::sync::api::{StatusSnapshot, Warning};
-use crate::sync::health::DEVICE_ABSENT;
 
-/// The warnings that are worth a notice.
-const WORTH: &[&str] = &[
-    "DAMAGE_REPAIRED",
-    "DAMAGE_SUSPECTED",
-    "DAMAGE_UNREPAIRED",
-    "EDIT_ASSUMED",
-    "DATABASE_REBUILDING",
-    "DATABASE_REBUILT",
-    CONFLICTS,
-    "JOIN_REQUESTED",
-    "JOIN_HELD",
-    "DELETIONS_HELD",
-    "LOCK_BROKEN",
-    "SAVED_UNDER_LOCK",
-    crate::sync::api::FILES_WITHHELD,
-    DEVICE_ABSENT,
-    "MASS_CHANGES",
-    "MASS_CHANGE_APPLIED",
-    "PURGES_HELD",
-    "PATH_STUCK",
+/// Each distinct message with these codes is news. In the others, only numbers change.
+const ONE_BY_ONE: [Code; 5] = [
+    Code::JOIN_REQUESTED,
+    Code::DAMAGE_REPAIRED,
+    Code::SAVED_UNDER_LOCK,
+    Code::LOCK_BROKEN,
+    Code::DEVICE_ABSENT,
 ];
-const CONFLICTS: &str = "CONFLICTS";
 /// What comes within this time is one notice.
 const SETTLE: Duration = Duration::from_secs(2);
 /// How long the program may run.
@@ -111,10 +97,10 @@ impl Notifier {
         if std::mem::replace(&mut told.has_failed, true) {
             return Vec::new();
         }
-        vec![Warning {
-            code: "FOLDER_FAILED",
-            message: format!("Cannot sync {}: {why}", snapshot.folder.display()),
-        }]
+        vec![Warning::new(
+            Code::FOLDER_FAILED,
+            format!("Cannot sync {}: {why}", snapshot.folder.display()),
+        )]
     }
 }
 
@@ -138,20 +124,17 @@ impl Told {
         }
         let worth = warnings
             .into_iter()
-            .filter(|warning| WORTH.contains(&warning.code));
+            .filter(|warning| Entry::of(warning.code).notifies);
         let before = std::mem::take(&mut self.warnings);
         let mut news = Vec::new();
         for warning in worth {
-            // These are tracked one by one; in the others, numbers may change.
-            let name = match warning.code {
-                "JOIN_REQUESTED" | "DAMAGE_REPAIRED" | "SAVED_UNDER_LOCK" | "LOCK_BROKEN" | DEVICE_ABSENT => {
-                    warning.message.clone()
-                }
-                code => code.to_owned(),
+            let name = match ONE_BY_ONE.iter().any(|code| warning.code == *code) {
+                true => warning.message.clone(),
+                false => warning.code.to_owned(),
             };
-            let is_news = match warning.code {
-                CONFLICTS => is_known && has_more,
-                _ => !before.contains(&name),
+            let is_news = match warning.code == Code::CONFLICTS {
+                true => is_known && has_more,
+                false => !before.contains(&name),
             };
             self.warnings.insert(name);
             if is_news {
@@ -160,7 +143,7 @@ impl Told {
         }
         // When this device is cut off, all others become absent at once.
         news.dedup_by(|next, first| {
-            let is_merged = first.code == DEVICE_ABSENT && next.code == DEVICE_ABSENT;
+            let is_merged = first.code == Code::DEVICE_ABSENT && next.code == Code::DEVICE_ABSENT;
             if is_merged {
                 first.message = format!("{}. {}", first.message, next.message);
             }
@@ -207,13 +190,19 @@ mod tests {
     #[test]
     fn conflicts_of_earlier_runs_are_no_news_and_each_new_one_is() {
         let mut told = Told::default();
-        let some = || vec![warning(CONFLICTS, "some")];
+        let some = || vec![warning("CONFLICTS", "some")];
         assert!(told.news(FolderState::Scanning, 0, vec![]).is_empty());
         assert!(told.news(FolderState::InSync, 2, some()).is_empty());
-        assert_eq!(codes(&told.news(FolderState::Syncing, 3, some())), [CONFLICTS]);
+        assert_eq!(
+            codes(&told.news(FolderState::Syncing, 3, some())),
+            [Code::CONFLICTS]
+        );
         assert!(told.news(FolderState::InSync, 3, some()).is_empty());
         assert!(told.news(FolderState::InSync, 1, some()).is_empty());
-        assert_eq!(codes(&told.news(FolderState::InSync, 2, some())), [CONFLICTS]);
+        assert_eq!(
+            codes(&told.news(FolderState::InSync, 2, some())),
+            [Code::CONFLICTS]
+        );
     }
 
     #[test]
@@ -233,7 +222,7 @@ mod tests {
     fn each_absence_is_reported_once_and_simultaneous_ones_together() {
         let mut told = Told::default();
         let mut news = |names: &[&str]| {
-            let warnings = names.iter().map(|name| warning(DEVICE_ABSENT, name)).collect();
+            let warnings = names.iter().map(|name| warning("DEVICE_ABSENT", name)).collect();
             let news = told.news(FolderState::InSync, 0, warnings).into_iter();
             news.map(|notice| notice.message).collect::<Vec<_>>()
         };

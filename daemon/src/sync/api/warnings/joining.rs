@@ -1,6 +1,7 @@
 //! Warnings about joining: requests to approve, and a device that is alone though it should be in another group.
 
 use p2p_sync_core::engine::{CommandError, JoinRequest, Status};
+use p2p_sync_proto::findings::Code;
 
 use crate::sync::api::{ControlError, Warning, error_text};
 
@@ -13,21 +14,21 @@ const STAY: &str = "to stop sharing this folder instead, run: syncctl leave --ye
 /// Returns the warnings for a device that should be in another group.
 pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
     let refused = engine.refused.as_ref().map(refused);
-    let former = engine.former_group.map(|group| Warning {
-        code: "STATE_LOST",
-        message: format!(
+    let former = engine.former_group.map(|group| Warning::new(
+        Code::STATE_LOST,
+        format!(
             "This folder belonged to group {}, but this device's key and database are missing, so it is no \
              longer a member. To rejoin, {NEW_TICKET}; {STAY}",
             group.to_hex().get(..8).unwrap_or_default()
         ),
-    });
-    let lost = is_lost(engine).then(|| Warning {
-        code: "STATE_LOST",
-        message: format!(
+    ));
+    let lost = is_lost(engine).then(|| Warning::new(
+        Code::STATE_LOST,
+        format!(
             "This device lacks the group's history, and will download it from a member. If none connects, \
              run: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
         ),
-    });
+    ));
     refused.into_iter().chain(former).chain(lost)
 }
 
@@ -38,26 +39,25 @@ pub(super) const fn is_lost(engine: &Status) -> bool {
 
 fn refused(error: &CommandError) -> Warning {
     match error {
-        error if error.is_passing() => Warning {
-            code: "JOIN_WAITING",
-            message: format!(
+        error if error.is_passing() => Warning::new(
+            Code::JOIN_WAITING,
+            format!(
                 "Cannot reach the device that created the --join ticket; still trying. Check that it is \
                  online; {STAY}"
             ),
-        },
-        CommandError::AlreadyInGroup => Warning {
-            code: "JOIN_FAILED",
-            message: "The --join ticket is for another group. To switch groups, run: syncctl leave --yes; \
-                then: syncctl join TICKET. To stay, start the daemon without --join"
-                .to_owned(),
-        },
-        error => Warning {
-            code: "JOIN_FAILED",
-            message: format!(
+        ),
+        CommandError::AlreadyInGroup => Warning::new(
+            Code::JOIN_FAILED,
+            "The --join ticket is for another group. To switch groups, run: syncctl leave --yes; \
+                then: syncctl join TICKET. To stay, start the daemon without --join",
+        ),
+        error => Warning::new(
+            Code::JOIN_FAILED,
+            format!(
                 "Cannot use the --join ticket. {}. To join, {NEW_TICKET}; {STAY}",
                 error_text(&ControlError::from(error.clone()))
             ),
-        },
+        ),
     }
 }
 
@@ -66,13 +66,13 @@ fn refused(error: &CommandError) -> Warning {
 pub(super) fn requests(requests: &[JoinRequest]) -> impl Iterator<Item = Warning> {
     requests.iter().map(|JoinRequest { device, name, .. }| {
         let id = device.short().label();
-        Warning {
-            code: "JOIN_REQUESTED",
-            message: format!(
+        Warning::new(
+            Code::JOIN_REQUESTED,
+            format!(
                 "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
                  approve {id} DIGITS"
             ),
-        }
+        )
     })
 }
 

@@ -2,6 +2,7 @@
 
 use p2p_sync_core::engine::MassReport;
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape, typed_device, undo_command};
 
 use crate::sync::api::{StatusSnapshot, Warning};
@@ -22,13 +23,13 @@ fn reverted(snapshot: &StatusSnapshot, report: &MassReport) -> Option<Warning> {
     let files = counted(report.reverts.filter(|_| !report.is_unexpected)?, "file", "files");
     let (named, typed) = names(snapshot, report.device);
     let undo = undo_command(&typed, report.listed.map(|(id, _)| id));
-    Some(Warning {
-        code: "FILES_REVERTED",
-        message: format!(
+    Some(Warning::new(
+        Code::FILES_REVERTED,
+        format!(
             "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo}. \
              To accept it: syncctl confirm-deletes {typed}"
         ),
-    })
+    ))
 }
 
 /// Returns the name of a device for reading, and the one for typing.
@@ -52,14 +53,14 @@ fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), list
         _ => format!("{deletions} and {rewrites}"),
     };
     let (code, state, accept) = match listed {
-        Some(_) => ("MASS_CHANGE_APPLIED", "were applied", "accept the changes"),
+        Some(_) => (Code::MASS_CHANGE_APPLIED, "were applied", "accept the changes"),
         None if counts.0 + counts.1 == 1 => (
-            "MASS_CHANGES",
+            Code::MASS_CHANGES,
             "awaits confirmation",
             "apply the change everywhere",
         ),
         None => (
-            "MASS_CHANGES",
+            Code::MASS_CHANGES,
             "await confirmation",
             "apply the changes everywhere",
         ),
@@ -69,7 +70,7 @@ fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), list
         "{changes} from {named} {state}. To restore the files: {undo}. To {accept}: \
          syncctl confirm-deletes {typed}"
     );
-    Warning { code, message }
+    Warning::new(code, message)
 }
 
 #[cfg(test)]

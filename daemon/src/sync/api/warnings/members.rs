@@ -4,6 +4,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::Status as Engine;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::Size;
+use p2p_sync_proto::findings::Code;
 
 use crate::sync::api::{StatusSnapshot, Warning};
 
@@ -22,10 +23,7 @@ pub(crate) fn rejected_by_role(engine: &Engine) -> Option<Warning> {
             _ => "this device has no write access there; see: syncctl member list",
         };
         let message = format!("{what} not published: {why}");
-        Warning {
-            code: "CHANGES_REJECTED",
-            message,
-        }
+        Warning::new(Code::CHANGES_REJECTED, message)
     })
 }
 
@@ -35,10 +33,7 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
     if engine.recovery_unread {
         let message =
             "Recovery phrase not backed up. You need it if every owner device is lost: syncctl recovery show";
-        list.push(Warning {
-            code: "RECOVERY_UNREAD",
-            message: message.to_owned(),
-        });
+        list.push(Warning::new(Code::RECOVERY_UNREAD, message.to_owned()));
     }
     list.extend(engine.forked.iter().map(|device| forked(*device, engine)));
     let members = engine.peers.iter().filter_map(|peer| peer.role);
@@ -46,10 +41,7 @@ pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
     if engine.role == Some(Role::Owner) && owners == 1 && members.count() > 1 {
         let message = "This device is the group's only owner; add another in case it is lost: syncctl \
             member role DEVICE owner";
-        list.push(Warning {
-            code: "LONE_OWNER",
-            message: message.to_owned(),
-        });
+        list.push(Warning::new(Code::LONE_OWNER, message.to_owned()));
     }
     list
 }
@@ -69,10 +61,7 @@ fn forked(device: DeviceId, engine: &Engine) -> Warning {
              both are accepted. If you suspect a stolen key: syncctl member remove {id}"
         )
     };
-    Warning {
-        code: "DEVICE_FORKED",
-        message,
-    }
+    Warning::new(Code::DEVICE_FORKED, message)
 }
 
 /// Returns what a person should know of members whose events take more than the quota.
@@ -92,15 +81,15 @@ pub(super) fn over_quota(snapshot: &StatusSnapshot) -> Vec<Warning> {
                 "" => id.clone(),
                 name => format!("\"{name}\""),
             };
-            Warning {
-                code: "LEDGER_QUOTA",
-                message: format!(
+            Warning::new(
+                Code::LEDGER_QUOTA,
+                format!(
                     "Events from {whose} use {} of the ledger, more than {} (ledger.author_quota). They are \
                      still accepted; to review them: syncctl log --device {id}",
                     Size(bytes),
                     Size(quota)
                 ),
-            }
+            )
         })
         .collect()
 }

@@ -4,6 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use p2p_sync_core::engine::{HiddenEdit, LostChanges, RemovedCopies};
 use p2p_sync_folder::clock;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
 
 use crate::sync::api::Warning;
@@ -15,7 +16,7 @@ const REPORT_FOR: Duration = Duration::from_secs(24 * 3600);
 impl EventLoop {
     pub(super) fn healing_warnings(&self) -> Vec<Warning> {
         let mut list = Vec::new();
-        let mut warn = |code, message| list.push(Warning { code, message });
+        let mut warn = |code, message| list.push(Warning::new(code, message));
         if self.engine.is_rebuilding() {
             let alone = if self.engine.status().role.is_some() {
                 "start the daemon once with --rebind"
@@ -23,7 +24,7 @@ impl EventLoop {
                 "start a new group with: syncctl leave --yes"
             };
             warn(
-                "DATABASE_REBUILDING",
+                Code::DATABASE_REBUILDING,
                 format!(
                     "The database was damaged or lost. Sync resumes when other members have supplied the ledger: bring them \
                  online, or run: syncctl peers connect ADDRESS. If they are gone for good, {alone}"
@@ -34,7 +35,7 @@ impl EventLoop {
             && path.exists()
         {
             warn(
-                "DATABASE_REBUILT",
+                Code::DATABASE_REBUILT,
                 format!(
                     "The database was damaged or lost and has been rebuilt. Check the disk, then delete {}*",
                     path.display()
@@ -46,7 +47,7 @@ impl EventLoop {
             && at.elapsed().unwrap_or_default() < REPORT_FOR
         {
             warn(
-                "CHANGES_LOST",
+                Code::CHANGES_LOST,
                 format!(
                     "This device lost its unsent changes to {} ({}{}). Check whether it also deleted files that you still need: syncctl log",
                     counted(lost.files, "file", "files"),
@@ -65,7 +66,7 @@ impl EventLoop {
                 )
             };
             warn(
-                "VOTER_RECOVERING",
+                Code::VOTER_RECOVERING,
                 format!("This lock voter lost its record of granted locks. {next}"),
             );
         }
@@ -82,19 +83,19 @@ fn removed_copies(removed: &RemovedCopies) -> Warning {
     let files = counted(removed.files, "file", "files");
     let example = escape(removed.example.as_bytes());
     let more = if removed.files > 1 { ", \u{2026}" } else { "" };
-    Warning {
-        code: "FILES_REMOVED",
-        message: format!(
+    Warning::new(
+        Code::FILES_REMOVED,
+        format!(
             "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring one back: \
              syncctl restore PATH. The web UI lists them all, under Files > Deleted"
         ),
-    }
+    )
 }
 
 fn hidden_edit(edit: &HiddenEdit) -> Warning {
     let [from, to] = [&edit.from, &edit.to].map(|path| escape(path.as_bytes()));
-    Warning {
-        code: "EDIT_HIDDEN",
-        message: format!("An edit of {from} followed a move into a hidden directory, and is now in {to}"),
-    }
+    Warning::new(
+        Code::EDIT_HIDDEN,
+        format!("An edit of {from} followed a move into a hidden directory, and is now in {to}"),
+    )
 }
