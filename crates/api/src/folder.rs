@@ -80,6 +80,20 @@ pub trait FolderApi:
 {
 }
 
+/// The kind of a folder's failure, which decides the remedies that the web UI offers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Failure {
+    /// Nothing is at the folder's path.
+    Gone,
+    /// The directory at its path is not known to be the folder.
+    Replaced,
+    /// A backup was copied over it, and the user must confirm that it is complete.
+    Restored,
+    /// Sync resumes by itself once the cause is fixed.
+    Temporary,
+}
+
 /// What is synced on this device, without conflict copies.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LocalSize {
@@ -97,6 +111,9 @@ pub trait Queries {
     fn last_status(&self) -> v1::Status;
 
     fn last_peers(&self) -> v1::ListPeersResponse;
+
+    /// Returns why the folder has failed, if it is one of the known kinds. The status has the text.
+    fn failure(&self) -> Option<Failure>;
 
     fn root(&self) -> PathBuf;
 

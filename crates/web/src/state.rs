@@ -2,7 +2,6 @@
 
 pub(crate) mod changes;
 pub(crate) mod content;
-pub(crate) mod failure;
 pub(crate) mod folders;
 pub(crate) mod group;
 mod ledger_facts;

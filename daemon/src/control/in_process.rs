@@ -13,7 +13,7 @@ use p2p_sync_daemon_api::files::{
     DeletePreview, Deleted, Files, Listed, NameFilter, OpenVersion, Pick, RestorePreview, Upload,
     UploadRequest, Uploaded, WriteError,
 };
-use p2p_sync_daemon_api::folder::{FolderApi, LocalSize, Queries};
+use p2p_sync_daemon_api::folder::{Failure, FolderApi, LocalSize, Queries};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::device_text;
 use tokio::sync::oneshot;
@@ -36,6 +36,10 @@ impl Queries for Rpcs {
 
     fn last_peers(&self) -> v1::ListPeersResponse {
         self.peer_list()
+    }
+
+    fn failure(&self) -> Option<Failure> {
+        self.health.as_ref()?.lock().failure
     }
 
     fn root(&self) -> PathBuf {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::Notification;
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 use p2p_sync_platform::fs::{evict, space_at};
@@ -48,12 +49,16 @@ impl DaemonError {
 /// Returns a status with the state `failed`, and the services that report it.
 pub(crate) fn report_failure(
     options: &Options,
+    kind: Option<Failure>,
     why: String,
 ) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService) {
     let mut snapshot =
         StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
-    report(options, snapshot, mpsc::channel(1).0, broadcast::channel(1).0)
+    let (status, service) = report(options, snapshot, mpsc::channel(1).0, broadcast::channel(1).0);
+    let health = options.health();
+    health.lock().failure = kind;
+    (status, service.with_health(health))
 }
 
 /// Returns the services of a folder that does not run.

@@ -11,6 +11,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::own_dir::Redirect;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -362,20 +363,21 @@ impl Supervisor {
 
     async fn stand_by(&mut self, error: DaemonError) -> Result<Next, DaemonError> {
         let (name, chain) = (&self.folder.plan.name, error_chain(&error));
-        let (why, damaged) = match &error {
-            DaemonError::Unrecoverable { path, .. } => (error.to_string(), Some(path.clone())),
-            DaemonError::PrivateTmp { .. } => (chain.clone(), None),
+        let (kind, why, damaged) = match &error {
+            DaemonError::Unrecoverable { path, .. } => (None, error.to_string(), Some(path.clone())),
+            DaemonError::PrivateTmp { .. } => (None, chain.clone(), None),
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
                 if locked(&self.folder.last_known).is_none() {
                     let known = block_in_place(|| last_known::read(&self.options));
                     *locked(&self.folder.last_known) = known;
                 }
-                let advice = crate::sync::missing::advice(folder, name);
+                let (kind, advice) = crate::sync::missing::advice(folder, name);
                 let why = format!("{} is missing or was replaced. {advice}", folder.display());
-                (why, None)
+                (Some(kind), why, None)
             }
             _ => (
+                Some(Failure::Temporary),
                 format!("{chain}. Sync resumes automatically when this is fixed"),
                 None,
             ),
@@ -384,7 +386,7 @@ impl Supervisor {
             error!(folder = name, error = chain, "Cannot start syncing");
         }
         let (_running, stopping) = watch::channel(false);
-        let (status, service) = standby::report_failure(&self.options, why);
+        let (status, service) = standby::report_failure(&self.options, kind, why);
         let run = Run {
             served: service.into_served(stopping),
             status: status.subscribe(),

@@ -57,6 +57,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::InstallToken;
@@ -155,9 +156,9 @@ pub(crate) struct EventLoop {
     /// New files that a program was still writing when they were looked at last.
     unfinished: BTreeSet<RelPath>,
     ignore: IgnoreState,
-    failure: Option<String>,
+    failure: Option<(Option<Failure>, String)>,
     /// The failure after which nothing is processed until the next start.
-    fatal: Option<String>,
+    fatal: Option<(Option<Failure>, String)>,
     own_notes: OwnLogNotes,
     /// The newest full scan that the engine has asked for.
     scan_asked: ScanNo,
@@ -401,8 +402,8 @@ impl EventLoop {
                 self.progress.looks_ended(no);
                 self.drop_unfinished()?;
             }
-            ScanEvent::Failed(reason) => {
-                self.failure = Some(reason);
+            ScanEvent::Failed(kind, reason) => {
+                self.failure = Some((kind, reason));
                 self.input(Input::ScanFailed)?;
             }
         }

@@ -17,6 +17,7 @@ use libp2p::Multiaddr;
 use p2p_sync_core::engine::{FolderMode, RecoveryStatus, VoterStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::own_dir;
 use tokio::sync::watch;
@@ -106,6 +107,8 @@ pub(crate) struct State {
     pub(crate) paused: Option<watch::Receiver<PausedDevices>>,
     pub(crate) other_folders: Option<Arc<dyn OtherFolders>>,
     pub(crate) report: Arc<Report>,
+    /// Set before the status that reports the failure is published.
+    pub(crate) failure: Option<Failure>,
     measuring: [disks::Turn; 2],
 }
 
@@ -122,6 +125,7 @@ impl Health {
             paused: None,
             other_folders: None,
             report: Arc::default(),
+            failure: None,
             measuring: Default::default(),
         })))
     }

@@ -7,6 +7,7 @@ pub(crate) mod overriding;
 pub(crate) mod pausing;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::findings::{Code, Kind};
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
 use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, size, speed};
@@ -16,7 +17,6 @@ use crate::http::link;
 use crate::paths::{ADD, IGNORE_PATH, JOIN_HERE, MEMBERS, MOVE, REFILL};
 use crate::sections::devices::{self, Standing};
 use crate::sections::{attention, facts, merges, offers};
-use crate::state::failure::{self, RESTORED};
 use crate::state::folders::was_shared;
 use crate::state::samples::{Graph, HEIGHT, WIDTH};
 use crate::state::{List, Now, Report, now};
@@ -47,7 +47,7 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
             .filter(|it| {
                 it.code != Code::JOIN_QUEUED && !(is_only_offline && it.code == Code::ALL_PEERS_OFFLINE)
             })
-            .map(|it| attention::finding(visitor, None, it))
+            .map(|it| attention::finding(visitor, None, it, now.failure))
             .collect()
     };
     let (mut rows, advice) = (rows_of(Kind::Problem), rows_of(Kind::Recommendation));
@@ -62,11 +62,11 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
         (verdict(report, &explanation(now), &html! {
-            @if failure::is_missing(&folder.failure) {
+            @if matches!(now.failure, Some(Failure::Gone | Failure::Replaced)) {
                 a.button href=(visitor.at(MOVE)) { "Locate folder" }
-                @if failure::is_gone(&folder.failure) && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
+                @if now.failure == Some(Failure::Gone) && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
             }
-            @if !folder.failure.contains(RESTORED) { (controls::buttons(visitor, folder.state(), None)) }
+            @if now.failure != Some(Failure::Restored) { (controls::buttons(visitor, folder.state(), None)) }
         }))
         (attention::section(&rows, is_urgent))
         (attention::reverted(visitor, None, now))

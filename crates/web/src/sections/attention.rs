@@ -1,6 +1,7 @@
 //! Presents a folder's findings, each with a button that leads to its remedy.
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::findings::{Code, Entry, Kind, is_about_absence, sentence};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape_line};
@@ -9,7 +10,6 @@ use super::manual;
 use crate::auth::Visitor;
 use crate::paths::{DEVICE, MOVE, QUESTIONS, REVERTED};
 use crate::state::Now;
-use crate::state::failure::RESTORED;
 use crate::ui::{self, Mood};
 
 fn mood(finding: &v1::Finding) -> Mood {
@@ -28,12 +28,18 @@ pub(super) fn is_question(code: &str) -> bool {
 }
 
 /// Returns a finding's row. A button replaces the commands of its fix.
-pub(crate) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Finding) -> Markup {
-    let remedy = match finding.fix.contains("syncctl folder move") {
-        true if finding.message.contains(RESTORED) => Some((MOVE, "Finish restore")),
-        true => Some((MOVE, "Locate folder")),
+pub(crate) fn finding(
+    visitor: &Visitor,
+    title: Option<&str>,
+    finding: &v1::Finding,
+    failure: Option<Failure>,
+) -> Markup {
+    let failure = failure.filter(|_| finding.code == Code::FOLDER_FAILED);
+    let remedy = match failure {
+        Some(Failure::Restored) => Some((MOVE, "Finish restore")),
+        Some(Failure::Gone | Failure::Replaced) => Some((MOVE, "Locate folder")),
         // A row without a title is on the overview already.
-        false => Entry::of(&finding.code)
+        _ => Entry::of(&finding.code)
             .button
             .filter(|(to, _)| *to != "/" || title.is_some()),
     };
@@ -50,9 +56,7 @@ pub(crate) fn finding(visitor: &Visitor, title: Option<&str>, finding: &v1::Find
         }
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         // Such a message ends with its own advice.
-        _ if finding.code == Code::FOLDER_FAILED && finding.message.contains(" resumes ") => {
-            finding.message.clone()
-        }
+        _ if failure == Some(Failure::Temporary) => finding.message.clone(),
         _ => sentence(finding),
     };
     let button = html! {
@@ -113,6 +117,7 @@ mod tests {
                 &Visitor::default(),
                 None,
                 &p2p_sync_proto::findings::of_warning(&warning),
+                None,
             )
             .0
         };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::findings::{Code, Kind, is_about_absence};
 use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
 use p2p_sync_proto::words::{counted, device_text, listed};
@@ -23,6 +24,7 @@ pub(crate) const HUNG: &str = "The folder is very busy, or its disk hangs.";
 #[derive(Debug, Default)]
 pub(crate) struct Now {
     pub(crate) status: v1::Status,
+    pub(crate) failure: Option<Failure>,
     pub(crate) peers: Vec<v1::Peer>,
     pub(crate) progress: v1::Progress,
     pub(crate) overview: v1::GetOverviewResponse,
@@ -125,6 +127,7 @@ impl Now {
         );
         Ok(Self {
             status,
+            failure: rpcs.failure(),
             peers,
             progress,
             has_current_facts: current.is_some(),

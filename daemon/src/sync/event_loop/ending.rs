@@ -95,7 +95,7 @@ impl EventLoop {
     fn note_failed_end(&mut self, result: Result<(), LoopError>) {
         if let Err(error) = result {
             error!(error = %p2p_sync_folder::error_chain(&error), "Cannot finish pending work before shutdown");
-            self.fatal = Some(p2p_sync_folder::error_chain(&error));
+            self.fatal = Some((None, p2p_sync_folder::error_chain(&error)));
         }
     }
 }

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use p2p_sync_daemon_api::folder::Failure;
 use tracing::error;
 
 use super::{Channels, EventLoop, LoopError};
@@ -39,11 +40,11 @@ impl LoopError {
         }
     }
 
-    const fn next_step(&self) -> &'static str {
+    const fn next_step(&self) -> (Failure, &'static str) {
         match self {
-            Self::Store(_) | Self::View | Self::Journal(_) => AFTER_STORAGE_FAILURE,
-            Self::ServiceEnded(_) => AFTER_CRASH,
-            Self::Restored => AFTER_RESTORE,
+            Self::Store(_) | Self::View | Self::Journal(_) => (Failure::Temporary, AFTER_STORAGE_FAILURE),
+            Self::ServiceEnded(_) => (Failure::Temporary, AFTER_CRASH),
+            Self::Restored => (Failure::Restored, AFTER_RESTORE),
         }
     }
 }
@@ -67,9 +68,10 @@ impl EventLoop {
 
     /// Reports the failure until shutdown is requested.
     pub(crate) async fn run_failed(&mut self, channels: &mut Channels, error: &LoopError) {
-        let why = format!("{}; {}", p2p_sync_folder::error_chain(error), error.next_step());
+        let (kind, next_step) = error.next_step();
+        let why = format!("{}; {next_step}", p2p_sync_folder::error_chain(error));
         error!(error = %why, "Sync stopped");
-        self.stand_still(&why);
+        self.stand_still(kind, why);
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
         let mut alive = crate::support::systemd::alive_ticks();
         loop {
@@ -92,11 +94,18 @@ impl EventLoop {
         }
     }
 
-    fn stand_still(&mut self, why: &str) {
-        self.services.journal.refuse(why);
+    /// Publishes the kind of the folder's failure, and returns its text.
+    pub(super) fn publish_failure(&self) -> Option<String> {
+        let (kind, text) = self.fatal.clone().or_else(|| self.failure.clone()).unzip();
+        self.services.monitor.health.lock().failure = kind.flatten();
+        text
+    }
+
+    fn stand_still(&mut self, kind: Failure, why: String) {
+        self.services.journal.refuse(&why);
         self.services.writer.refuse();
         self.transfers.fetcher.cancel_all();
-        self.fatal = Some(why.to_owned());
+        self.fatal = Some((Some(kind), why));
         self.publish_status();
         // Callers that wait find the reason in the status.
         self.callers.waiting.clear();

@@ -129,8 +129,9 @@ impl EventLoop {
         let problems = &self.scan_problems.0;
         let unreadable = problems.iter().take(MAX_UNREADABLE).cloned().collect();
         let releases = self.engine.upgrade_status();
-        let failure = self.fatal.as_ref().or(self.failure.as_ref()).cloned();
-        let failure = failure.or_else(|| upgrades::failure(&releases, &engine));
+        let failure = self
+            .publish_failure()
+            .or_else(|| upgrades::failure(&releases, &engine));
         self.notices.note_reverted(&self.engine, &engine);
         let connections = self.update_health(&engine);
         let view = Some(&self.services.view).filter(|_| self.fatal.is_none());

@@ -27,6 +27,7 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::engine::{FoundBy, LocalChange, LookNo, ScanNo};
 use p2p_sync_core::ignore::{MovedPattern, Sighting};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, RuleSource, Rules};
 use p2p_sync_folder::journal::FolderStamp;
 use p2p_sync_folder::scanner::{Below, ScanError, ScanReport, Scanner};
@@ -108,7 +109,7 @@ pub(crate) enum ScanEvent {
     /// From now on these paths cannot be synced or looked at, with the reasons.
     Problems(Vec<(RelPath, String)>),
     /// The folder itself cannot be scanned.
-    Failed(String),
+    Failed(Option<Failure>, String),
 }
 
 /// The thread's handles.
@@ -339,12 +340,15 @@ impl ScanWorker {
             error,
             ScanError::RootChanged | ScanError::OwnDirGone | ScanError::Restored
         );
-        let text = match error {
-            ScanError::RootChanged => format!(
-                "{error}. {}",
-                crate::sync::missing::advice(self.source.folder(), "NAME")
-            ),
-            _ => p2p_sync_folder::error_chain(error),
+        let chain = p2p_sync_folder::error_chain(error);
+        let (kind, text) = match error {
+            ScanError::RootChanged => {
+                let (kind, advice) = crate::sync::missing::advice(self.source.folder(), "NAME");
+                (Some(kind), format!("{error}. {advice}"))
+            }
+            ScanError::OwnDirGone => (Some(Failure::Replaced), chain),
+            ScanError::Restored => (Some(Failure::Restored), chain),
+            _ => (None, chain),
         };
         if self.failed {
             debug!(error = %text, "Still cannot scan the folder");
@@ -353,7 +357,7 @@ impl ScanWorker {
         }
         self.failed = true;
         self.full_at = Instant::now() + FAILED_SCAN_INTERVAL;
-        let _ = self.events.blocking_send(ScanEvent::Failed(text));
+        let _ = self.events.blocking_send(ScanEvent::Failed(kind, text));
     }
 
     /// Puts together what is asked for, so that many hints become one look.

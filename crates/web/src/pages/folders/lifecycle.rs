@@ -1,8 +1,10 @@
 //! Shares, moves and removes a folder. These calls go to the device, so the last two also work for a failed folder.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_daemon_api::status::Cause;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, short};
@@ -13,8 +15,7 @@ use crate::auth::as_user;
 use crate::http::{Query, Reply, encoded};
 use crate::paths::{DASHBOARD, JOIN, JOIN_HERE, MEMBERS, MOVE, REFILL, REMOVE, SETTINGS, SHARE};
 use crate::sections::{Subject, sharing};
-use crate::state::failure::RESTORED;
-use crate::state::{folders, group};
+use crate::state::{Site, folders, group};
 use crate::ui;
 
 impl Subject<'_> {
@@ -40,7 +41,7 @@ impl Subject<'_> {
         };
         if let Some(form) = form
             && error.iter().any(|it| Cause::UnrecognizedDirectory.is_in(it))
-            && self.failure().is_some()
+            && self.has_failed()
             && let Ok(to) = adding::folder_path(form)
         {
             let label = self.list.label(self.folder);
@@ -51,15 +52,11 @@ impl Subject<'_> {
         }
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
-            MOVE if self.failure().is_some_and(|why| why.contains(RESTORED)) => {
+            MOVE if self.site().and_then(|it| it.rpcs.failure()) == Some(Failure::Restored) => {
                 ("Finish restoring", SETTINGS, self.restore_fields())
             }
             MOVE => (
-                if self.failure().is_some() {
-                    "Locate"
-                } else {
-                    "Move"
-                },
+                if self.has_failed() { "Locate" } else { "Move" },
                 SETTINGS,
                 self.move_fields(form.unwrap_or(&Query::default())),
             ),
@@ -109,14 +106,13 @@ impl Subject<'_> {
         })
     }
 
-    fn failure(&self) -> Option<String> {
-        let status = self
-            .folders
-            .site(&self.folder.name)
-            .and_then(|site| site.rpcs.last_status().folder);
-        status
-            .filter(|it| it.state() == v1::FolderState::Failed)
-            .map(|it| it.failure)
+    fn has_failed(&self) -> bool {
+        let status = self.site().and_then(|site| site.rpcs.last_status().folder);
+        status.is_some_and(|it| it.state() == v1::FolderState::Failed)
+    }
+
+    fn site(&self) -> Option<Arc<Site>> {
+        self.folders.site(&self.folder.name)
     }
 
     fn restore_fields(&self) -> Markup {
@@ -135,7 +131,7 @@ impl Subject<'_> {
     }
 
     fn move_fields(&self, entered: &Query) -> Markup {
-        if self.failure().is_some() {
+        if self.has_failed() {
             let last = Query::parse(format!("path={}", encoded(&self.folder.path)).as_bytes());
             let entered = if entered.get("path").is_some() {
                 entered
@@ -158,7 +154,7 @@ impl Subject<'_> {
     }
 
     async fn relocate(&self, form: &Query) -> Result<Reply, Status> {
-        let had_failed = self.failure().is_some();
+        let had_failed = self.has_failed();
         let request = v1::MoveFolderRequest {
             name: self.folder.name.clone(),
             path: adding::folder_path(form)?,
@@ -240,7 +236,7 @@ impl Subject<'_> {
     }
 
     async fn removal_fields(&self) -> Markup {
-        let (is_shared, has_failed) = (self.is_shared(), self.failure().is_some());
+        let (is_shared, has_failed) = (self.is_shared(), self.has_failed());
         let last_copies = match self.folders.site(&self.folder.name).filter(|_| !has_failed) {
             Some(site) => leaving::last_copies(&site, self.visitor).await,
             None => html! {},
@@ -274,7 +270,7 @@ impl Subject<'_> {
 
     async fn remove(&self) -> Result<Reply, Status> {
         let name = self.folder.name.clone();
-        let kept = if self.failure().is_some() {
+        let kept = if self.has_failed() {
             "No files were deleted"
         } else {
             "Its files were kept"

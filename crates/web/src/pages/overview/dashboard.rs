@@ -40,7 +40,14 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     problems.retain(|(row, _)| row.now().is_none_or(Now::needs_attention));
     let mut items: Vec<Markup> = problems
         .iter()
-        .map(|(row, it)| attention::finding(&row.visitor, Some(&row.label), it))
+        .map(|(row, it)| {
+            attention::finding(
+                &row.visitor,
+                Some(&row.label),
+                it,
+                row.now().and_then(|now| now.failure),
+            )
+        })
         .collect();
     items.extend(
         list.unanswered_offers()

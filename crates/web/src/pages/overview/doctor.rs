@@ -39,7 +39,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         (ui::heading("Health", &about, &again))
         @for (kind, title) in SECTIONS {
             @if kind.count(&findings) > 0 {
-                section { h2 { (title) } ul.rows { @for finding in kind.select(&findings) { (row(visitor, finding)) } } }
+                section { h2 { (title) } ul.rows { @for finding in kind.select(&findings) { (row(site, visitor, finding)) } } }
             }
         }
     })
@@ -59,7 +59,7 @@ pub(crate) async fn reverted_edits(site: &Site, visitor: &Visitor) -> Result<Mar
     Ok(ui::dialog("Undone edits", None, &content))
 }
 
-fn row(visitor: &Visitor, finding: &v1::Finding) -> Markup {
+fn row(site: &Site, visitor: &Visitor, finding: &v1::Finding) -> Markup {
     let title = match &*finding.check {
         "daemon" => "Sync",
         "disk" => "Disk space",
@@ -71,5 +71,5 @@ fn row(visitor: &Visitor, finding: &v1::Finding) -> Markup {
         "recovery" => "Recovery phrase",
         _ => "Folder",
     };
-    attention::finding(visitor, Some(title), finding)
+    attention::finding(visitor, Some(title), finding, site.rpcs.failure())
 }
