@@ -95,6 +95,19 @@ impl Browser {
 }
 
 #[test]
+fn the_button_of_every_finding_leads_to_a_page() -> Result<()> {
+    let group = Group::of(1)?;
+    let browser = Browser::open(&group[0])?;
+    for (code, entry) in p2p_sync_proto::findings::TABLE {
+        let path = entry.button.and_then(|(to, _)| to.split('#').next());
+        let page = browser.get(path.unwrap_or("/"))?;
+        ensure!(!page.contains("Page not found"), "{code:?} leads to {path:?}");
+    }
+    ensure!(browser.get("/question")?.contains("Page not found"));
+    Ok(())
+}
+
+#[test]
 fn a_browser_sees_the_group_with_the_address_that_open_prints() -> Result<()> {
     let group = Group::of(2)?;
     group[0].write("plan.txt", "plan")?;

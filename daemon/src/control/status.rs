@@ -177,6 +177,16 @@ mod tests {
     }
 
     #[test]
+    fn only_a_refused_invite_has_that_cause() {
+        let has_cause = |error: ControlError| Cause::BadInvite.is_in(&from_error(&error));
+        assert!(has_cause(CommandError::Refused(RefuseReason::BadInvite).into()));
+        assert!(!has_cause(CommandError::Refused(RefuseReason::Expired).into()));
+        assert!(!has_cause(ControlError::Failed(
+            "/srv/was revoked is missing".to_owned()
+        )));
+    }
+
+    #[test]
     fn every_error_has_its_code_and_reason() {
         check(CommandError::NoGroup, Code::FailedPrecondition, "NO_GROUP");
         check(CommandError::NotAllowed, Code::PermissionDenied, "ROLE_TOO_LOW");
