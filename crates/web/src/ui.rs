@@ -12,6 +12,7 @@ use p2p_sync_proto::words::{escape, escape_line};
 use tonic::Status;
 
 pub(crate) use self::icons::icon;
+use crate::http::Reply;
 
 /// Marks a notice as a failure.
 const FAILURE: &str = "Error: ";
@@ -113,6 +114,16 @@ pub(crate) fn dialog(title: &str, error: Option<&Status>, content: &Markup) -> M
             section { h1 { (title) } (content) }
         }
     }
+}
+
+/// Returns a [`dialog`] as a page with the same title.
+pub(crate) fn dialog_page(
+    title: &str,
+    place: &'static str,
+    error: Option<&Status>,
+    content: &Markup,
+) -> Reply {
+    Reply::view(title, place, dialog(title, error, content))
 }
 
 /// Returns the buttons at the end of a dialog's form.

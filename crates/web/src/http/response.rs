@@ -63,6 +63,11 @@ impl Reply {
         let title = title.into();
         Self::View { title, place, view }
     }
+
+    pub(crate) fn done(back: impl Into<String>, notice: impl Into<String>) -> Self {
+        let (back, notice) = (back.into(), notice.into());
+        Self::Done { back, notice }
+    }
 }
 
 /// Returns a response with this content type.

@@ -29,10 +29,9 @@ const MAX_DEVICES: usize = 100;
 /// Returns the whole view; the script fetches it again and again.
 pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
     let Report::Answered(now) = report else {
-        let about = if matches!(report, Report::Hung) {
-            now::HUNG
-        } else {
-            ""
+        let about = match report {
+            Report::Hung => now::HUNG,
+            _ => "",
         };
         return verdict(report, about, &html! {});
     };
@@ -44,9 +43,8 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
         && !now.overview.peers.iter().any(|it| it.online_elsewhere);
     let rows_of = |kind| -> Vec<Markup> {
         now.findings(kind)
-            .filter(|it| {
-                it.code != Code::JOIN_QUEUED && !(is_only_offline && it.code == Code::ALL_PEERS_OFFLINE)
-            })
+            .filter(|it| it.code != Code::JOIN_QUEUED)
+            .filter(|it| !(is_only_offline && it.code == Code::ALL_PEERS_OFFLINE))
             .map(|it| attention::finding(visitor, None, it, now.failure))
             .collect()
     };

@@ -35,9 +35,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             MEMBERS,
             members::removal(site, visitor, query).await?,
         ),
-        locks::LIVE => {
-            return Ok(Reply::Raw(page_of(&locks::current(site, visitor).await?)));
-        }
+        locks::LIVE => return Ok(Reply::Raw(page_of(&locks::current(site, visitor).await?))),
         LOCKS => ("Locks", LOCKS, locks::view(site, visitor).await?),
         "/locks/break" => (
             "Break a lock",
@@ -49,36 +47,12 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             QUESTIONS,
             withheld::confirmation(site, visitor, query).await?,
         ),
-        FORGET => (recorded::TITLE, SETTINGS, recorded::preview(site, visitor).await?),
-        WITHDRAW => (
-            withdrawal::TITLE,
-            SETTINGS,
-            withdrawal::preview(site, visitor).await?,
-        ),
         HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
-        SETTINGS => ("Settings", SETTINGS, settings::view(site, call).await),
-        "/ignore/remove" => (
-            "Remove an ignore rule",
-            SETTINGS,
-            ignoring::removal(site, visitor, query).await,
-        ),
         EDIT_RULES => return Ok(ignoring::editor::view(site, visitor, query).await?),
-        "/prune" => (
-            "Delete old versions",
-            SETTINGS,
-            storage::preview(site, visitor, query).await?,
-        ),
-        "/recovery" => ("Recovery phrase", SETTINGS, recovery::view(visitor)),
-        "/recovery/new" => ("New recovery phrase", SETTINGS, recovery::renewal(visitor)),
         REVERTED => (
             "Undone edits",
             HEALTH,
             doctor::reverted_edits(site, visitor).await?,
-        ),
-        "/leave-group" => (
-            "Leave the folder",
-            SETTINGS,
-            leaving::preview(site, visitor).await?,
         ),
         "/leave-out" => (
             "Exclude a directory",
@@ -86,9 +60,31 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             parts::preview(site, visitor, query).await?,
         ),
         "/override" => ("Override changes", "/", overriding::preview(site, visitor).await?),
-        _ => return Err(Refusal::not_found()),
+        _ => return look_in_settings(site, call).await,
     };
     Ok(Reply::view(title, place, view))
+}
+
+async fn look_in_settings(site: &Site, call: &Call) -> Result<Reply, Refusal> {
+    let Call { visitor, query, .. } = call;
+    let (title, view) = match &*call.path {
+        FORGET => (recorded::TITLE, recorded::preview(site, visitor).await?),
+        WITHDRAW => (withdrawal::TITLE, withdrawal::preview(site, visitor).await?),
+        SETTINGS => ("Settings", settings::view(site, call).await),
+        "/ignore/remove" => (
+            "Remove an ignore rule",
+            ignoring::removal(site, visitor, query).await,
+        ),
+        "/prune" => (
+            "Delete old versions",
+            storage::preview(site, visitor, query).await?,
+        ),
+        "/recovery" => ("Recovery phrase", recovery::view(visitor)),
+        "/recovery/new" => ("New recovery phrase", recovery::renewal(visitor)),
+        "/leave-group" => ("Leave the folder", leaving::preview(site, visitor).await?),
+        _ => return Err(Refusal::not_found()),
+    };
+    Ok(Reply::view(title, SETTINGS, view))
 }
 
 pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
@@ -161,8 +157,8 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/override" => ("/", overriding::apply(site, form).await),
         _ => return Err(Refusal::not_found()),
     };
-    Ok(Reply::Done {
-        back: visitor.at(back),
-        notice: outcome.unwrap_or_else(|status| ui::failure(&status)),
-    })
+    Ok(Reply::done(
+        visitor.at(back),
+        outcome.unwrap_or_else(|status| ui::failure(&status)),
+    ))
 }

@@ -130,7 +130,7 @@ fn confirm_resuming(
         (ui::submit("Sync again", "/"))
     };
     let form = visitor.form(if request.for_join { JOIN } else { ADD }, &fields);
-    Reply::view(TITLE, "", ui::dialog(TITLE, None, &form))
+    ui::dialog_page(TITLE, "", None, &form)
 }
 
 /// Warns about the members that are in no other folder: the user may believe that they were removed everywhere.
@@ -218,11 +218,7 @@ pub(crate) async fn answer(
         fieldset id="destination" { (fields(entered, is_join)) }
         (ui::submit(button, "/"))
     };
-    Reply::view(
-        title,
-        "",
-        ui::dialog(title, error.as_ref(), &visitor.form(path, &fields)),
-    )
+    ui::dialog_page(title, "", error.as_ref(), &visitor.form(path, &fields))
 }
 
 /// Serves [`JOIN_HERE`].
@@ -274,10 +270,10 @@ pub(super) async fn join_here(
 }
 
 fn added(folder: &v1::Folder) -> Reply {
-    Reply::Done {
-        back: format!("{}/", base_of(&folder.name)),
-        notice: format!("Syncing {}.", escape(&folder.path)),
-    }
+    Reply::done(
+        format!("{}/", base_of(&folder.name)),
+        format!("Syncing {}.", escape(&folder.path)),
+    )
 }
 
 /// Adds the folder of a form with [`fields`], and redeems the ticket in it.
@@ -315,13 +311,13 @@ pub(super) async fn add(
         if !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
             && let Err(error) = set_label(folders, visitor, folder, label).await
         {
-            return Ok(Reply::Done {
-                back: format!("{}/", base_of(&folder.name)),
-                notice: ui::warning(&format!(
+            return Ok(Reply::done(
+                format!("{}/", base_of(&folder.name)),
+                ui::warning(&format!(
                     "Joined, but the label is still {name}. {}",
                     error.message()
                 )),
-            });
+            ));
         }
         return Ok(added(folder));
     }

@@ -100,10 +100,10 @@ impl Subject<'_> {
     }
 
     async fn share(&self, form: &Query) -> Result<Reply, Status> {
-        Ok(Reply::Done {
-            back: self.visitor.at(MEMBERS),
-            notice: sharing::offer_one(self.folders, self.list, self.folder, form).await?,
-        })
+        Ok(Reply::done(
+            self.visitor.at(MEMBERS),
+            sharing::offer_one(self.folders, self.list, self.folder, form).await?,
+        ))
     }
 
     fn has_failed(&self) -> bool {
@@ -179,14 +179,14 @@ impl Subject<'_> {
             let _moved_anyway =
                 adding::set_label(self.folders, self.visitor, self.folder, label.clone()).await;
         }
-        Ok(Reply::Done {
-            back: self.visitor.at("/"),
-            notice: if had_failed && path == self.folder.path {
+        Ok(Reply::done(
+            self.visitor.at("/"),
+            if had_failed && path == self.folder.path {
                 "Done. Newer and missing files come back as the folder syncs.".to_owned()
             } else {
                 format!("The folder is now at {}.", escape(&path))
             },
-        })
+        ))
     }
 
     fn is_shared(&self) -> bool {
@@ -229,10 +229,10 @@ impl Subject<'_> {
     async fn refill(&self) -> Result<Reply, Status> {
         let name = as_user(self.visitor, self.folder.name.clone());
         self.folders.service()?.refill(name).await?;
-        Ok(Reply::Done {
-            back: self.visitor.at("/"),
-            notice: "The folder is being downloaded. If files are missing afterwards, restore them under Files > Deleted.".to_owned(),
-        })
+        Ok(Reply::done(
+            self.visitor.at("/"),
+            "The folder is being downloaded. If files are missing afterwards, restore them under Files > Deleted.",
+        ))
     }
 
     async fn removal_fields(&self) -> Markup {

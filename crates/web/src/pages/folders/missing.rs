@@ -125,5 +125,5 @@ pub(super) async fn confirm_adding(
             a.button.quiet href="/" { "Cancel" }
         }
     };
-    Reply::view(TITLE, "", ui::dialog(TITLE, None, &visitor.form(ADD, &fields)))
+    ui::dialog_page(TITLE, "", None, &visitor.form(ADD, &fields))
 }

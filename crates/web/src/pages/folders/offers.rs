@@ -34,14 +34,11 @@ pub(crate) fn cancellation(list: &List, visitor: &Visitor, query: &Query) -> Res
         div.acts { button.danger { "Decline the offer" } a.button.quiet href=(DASHBOARD) { "Keep waiting" } }
     };
     let title = format!("Cancel joining {}", escape(offers::label(list, offer).as_bytes()));
-    Ok(Reply::view(
+    Ok(ui::dialog_page(
         &title,
         DASHBOARD,
-        ui::dialog(
-            &title,
-            None,
-            &visitor.form(&offers::address(DECLINE, offer), &fields),
-        ),
+        None,
+        &visitor.form(&offers::address(DECLINE, offer), &fields),
     ))
 }
 
@@ -114,20 +111,20 @@ pub(crate) async fn accept(
         if current().await.is_ok_and(|now| now == ticket) {
             decline(folders, list, query).await?;
         }
-        return Ok(Reply::Done {
-            back: DASHBOARD.to_owned(),
-            notice: ui::warning(&format!("{} has withdrawn this offer.", offers::sender(offer))),
-        });
+        return Ok(Reply::done(
+            DASHBOARD,
+            ui::warning(&format!("{} has withdrawn this offer.", offers::sender(offer))),
+        ));
     }
     let now = folders.list().await?;
     if matches!(added, Ok(Reply::Done { .. }))
         && list.accepted_in(offer).is_none()
         && now.accepted_in(offer).is_some()
     {
-        return Ok(Reply::Done {
-            back: DASHBOARD.to_owned(),
-            notice: format!("Accepted. Sync starts when {} connects.", offers::sender(offer)),
-        });
+        return Ok(Reply::done(
+            DASHBOARD,
+            format!("Accepted. Sync starts when {} connects.", offers::sender(offer)),
+        ));
     }
     Ok(added.unwrap_or_else(|error| form_view(list, offer, visitor, form, Some(&error))))
 }

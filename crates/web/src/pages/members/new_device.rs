@@ -26,7 +26,7 @@ pub(crate) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, fo
             p { "Only a folder's owners and admins can share it. Ask one of them for an invite, or add a folder of your own." }
             div.acts { a.button.quiet href=(DASHBOARD) { "Back to the dashboard" } }
         };
-        return Reply::view(TITLE, DASHBOARD, ui::dialog(TITLE, None, &advice));
+        return ui::dialog_page(TITLE, DASHBOARD, None, &advice);
     }
     let mut error = None;
     if let Some(form) = form {
@@ -48,10 +48,11 @@ pub(crate) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, fo
         }
     }
     let fields = fields(folders, list, visitor, form.unwrap_or(&Query::default()));
-    Reply::view(
+    ui::dialog_page(
         TITLE,
         DASHBOARD,
-        ui::dialog(TITLE, error.as_ref(), &visitor.form(ADD_DEVICE, &fields)),
+        error.as_ref(),
+        &visitor.form(ADD_DEVICE, &fields),
     )
 }
 
@@ -171,9 +172,6 @@ async fn offer(
     match failed {
         0 => Ok(Reply::Done { back, notice }),
         _ if failed == chosen.len() => Err(Status::failed_precondition(notice)),
-        _ => Ok(Reply::Done {
-            back,
-            notice: ui::warning(&notice),
-        }),
+        _ => Ok(Reply::done(back, ui::warning(&notice))),
     }
 }

@@ -57,10 +57,7 @@ pub(crate) async fn answer(folders: &Folders, list: &List, call: &Call) -> Resul
     Ok(match (&*call.path, &call.form) {
         (OTHER_DEVICE, None) => page.view(None, &html! {}).await,
         (OTHER_DEVICE, Some(form)) => match page.save(form).await {
-            Ok(notice) => Reply::Done {
-                back: devices::url(&page.device),
-                notice,
-            },
+            Ok(notice) => Reply::done(devices::url(&page.device), notice),
             Err(error) => {
                 let (entered, notice) = forms::attach(form, &error);
                 page.view(Some(&entered), &notice).await

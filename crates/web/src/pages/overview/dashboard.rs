@@ -38,17 +38,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
     problems.sort_by_key(|(_, finding)| findings::urgency(finding));
     // Devices that are merely switched off are named in the summary.
     problems.retain(|(row, _)| row.now().is_none_or(Now::needs_attention));
-    let mut items: Vec<Markup> = problems
-        .iter()
-        .map(|(row, it)| {
-            attention::finding(
-                &row.visitor,
-                Some(&row.label),
-                it,
-                row.now().and_then(|now| now.failure),
-            )
-        })
-        .collect();
+    let mut items: Vec<Markup> = problems.iter().map(|(row, it)| row.finding(it)).collect();
     items.extend(
         list.unanswered_offers()
             .map(|offer| offers::row(list, visitor, offer)),
@@ -132,6 +122,11 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
 }
 
 impl Row<'_> {
+    fn finding(&self, finding: &v1::Finding) -> Markup {
+        let failure = self.now().and_then(|now| now.failure);
+        attention::finding(&self.visitor, Some(&self.label), finding, failure)
+    }
+
     fn problems(&self) -> Vec<(&Self, v1::Finding)> {
         let hung = matches!(self.report, Report::Hung).then(|| v1::Finding {
             severity: v1::Severity::Error.into(),

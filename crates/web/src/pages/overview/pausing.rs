@@ -90,10 +90,7 @@ pub(crate) async fn set_all(folders: &Folders, list: &List, paused: bool, form: 
         names if names.is_empty() => format!("All folders {verb}d{}.", length(form)),
         names => ui::failure(&Status::failed_precondition(format!("Cannot {verb} {names}."))),
     };
-    Reply::Done {
-        back: DASHBOARD.to_owned(),
-        notice,
-    }
+    Reply::done(DASHBOARD, notice)
 }
 
 pub(crate) async fn set_device(folders: &Folders, paused: bool, form: &Query) -> Result<Reply, Status> {
@@ -111,8 +108,5 @@ pub(crate) async fn set_device(folders: &Folders, paused: bool, form: &Query) ->
         Ok(name) => format!("Resumed {name}."),
         Err(status) => ui::failure(&status),
     };
-    Ok(Reply::Done {
-        back: response::local_path(&form.text("back")).to_owned(),
-        notice,
-    })
+    Ok(Reply::done(response::local_path(&form.text("back")), notice))
 }

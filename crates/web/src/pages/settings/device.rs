@@ -89,10 +89,7 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
     if replaces_server && server.fixed.is_some() {
         return Ok(remote::signed_out(&device.device_settings().await?.1, &notice));
     }
-    Ok(Reply::Done {
-        back: DEVICE.to_owned(),
-        notice,
-    })
+    Ok(Reply::done(DEVICE, notice))
 }
 
 /// A refused form is shown again with what was entered, except passwords.

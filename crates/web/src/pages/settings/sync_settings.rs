@@ -151,10 +151,7 @@ async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
     device
         .edit_settings(&subject.folder.name, changes, form.get("prune").is_some())
         .await?;
-    Ok(Reply::Done {
-        back: subject.visitor.at(SETTINGS),
-        notice,
-    })
+    Ok(Reply::done(subject.visitor.at(SETTINGS), notice))
 }
 
 /// Serves [`DEFAULTS`].
@@ -168,15 +165,15 @@ pub(super) async fn defaults(
     if let Some(form) = form {
         match async { device.edit_defaults(as_user(visitor, changes(form)?)).await }.await {
             Ok(()) => {
-                return Ok(Reply::Done {
-                    back: DEFAULTS.to_owned(),
-                    notice: match RETENTION.iter().any(|field| form.text(field.key) == "0") {
+                return Ok(Reply::done(
+                    DEFAULTS,
+                    match RETENTION.iter().any(|field| form.text(field.key) == "0") {
                         true => ui::warning(
                             "Defaults saved. With a limit of 0, new folders cannot restore old versions.",
                         ),
                         false => "Defaults saved.".to_owned(),
                     },
-                });
+                ));
             }
             Err(status) => refused = Some(Refused::new(form, &status)),
         }
@@ -186,14 +183,11 @@ pub(super) async fn defaults(
         (groups(&device.defaults()?, refused.as_ref()))
         div.sticky { (ui::submit("Save", DEVICE)) }
     };
-    Ok(Reply::view(
+    Ok(ui::dialog_page(
         TITLE,
         DEVICE,
-        ui::dialog(
-            TITLE,
-            refused.as_ref().map(|it| &it.error),
-            &visitor.form(DEFAULTS, &fields),
-        ),
+        refused.as_ref().map(|it| &it.error),
+        &visitor.form(DEFAULTS, &fields),
     ))
 }
 

@@ -216,8 +216,5 @@ pub(super) async fn remove(page: &Page<'_>, query: &Query, form: &Query) -> Repl
             .into_iter()
             .map(|line| Err(Status::aborted(line))),
     );
-    Reply::Done {
-        back: DASHBOARD.to_owned(),
-        notice: ui::summary(results),
-    }
+    Reply::done(DASHBOARD, ui::summary(results))
 }

@@ -87,10 +87,7 @@ fn restarted(server: &Server, list: &List) -> Reply {
     } else {
         (DEVICE, "p2p-sync has restarted.".to_owned())
     };
-    Reply::Done {
-        back: back.to_owned(),
-        notice,
-    }
+    Reply::done(back, notice)
 }
 
 fn question(visitor: &Visitor, ending: Ending, error: Option<&Status>) -> Reply {
@@ -120,14 +117,11 @@ fn question(visitor: &Visitor, ending: Ending, error: Option<&Status>) -> Reply 
             },
         ),
     };
-    Reply::view(
+    ui::dialog_page(
         title,
         DEVICE,
-        ui::dialog(
-            title,
-            error,
-            &html! { div data-ends { (visitor.form(action, &fields)) } },
-        ),
+        error,
+        &html! { div data-ends { (visitor.form(action, &fields)) } },
     )
 }
 

@@ -49,14 +49,14 @@ pub(crate) async fn submit(site: &Site, visitor: &Visitor, form: &Query) -> Resu
         match save(site, &edit, form.number("shared").into()).await {
             Ok(()) => {
                 let notice = "Saved the rules.".to_owned();
-                return Ok(Reply::Done {
-                    back: visitor.at(SETTINGS),
-                    notice: if edit.of_group {
+                return Ok(Reply::done(
+                    visitor.at(SETTINGS),
+                    if edit.of_group {
                         ignoring::with_unaware(site, notice)
                     } else {
                         notice
                     },
-                });
+                ));
             }
             Err(error) => Some(error),
         }
@@ -142,9 +142,5 @@ fn page(visitor: &Visitor, edit: &RuleEdit, error: Option<&Status>, preview: Opt
         }
         (ui::submit(if preview.is_some() { "Save rules" } else { "Preview" }, &visitor.at(SETTINGS)))
     };
-    Reply::view(
-        title,
-        SETTINGS,
-        ui::dialog(title, error, &visitor.form(EDIT_RULES, &fields)),
-    )
+    ui::dialog_page(title, SETTINGS, error, &visitor.form(EDIT_RULES, &fields))
 }

@@ -162,10 +162,10 @@ pub(crate) async fn before_sharing(
             "share" => {}
             "forget" => {
                 if let Err(error) = site.run(async move { forget(&own).await }).await? {
-                    return Ok(Some(Reply::Done {
-                        back: list.base(folder) + SETTINGS,
-                        notice: ui::failure(&error),
-                    }));
+                    return Ok(Some(Reply::done(
+                        list.base(folder) + SETTINGS,
+                        ui::failure(&error),
+                    )));
                 }
             }
             _ => {
@@ -205,9 +205,5 @@ fn question(call: &Call, base: &str, label: &str, field: &str, files: &Recorded)
         }
     };
     let title = format!("Ignored files in {label}");
-    Reply::view(
-        &title,
-        "",
-        ui::dialog(&title, None, &call.visitor.form(&action, &fields)),
-    )
+    ui::dialog_page(&title, "", None, &call.visitor.form(&action, &fields))
 }
