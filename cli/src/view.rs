@@ -235,7 +235,7 @@ impl From<v1::FolderStatus> for FolderJson {
 }
 
 pub(crate) fn is_ejected(status: &v1::Status) -> bool {
-    (status.warnings.iter()).any(|warning| warning.code == Code::FOLDER_EJECTED)
+    status.has_warning(Code::FOLDER_EJECTED)
 }
 
 /// Returns a peer's state as JSON spells it.

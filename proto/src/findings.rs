@@ -6,7 +6,7 @@ mod codes;
 use std::cmp::Reverse;
 
 pub use self::codes::{Code, Entry, TABLE};
-use crate::v1::{Finding, Severity, Warning};
+use crate::v1::{Finding, Severity, Status, Warning};
 
 /// The code of a folder that has accepted an offer, and waits for its sender.
 pub const JOIN_QUEUED: &str = Code::JOIN_QUEUED.name();
@@ -74,6 +74,22 @@ impl Kind {
             Self::Recommendation => "recommendation",
             Self::Information => "information",
         }
+    }
+}
+
+impl Status {
+    /// Returns the first warning with this code.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn warning(&self, code: Code) -> Option<&Warning> {
+        self.warnings.iter().find(|it| it.code == code)
+    }
+
+    /// Returns whether there is a warning with this code.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn has_warning(&self, code: Code) -> bool {
+        self.warning(code).is_some()
     }
 }
 

@@ -40,18 +40,14 @@ pub(crate) async fn run(
     force: bool,
 ) -> Result<(), Stop> {
     let status = queries::status(session).await.unwrap_or_default();
-    if status
-        .warnings
-        .iter()
-        .any(|warning| warning.code == Code::RECOVERY_UNREAD)
-    {
+    if status.has_warning(Code::RECOVERY_UNREAD) {
         session.warn(if yes {
             "the group's recovery phrase was never backed up, and leaving erases it"
         } else {
             "the group's recovery phrase is not backed up, and leaving erases it; first run: syncctl recovery show"
         });
     }
-    if let Some(withheld) = status.warnings.iter().find(|it| it.code == Code::FILES_WITHHELD) {
+    if let Some(withheld) = status.warning(Code::FILES_WITHHELD) {
         session.warn(&prose(&withheld.message));
     }
     let last_copies = last_copies::warn(session).await;

@@ -40,7 +40,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         };
         let mut offers = folders::fetch(session, true).await.unwrap_or_default();
         // The warning about an accepted offer ends with its name.
-        let queued = status.warnings.iter().find(|it| it.code == Code::JOIN_QUEUED);
+        let queued = status.warning(Code::JOIN_QUEUED);
         let accepted = queued.and_then(|it| it.message.rsplit(' ').next());
         offers.offers.retain(|it| Some(&*it.name) != accepted);
         let text = text::render(&status, &rest, SystemTime::now());

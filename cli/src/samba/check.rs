@@ -30,12 +30,8 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
     };
     let mut shares = match shares::list() {
         Err(error) if status.shared => {
-            return vec![finding(
-                severity,
-                Code::SAMBA_SHARE,
-                error.to_string(),
-                "testparm",
-            )];
+            let message = error.to_string();
+            return vec![finding(severity, Code::SAMBA_SHARE, message, "testparm")];
         }
         shares => shares.unwrap_or_default(),
     };
@@ -48,23 +44,15 @@ pub(crate) async fn findings(session: &Session<'_>) -> Vec<Finding> {
     for share in &shares {
         let (name, missing) = (&share.name, share.missing(&user));
         found.push(if missing.is_empty() {
-            finding(
-                Severity::Ok,
-                None,
-                format!("The share [{name}] is configured correctly"),
-                "",
-            )
+            let message = format!("The share [{name}] is configured correctly");
+            finding(Severity::Ok, None, message, "")
         } else {
             let fix = format!(
                 "add these lines to it in smb.conf, and restart Samba:\n{}",
                 missing.join("\n")
             );
-            finding(
-                severity,
-                Code::SAMBA_SHARE,
-                format!("The share [{name}] lacks settings"),
-                &fix,
-            )
+            let message = format!("The share [{name}] lacks settings");
+            finding(severity, Code::SAMBA_SHARE, message, &fix)
         });
     }
     if status.uid == 0 {

@@ -95,10 +95,7 @@ pub(crate) fn render(list: &v1::ListFoldersResponse, problems: &[u64]) -> String
             .unwrap_or_default()
         {
             v1::FolderState::InSync if peers.total == 0 => "not shared yet".to_owned(),
-            v1::FolderState::InSync
-                if peers.connected == 0
-                    && status.warnings.iter().any(|it| it.code == Code::DEVICE_PAUSED) =>
-            {
+            v1::FolderState::InSync if peers.connected == 0 && status.has_warning(Code::DEVICE_PAUSED) => {
                 "peers paused".to_owned()
             }
             v1::FolderState::InSync if peers.connected == 0 => "peers offline".to_owned(),

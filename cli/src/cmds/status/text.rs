@@ -56,11 +56,7 @@ pub(super) fn render(
         .map(|time| format!(" until {}", when::local(time)));
     rows.add("State", &[state(status) + &until.unwrap_or_default()]);
     // A send-only folder downloads nothing; the paths that it needs are its differences from the group.
-    if status
-        .warnings
-        .iter()
-        .all(|warning| warning.code != Code::SEND_ONLY_DIFFERS)
-    {
+    if !status.has_warning(Code::SEND_ONLY_DIFFERS) {
         rows.add("Download", &to_go(&folder, *progress));
     }
     // A removed device does not sync with the others, even while they are connected.

@@ -51,10 +51,7 @@ pub(super) async fn watch(
 /// Returns why waiting is pointless: the state is not reached without an action of the user.
 fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
     let folder = status.folder.as_ref()?;
-    let refused = status
-        .warnings
-        .iter()
-        .find(|warning| warning.code == Code::JOIN_FAILED);
+    let refused = status.warning(Code::JOIN_FAILED);
     let (reason, text, hint) = match (folder.state(), condition) {
         (v1::FolderState::Starting, Condition::InSync) => {
             let text = refused?.message.clone();
@@ -96,7 +93,7 @@ fn what_is_missing(condition: Condition, status: &v1::Status) -> &'static str {
 }
 
 fn is_queued(status: &v1::Status) -> bool {
-    status.warnings.iter().any(|it| it.code == Code::JOIN_QUEUED)
+    status.has_warning(Code::JOIN_QUEUED)
 }
 
 fn is_met(condition: Condition, status: &v1::Status) -> bool {

@@ -119,7 +119,7 @@ fn device(visitor: &Visitor, status: &v1::Status) -> Markup {
     };
     html! {
         details { summary { "Use another device name in this folder" } (visitor.form("/rename", &fields)) }
-        @if status.warnings.iter().any(|warning| warning.code == Code::RECOVERY_UNREAD) {
+        @if status.has_warning(Code::RECOVERY_UNREAD) {
             div.acts { a.button.quiet href=(visitor.at("/recovery")) { (ui::icon("key")) "Back up the recovery phrase" } }
         } @else if status.role() == v1::Role::Owner {
             div.acts { a.button.quiet href=(visitor.at("/recovery/new")) { (ui::icon("key")) "New recovery phrase\u{2026}" } }

@@ -86,7 +86,7 @@ impl Site {
 
     pub(crate) fn is_running(&self) -> bool {
         let status = self.rpcs.last_status();
-        status.warnings.iter().all(|it| it.code != Code::FOLDER_EJECTED)
+        !status.has_warning(Code::FOLDER_EJECTED)
             && status.folder.is_some_and(|it| it.state() != FolderState::Failed)
     }
 

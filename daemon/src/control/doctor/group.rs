@@ -31,9 +31,7 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
         .iter()
         .filter(|peer| peer.state() == PeerState::Disconnected);
     let mut findings = vec![match (total, connected) {
-        (0, _) if status.warnings.iter().any(|it| it.code == Code::JOIN_QUEUED) => {
-            check.skipped("The folder has not joined yet")
-        }
+        (0, _) if status.has_warning(Code::JOIN_QUEUED) => check.skipped("The folder has not joined yet"),
         (0, _) => check.ok("The folder is not shared yet"),
         (_, 0) if offline.clone().all(|peer| is_paused(peer, paused)) => {
             check.skipped("All other devices are paused")

@@ -40,6 +40,10 @@ impl StatusSnapshot {
             .find(|warning| warning.code == Code::FOLDER_EJECTED)
     }
 
+    fn has_warning(&self, code: Code) -> bool {
+        self.warnings.iter().any(|warning| warning.code == code)
+    }
+
     /// Returns why the folder takes no commands, if it has failed or is ejected.
     pub(crate) fn why_stopped(&self) -> Option<String> {
         self.failure
@@ -49,10 +53,7 @@ impl StatusSnapshot {
 
     /// Returns the number of paths in which a send-only folder differs from the group; 0 in the other modes.
     pub(crate) fn differing_paths(&self) -> u64 {
-        let differs = self
-            .warnings
-            .iter()
-            .any(|warning| warning.code == Code::SEND_ONLY_DIFFERS);
+        let differs = self.has_warning(Code::SEND_ONLY_DIFFERS);
         if differs { self.engine.files_needed } else { 0 }
     }
 
@@ -69,10 +70,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     let engine = &snapshot.engine;
     let mut list = Vec::new();
     let mut warn = |code, message| list.push(Warning::new(code, message));
-    let is_rebuilding = snapshot
-        .warnings
-        .iter()
-        .any(|warning| warning.code == Code::DATABASE_REBUILDING);
+    let is_rebuilding = snapshot.has_warning(Code::DATABASE_REBUILDING);
     if engine.own_events_missing > 0 && !is_rebuilding && !joining::is_lost(engine) {
         let missing = counted(engine.own_events_missing, "event", "events");
         warn(
@@ -125,13 +123,9 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
         );
     }
     if engine.conflicts > 0 {
-        warn(
-            Code::CONFLICTS,
-            format!(
-                "{}; to resolve, run: syncctl conflict",
-                counted(engine.conflicts, "conflict", "conflicts")
-            ),
-        );
+        let conflicts = counted(engine.conflicts, "conflict", "conflicts");
+        let message = format!("{conflicts}; to resolve, run: syncctl conflict");
+        warn(Code::CONFLICTS, message);
     }
     let stuck = engine.stuck_count + snapshot.unreadable_count;
     if stuck > 0 {

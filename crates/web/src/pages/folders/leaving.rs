@@ -27,7 +27,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
         ul.effects {
             li { "This device first sends its remaining changes to another member, and releases its locks." }
             li { "It then stops being a member. Its files are kept, but no longer sync." }
-            @if status.warnings.iter().any(|warning| warning.code == Code::RECOVERY_UNREAD) {
+            @if status.has_warning(Code::RECOVERY_UNREAD) {
                 li {
                     strong { "The recovery phrase is erased. " }
                     a href=(visitor.at("/recovery")) { "Back it up" } " first."
