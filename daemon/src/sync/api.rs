@@ -30,7 +30,7 @@ pub(crate) use self::request::{
     UndoCommand, UndoTarget,
 };
 pub use self::status::{StatusSnapshot, Warning};
-pub(crate) use self::status::{WITHHELD_REASON, other_members};
+pub(crate) use self::status::{WITHHELD_REASON, other_members, warning};
 pub(crate) use self::warnings::{mass_change_warnings, missing_voters, rejected_by_role};
 
 /// The sender of a command's answer. A closed receiver means that the caller has gone, which is no error.

@@ -102,6 +102,14 @@ pub struct Warning {
     pub message: String,
 }
 
+/// Builds a [`Warning`] from the name of its [`Code`] and the arguments of `format!`.
+macro_rules! warning {
+    ($code:ident, $($message:tt)+) => {
+        $crate::sync::api::Warning::new(p2p_sync_proto::findings::Code::$code, format!($($message)+))
+    };
+}
+pub(crate) use warning;
+
 impl Warning {
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
         let (code, message) = (code.name(), message.into());

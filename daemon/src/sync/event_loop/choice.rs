@@ -7,12 +7,11 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::pattern_of;
-use p2p_sync_proto::findings::Code;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, IgnoreState, LoopError, Waiting};
 use crate::store::StoreView;
-use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members};
+use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members, warning};
 use crate::sync::history::choice::{Selection, SelectionAsk};
 use crate::sync::history::tree::live_children;
 
@@ -176,9 +175,10 @@ impl EventLoop {
             FolderMode::ReceiveOnly => "because its folder is receive-only",
             FolderMode::SendReceive | FolderMode::SendOnly => "because its role may not add files there",
         };
-        Some(Warning::new(
-            Code::LOCAL_ONLY,
-            format!("{subject} only on this device, {why}: {}", names.join(", ")),
+        Some(warning!(
+            LOCAL_ONLY,
+            "{subject} only on this device, {why}: {}",
+            names.join(", ")
         ))
     }
 }

@@ -10,7 +10,7 @@ use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters};
+use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters, warning};
 
 /// How long a member must have been online to become an automatic lock voter: longer than a brief visit.
 pub(crate) const VOTER_PROBATION: Duration = Duration::from_secs(90);
@@ -96,13 +96,11 @@ impl EventLoop {
         let locks = self.engine.lock_status(clock::now().wall_ms);
         let mut list: Vec<Warning> = locks.broken.iter().map(broken_lock).collect();
         if locks.lacks_quorum {
-            list.push(Warning::new(
-                Code::LOCKS_UNAVAILABLE,
-                format!(
-                    "Files cannot be locked now: {}. Existing locks still hold. If a voter is gone for good, an owner can run: \
-                     syncctl voters auto --force",
-                    missing_voters(&locks)
-                ),
+            list.push(warning!(
+                LOCKS_UNAVAILABLE,
+                "Files cannot be locked now: {}. Existing locks still hold. If a voter is gone for good, an owner can run: \
+                 syncctl voters auto --force",
+                missing_voters(&locks)
             ));
         }
         if self.engine.is_leave_unfinished() {
@@ -121,11 +119,9 @@ fn broken_lock(lock: &BrokenLock) -> Warning {
         "" => String::new(),
         reason => format!(" ({})", escape(reason.as_bytes())),
     };
-    Warning::new(
-        Code::LOCK_BROKEN,
-        format!(
-            "{by} broke your lock on {resource}{reason}. Others can change it now; before you continue, run: \
-             syncctl lock PATH"
-        ),
+    warning!(
+        LOCK_BROKEN,
+        "{by} broke your lock on {resource}{reason}. Others can change it now; before you continue, run: \
+         syncctl lock PATH"
     )
 }

@@ -8,7 +8,7 @@ use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
 use super::EventLoop;
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 use crate::sync::documents::{Documents, LOCKS_MAX};
 use crate::sync::samba::Bridge;
 
@@ -63,12 +63,10 @@ impl LockFiles {
         ));
         let excess = documents.excess.load(Ordering::Relaxed) as u64;
         let overflow = (excess > 0).then(|| {
-            Warning::new(
-                Code::TOO_MANY_OPEN_DOCUMENTS,
-                format!(
-                    "{} not locked, because this device already holds {LOCKS_MAX} locks",
-                    counted(excess, "open file is", "open files are")
-                ),
+            warning!(
+                TOO_MANY_OPEN_DOCUMENTS,
+                "{} not locked, because this device already holds {LOCKS_MAX} locks",
+                counted(excess, "open file is", "open files are")
             )
         });
         bridge.into_iter().chain(overflow)

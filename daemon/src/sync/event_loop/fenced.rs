@@ -1,12 +1,11 @@
 //! Warns about this run's last save that became a conflict copy under another device's lock.
 
 use p2p_sync_core::engine::{Notification, StateView as _, SyncEngine};
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
 
 use super::Notices;
 use crate::store::StoreView;
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 
 impl Notices {
     pub(super) fn note_fenced(&mut self, engine: &SyncEngine, view: &StoreView, notification: &Notification) {
@@ -20,12 +19,10 @@ impl Notices {
     pub(super) fn fenced_warning(&self, view: Option<&StoreView>) -> Option<Warning> {
         let (copy, holder) = self.fenced.as_ref()?;
         let path = view?.copy_origin(copy)?;
-        Some(Warning::new(
-            Code::SAVED_UNDER_LOCK,
-            format!(
-                "{} had locked {path}, so your save is in {copy}",
-                escape(holder.as_bytes())
-            ),
+        Some(warning!(
+            SAVED_UNDER_LOCK,
+            "{} had locked {path}, so your save is in {copy}",
+            escape(holder.as_bytes())
         ))
     }
 }

@@ -3,12 +3,11 @@
 use p2p_sync_core::engine::{
     CommandError, CommandId, FolderInput, FolderMode, FolderState, OverrideReport, Status, SyncEngine,
 };
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, LoopError, Notices, Waiting};
-use crate::sync::api::{ControlError, ReplyTo, Warning, rejected_by_role};
+use crate::sync::api::{ControlError, ReplyTo, Warning, rejected_by_role, warning};
 
 impl EventLoop {
     /// Previews or runs an override. A caller that has gone needs no answer.
@@ -73,20 +72,16 @@ impl Notices {
     ) -> impl Iterator<Item = Warning> + use<> {
         let of_role = rejected_by_role(status).filter(|_| engine.mode() != FolderMode::ReceiveOnly);
         let of_mode = match engine.mode() {
-            FolderMode::SendOnly if status.files_needed > 0 => Some(Warning::new(
-                Code::SEND_ONLY_DIFFERS,
-                format!(
-                    "This folder is send-only, and {} from the group. To undo the other devices' changes: \
-                     syncctl override",
-                    counted(status.files_needed, "path differs", "paths differ")
-                ),
+            FolderMode::SendOnly if status.files_needed > 0 => Some(warning!(
+                SEND_ONLY_DIFFERS,
+                "This folder is send-only, and {} from the group. To undo the other devices' changes: \
+                 syncctl override",
+                counted(status.files_needed, "path differs", "paths differ")
             )),
-            FolderMode::ReceiveOnly if status.rejected > self.reverted => Some(Warning::new(
-                Code::CHANGES_REJECTED,
-                format!(
-                    "{} not published: this folder is receive-only",
-                    counted(status.rejected - self.reverted, "change was", "changes were")
-                ),
+            FolderMode::ReceiveOnly if status.rejected > self.reverted => Some(warning!(
+                CHANGES_REJECTED,
+                "{} not published: this folder is receive-only",
+                counted(status.rejected - self.reverted, "change was", "changes were")
             )),
             _ => None,
         };

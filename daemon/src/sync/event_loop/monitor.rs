@@ -21,7 +21,7 @@ use crate::network::{DialLog, Halt, Markers, RelayState, unchecked_peer_of};
 use crate::store::StoreView;
 use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
-use crate::sync::api::{Warning, other_members};
+use crate::sync::api::{Warning, other_members, warning};
 use crate::sync::health::{DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
@@ -180,12 +180,10 @@ impl Monitor {
         let (offer, sender) = folders
             .filter(|_| other_members(status).next().is_none())?
             .awaited_offer()?;
-        Some(Warning::new(
-            Code::JOIN_QUEUED,
-            format!(
-                "Waiting for {}: this folder joins when that device connects; to cancel: syncctl folder decline {offer}",
-                escape(sender.as_bytes())
-            ),
+        Some(warning!(
+            JOIN_QUEUED,
+            "Waiting for {}: this folder joins when that device connects; to cancel: syncctl folder decline {offer}",
+            escape(sender.as_bytes())
         ))
     }
 

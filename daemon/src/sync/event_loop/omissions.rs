@@ -8,14 +8,13 @@ use p2p_sync_core::engine::{BatchNo, FolderState, Status, SyncEngine};
 use p2p_sync_core::ignore::{IgnoreRules as _, OwnVerdict};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{Place, Rules};
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
 
 use super::Monitor;
 use crate::network::Omitted;
-use crate::sync::api::Warning;
 use crate::sync::api::files::WithdrawalScope;
+use crate::sync::api::{Warning, warning};
 use crate::sync::health::Receipt;
 use crate::sync::history::History;
 
@@ -38,24 +37,20 @@ impl Monitor {
     /// Warns while the files can still be kept from the first other member.
     pub(super) fn recorded_warning(&self, engine: &SyncEngine) -> Option<Warning> {
         let files = self.markers.borrow().omitted?.files;
-        (files > 0 && engine.can_reset_ledger()).then(|| Warning::new(
-            Code::IGNORED_BUT_RECORDED,
-            format!(
-                "A device that joins would see the name of {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
-                counted(files, "ignored file", "ignored files")
-            ),
+        (files > 0 && engine.can_reset_ledger()).then(|| warning!(
+            IGNORED_BUT_RECORDED,
+            "A device that joins would see the name of {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
+            counted(files, "ignored file", "ignored files")
         ))
     }
 
     /// Warns about files that the other members wait for in vain.
     pub(super) fn undelivered_warning(&self) -> Option<Warning> {
         let files = self.omissions.undelivered.load(Ordering::Relaxed);
-        (files > 0).then(|| Warning::new(
-            Code::IGNORED_BUT_QUEUED,
-            format!(
-                "Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw",
-                counted(files, "ignored file", "ignored files")
-            ),
+        (files > 0).then(|| warning!(
+            IGNORED_BUT_QUEUED,
+            "Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw",
+            counted(files, "ignored file", "ignored files")
         ))
     }
 

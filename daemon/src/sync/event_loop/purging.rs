@@ -4,11 +4,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Weak};
 
 use p2p_sync_core::engine::PurgeInput;
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend, Warning};
+use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend, Warning, warning};
 use crate::sync::tasks::versions::OldVersions;
 
 impl EventLoop {
@@ -59,12 +58,10 @@ impl EventLoop {
     pub(super) fn purge_warning(&self) -> Option<Warning> {
         let held = self.engine.held_purges() as u64;
         (held > 0).then(|| {
-            Warning::new(
-                Code::PURGES_HELD,
-                format!(
-                    "{} your approval before old versions are erased here; review with: syncctl purge",
-                    counted(held, "purge needs", "purges need")
-                ),
+            warning!(
+                PURGES_HELD,
+                "{} your approval before old versions are erased here; review with: syncctl purge",
+                counted(held, "purge needs", "purges need")
             )
         })
     }

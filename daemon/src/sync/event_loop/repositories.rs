@@ -15,7 +15,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Services;
 use crate::store::StoreView;
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 use crate::sync::history::git::{CheckError, Depth, Findings, UserLocks};
 
 /// The quiet before a check, since the files of one git command may arrive in several events. Doubles with each failed attempt.
@@ -111,21 +111,17 @@ impl Repositories {
 
 fn warnings(dir: &GitDir, findings: &Findings) -> Vec<Warning> {
     let (dir, refs) = (shown(dir), &findings.rescue_refs);
-    let diverged = (!refs.is_empty()).then(|| Warning::new(
-        Code::GIT_DIVERGED,
-        format!(
-            "Git repository {dir} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
-             then delete the ref (git update-ref -d REF)",
-            escape(&unescape(refs[..refs.len().min(MAX_NAMED)].join(", "))),
-        ),
+    let diverged = (!refs.is_empty()).then(|| warning!(
+        GIT_DIVERGED,
+        "Git repository {dir} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
+         then delete the ref (git update-ref -d REF)",
+        escape(&unescape(refs[..refs.len().min(MAX_NAMED)].join(", "))),
     ));
-    let shared = findings.shared_worktrees.iter().map(|name| Warning::new(
-        Code::GIT_WORKTREE_SHARED,
-        format!(
-            "Two devices added a worktree named {} to git repository {dir}, so both now use one branch and index. Do not commit \
-             there. On each device, rename its directory, run git worktree prune, and add a worktree with a different name",
-            escape(&unescape(name)),
-        ),
+    let shared = findings.shared_worktrees.iter().map(|name| warning!(
+        GIT_WORKTREE_SHARED,
+        "Two devices added a worktree named {} to git repository {dir}, so both now use one branch and index. Do not commit \
+         there. On each device, rename its directory, run git worktree prune, and add a worktree with a different name",
+        escape(&unescape(name)),
     ));
     diverged.into_iter().chain(shared).collect()
 }

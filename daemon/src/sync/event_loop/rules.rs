@@ -10,12 +10,11 @@ use p2p_sync_core::ignore::{IgnoreRules as _, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
-use p2p_sync_proto::findings::Code;
 use tokio::sync::{mpsc, watch};
 use tracing::info;
 
 use super::{EventLoop, LoopError, Services};
-use crate::sync::api::{RulesCommand, Warning};
+use crate::sync::api::{RulesCommand, Warning, warning};
 use crate::sync::history::group_rules::CurrentRules;
 use crate::sync::tasks::install::DiskCommand;
 use crate::sync::tasks::scan::ScanCommand;
@@ -65,19 +64,15 @@ impl IgnoreState {
         } else {
             ""
         };
-        let missing = self.missing.iter().map(move |why| Warning::new(
-            Code::GROUP_RULES_MISSING,
-            format!(
-                "Cannot get the current {GROUP_FILE}: {why}. Until it is stored, changes to the group's ignore rules do not apply here{held}"
-            ),
+        let missing = self.missing.iter().map(move |why| warning!(
+            GROUP_RULES_MISSING,
+            "Cannot get the current {GROUP_FILE}: {why}. Until it is stored, changes to the group's ignore rules do not apply here{held}"
         ));
         let moved = self.moved.iter().rev().take(MAX_WARNINGS);
-        missing.chain(moved.map(|MovedPattern { origin, text, .. }| Warning::new(
-            Code::PATTERN_MOVED,
-            format!(
-                "The ignore pattern {origin} also applies as {text} because a directory was renamed; to make that \
-                 permanent, add the new pattern: syncctl ignore add [--group] PATTERN"
-            ),
+        missing.chain(moved.map(|MovedPattern { origin, text, .. }| warning!(
+            PATTERN_MOVED,
+            "The ignore pattern {origin} also applies as {text} because a directory was renamed; to make that \
+             permanent, add the new pattern: syncctl ignore add [--group] PATTERN"
         )))
     }
 }
@@ -146,22 +141,18 @@ impl IgnoreState {
     /// Warns while the rules of a deleted group file apply, here or elsewhere.
     pub(super) fn deleted_rules_warning(&self, engine: &SyncEngine) -> Option<Warning> {
         if engine.missed_deleted_group_rules(clock::now().wall_ms) {
-            return Some(Warning::new(
-                Code::GROUP_RULES_UNKNOWN,
-                format!(
-                    "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices, and new files are withheld here. To bring it \
-                     back, run on one of them: syncctl restore {GROUP_FILE}. To end the rules, create it as an empty file"
-                ),
+            return Some(warning!(
+                GROUP_RULES_UNKNOWN,
+                "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices, and new files are withheld here. To bring it \
+                 back, run on one of them: syncctl restore {GROUP_FILE}. To end the rules, create it as an empty file"
             ));
         }
         let is_of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
         let patterns = self.rules.as_ref()?.patterns();
-        (engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| Warning::new(
-            Code::GROUP_RULES_DELETED,
-            format!(
-                "{GROUP_FILE} was deleted, and its rules still apply. To bring it back: syncctl restore {GROUP_FILE}. To end the \
-                 rules, create it as an empty file"
-            ),
+        (engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| warning!(
+            GROUP_RULES_DELETED,
+            "{GROUP_FILE} was deleted, and its rules still apply. To bring it back: syncctl restore {GROUP_FILE}. To end the \
+             rules, create it as an empty file"
         ))
     }
 

@@ -14,12 +14,11 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
 
 use super::{EventLoop, LoopError};
 use crate::sync::adapters::SharedStore;
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 
 /// The number of paths in one check, which delays other inputs while it reads their rows.
 const CHECK_PATHS: usize = 4096;
@@ -95,15 +94,13 @@ impl SaveChecks {
 
     pub(super) fn warning(&self) -> Option<Warning> {
         let (count, example) = self.saves.unkept()?;
-        Some(Warning::new(
-            Code::SAVES_NOT_KEPT,
-            format!(
-                "No space for a copy of {} that no other device has confirmed ({}{}). Connect another device, free disk \
-                 space, or raise [versions] own_saves",
-                counted(count, "save", "saves"),
-                escape(example.as_bytes()),
-                if count > 1 { ", \u{2026}" } else { "" }
-            ),
+        Some(warning!(
+            SAVES_NOT_KEPT,
+            "No space for a copy of {} that no other device has confirmed ({}{}). Connect another device, free disk \
+             space, or raise [versions] own_saves",
+            counted(count, "save", "saves"),
+            escape(example.as_bytes()),
+            if count > 1 { ", \u{2026}" } else { "" }
         ))
     }
 

@@ -15,7 +15,7 @@ use tracing::info;
 
 use super::{EventLoop, IgnoreState, LoopError, Services, Transfers};
 use crate::store::StoreView;
-use crate::sync::api::{StatusSnapshot, Warning, other_members};
+use crate::sync::api::{StatusSnapshot, Warning, other_members, warning};
 use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
 
 /// The time between two measurements of the progress, while anything moves.
@@ -38,23 +38,19 @@ fn shared() -> Warning {
 fn short_retention(keep: Duration) -> Option<Warning> {
     let minutes = keep.as_secs() / 60;
     (1..60).contains(&minutes).then(|| {
-        Warning::new(
-            Code::SHORT_RETENTION,
-            format!(
-                "Old versions are kept for only {}. For months, set [versions] keep = \"{minutes}mo\"",
-                counted(minutes, "minute", "minutes")
-            ),
+        warning!(
+            SHORT_RETENTION,
+            "Old versions are kept for only {}. For months, set [versions] keep = \"{minutes}mo\"",
+            counted(minutes, "minute", "minutes")
         )
     })
 }
 
 fn closed(dir: &RelPath) -> Warning {
-    Warning::new(
-        Code::DIRECTORY_CLOSED,
-        format!(
-            "Access to {dir} is restricted because its group or ACL could not be preserved when it was renamed. \
-             Set them again, then open it with chmod"
-        ),
+    warning!(
+        DIRECTORY_CLOSED,
+        "Access to {dir} is restricted because its group or ACL could not be preserved when it was renamed. \
+         Set them again, then open it with chmod"
     )
 }
 
@@ -209,12 +205,10 @@ impl Notices {
 
     fn displaced_warnings(&self, view: Option<&StoreView>) -> impl Iterator<Item = Warning> {
         let exists = move |path: &&RelPath| view.is_some_and(|view| view.installed(path).is_some());
-        self.displaced.iter().filter(exists).map(|path| Warning::new(
-            Code::FILE_DISPLACED,
-            format!(
-                "A program kept writing to a replaced file; its data is in {path}. Compare the two, then rename \
-                 or delete that file"
-            ),
+        self.displaced.iter().filter(exists).map(|path| warning!(
+            FILE_DISPLACED,
+            "A program kept writing to a replaced file; its data is in {path}. Compare the two, then rename \
+             or delete that file"
         ))
     }
 }

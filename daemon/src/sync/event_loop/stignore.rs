@@ -3,10 +3,9 @@
 use p2p_sync_core::engine::SyncEngine;
 use p2p_sync_folder::ignore_rules::IGNORE_FILE;
 use p2p_sync_folder::{own_dir, stignore};
-use p2p_sync_proto::findings::Code;
 
 use super::{IgnoreState, Services};
-use crate::sync::api::{ControlCommand, ControlError, PairingCommand, Warning, other_members};
+use crate::sync::api::{ControlCommand, ControlError, PairingCommand, Warning, other_members, warning};
 
 impl IgnoreState {
     /// Runs before each command. Returns `None` after refusing a join whose patterns cannot be stored.
@@ -48,11 +47,9 @@ impl IgnoreState {
     }
 
     pub(super) fn stignore_warnings(&self) -> impl Iterator<Item = Warning> {
-        self.stignore_problems.iter().map(|problem| Warning::new(
-            Code::STIGNORE_INEXACT,
-            format!(
-                "{problem}. Check the patterns in {IGNORE_FILE}, delete this note there, and run: syncctl rescan"
-            ),
+        self.stignore_problems.iter().map(|problem| warning!(
+            STIGNORE_INEXACT,
+            "{problem}. Check the patterns in {IGNORE_FILE}, delete this note there, and run: syncctl rescan"
         ))
     }
 }

@@ -10,13 +10,12 @@ use p2p_sync_core::engine::{SelectionInput, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::{own_dir, word_file};
 use p2p_sync_platform::ext::OsStrExt as _;
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::{EventLoop, IgnoreState, LoopError};
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 
 /// The first page of the copy, and the directory of the others.
 const FIRST_PAGE: &str = ".p2p-sync/kept-back";
@@ -30,14 +29,12 @@ impl IgnoreState {
         let listed = engine.withheld().take(MAX_LISTED);
         let mut names: Vec<String> = listed.map(ToString::to_string).collect();
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
-        Some(Warning::new(
-            Code::FILES_WITHHELD,
-            format!(
-                "{} withheld because an ignore rule applied earlier: {}. To publish: syncctl ignore release PATH. To keep \
-                 private: syncctl ignore add PATTERN",
-                counted(count as u64, "entry is", "entries are"),
-                names.join(", ")
-            ),
+        Some(warning!(
+            FILES_WITHHELD,
+            "{} withheld because an ignore rule applied earlier: {}. To publish: syncctl ignore release PATH. To keep \
+             private: syncctl ignore add PATTERN",
+            counted(count as u64, "entry is", "entries are"),
+            names.join(", ")
         ))
     }
 
@@ -45,12 +42,10 @@ impl IgnoreState {
         // The scanner does not report the deletion of an ignored file.
         let exists = |path: &&RelPath| self.folder.join(OsStr::from_bytes(path.as_bytes())).exists();
         let hidden = engine.hidden_by_built_in().take(MAX_LISTED);
-        hidden.filter(exists).map(|path| Warning::new(
-            Code::FILE_NOW_IGNORED,
-            format!(
-                "A synced file was renamed to {path}, which a built-in pattern ignores, so other devices delete it. To sync \
-                 it, rename it again or run: syncctl ignore add '!PATTERN'"
-            ),
+        hidden.filter(exists).map(|path| warning!(
+            FILE_NOW_IGNORED,
+            "A synced file was renamed to {path}, which a built-in pattern ignores, so other devices delete it. To sync \
+             it, rename it again or run: syncctl ignore add '!PATTERN'"
         ))
     }
 

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::desktop;
 use crate::config::NOTICE;
 use crate::support::user_program;
-use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::api::{StatusSnapshot, Warning, warning};
 
 /// Each distinct message with these codes is news. In the others, only numbers change.
 const ONE_BY_ONE: [Code; 5] = [
@@ -97,9 +97,10 @@ impl Notifier {
         if std::mem::replace(&mut told.has_failed, true) {
             return Vec::new();
         }
-        vec![Warning::new(
-            Code::FOLDER_FAILED,
-            format!("Cannot sync {}: {why}", snapshot.folder.display()),
+        vec![warning!(
+            FOLDER_FAILED,
+            "Cannot sync {}: {why}",
+            snapshot.folder.display()
         )]
     }
 }

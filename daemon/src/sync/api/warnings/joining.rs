@@ -3,7 +3,7 @@
 use p2p_sync_core::engine::{CommandError, JoinRequest, Status};
 use p2p_sync_proto::findings::Code;
 
-use crate::sync::api::{ControlError, Warning, error_text};
+use crate::sync::api::{ControlError, Warning, error_text, warning};
 
 /// The hint for joining the group again.
 const NEW_TICKET: &str =
@@ -14,21 +14,21 @@ const STAY: &str = "to stop sharing this folder instead, run: syncctl leave --ye
 /// Returns the warnings for a device that should be in another group.
 pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
     let refused = engine.refused.as_ref().map(refused);
-    let former = engine.former_group.map(|group| Warning::new(
-        Code::STATE_LOST,
-        format!(
+    let former = engine.former_group.map(|group| {
+        warning!(
+            STATE_LOST,
             "This folder belonged to group {}, but this device's key and database are missing, so it is no \
-             longer a member. To rejoin, {NEW_TICKET}; {STAY}",
+         longer a member. To rejoin, {NEW_TICKET}; {STAY}",
             group.to_hex().get(..8).unwrap_or_default()
-        ),
-    ));
-    let lost = is_lost(engine).then(|| Warning::new(
-        Code::STATE_LOST,
-        format!(
+        )
+    });
+    let lost = is_lost(engine).then(|| {
+        warning!(
+            STATE_LOST,
             "This device lacks the group's history, and will download it from a member. If none connects, \
-             run: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
-        ),
-    ));
+         run: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
+        )
+    });
     refused.into_iter().chain(former).chain(lost)
 }
 
@@ -39,24 +39,20 @@ pub(super) const fn is_lost(engine: &Status) -> bool {
 
 fn refused(error: &CommandError) -> Warning {
     match error {
-        error if error.is_passing() => Warning::new(
-            Code::JOIN_WAITING,
-            format!(
-                "Cannot reach the device that created the --join ticket; still trying. Check that it is \
-                 online; {STAY}"
-            ),
+        error if error.is_passing() => warning!(
+            JOIN_WAITING,
+            "Cannot reach the device that created the --join ticket; still trying. Check that it is \
+             online; {STAY}"
         ),
         CommandError::AlreadyInGroup => Warning::new(
             Code::JOIN_FAILED,
             "The --join ticket is for another group. To switch groups, run: syncctl leave --yes; \
                 then: syncctl join TICKET. To stay, start the daemon without --join",
         ),
-        error => Warning::new(
-            Code::JOIN_FAILED,
-            format!(
-                "Cannot use the --join ticket. {}. To join, {NEW_TICKET}; {STAY}",
-                error_text(&ControlError::from(error.clone()))
-            ),
+        error => warning!(
+            JOIN_FAILED,
+            "Cannot use the --join ticket. {}. To join, {NEW_TICKET}; {STAY}",
+            error_text(&ControlError::from(error.clone()))
         ),
     }
 }
@@ -66,12 +62,10 @@ fn refused(error: &CommandError) -> Warning {
 pub(super) fn requests(requests: &[JoinRequest]) -> impl Iterator<Item = Warning> {
     requests.iter().map(|JoinRequest { device, name, .. }| {
         let id = device.short().label();
-        Warning::new(
-            Code::JOIN_REQUESTED,
-            format!(
-                "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
-                 approve {id} DIGITS"
-            ),
+        warning!(
+            JOIN_REQUESTED,
+            "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
+             approve {id} DIGITS"
         )
     })
 }

@@ -5,7 +5,7 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape, typed_device, undo_command};
 
-use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::api::{StatusSnapshot, Warning, warning};
 
 /// Returns a warning for each mass change that needs attention.
 pub(crate) fn warnings(snapshot: &StatusSnapshot, reports: &[MassReport]) -> Vec<Warning> {
@@ -23,12 +23,10 @@ fn reverted(snapshot: &StatusSnapshot, report: &MassReport) -> Option<Warning> {
     let files = counted(report.reverts.filter(|_| !report.is_unexpected)?, "file", "files");
     let (named, typed) = names(snapshot, report.device);
     let undo = undo_command(&typed, report.listed.map(|(id, _)| id));
-    Some(Warning::new(
-        Code::FILES_REVERTED,
-        format!(
-            "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo}. \
-             To accept it: syncctl confirm-deletes {typed}"
-        ),
+    Some(warning!(
+        FILES_REVERTED,
+        "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo}. \
+         To accept it: syncctl confirm-deletes {typed}"
     ))
 }
 

@@ -6,7 +6,7 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::Size;
 use p2p_sync_proto::findings::Code;
 
-use crate::sync::api::{StatusSnapshot, Warning};
+use crate::sync::api::{StatusSnapshot, Warning, warning};
 
 /// Members that `status` names for their events' bytes; who has that many should look at `member list --json`.
 const MAX_OVER_QUOTA: usize = 10;
@@ -81,14 +81,12 @@ pub(super) fn over_quota(snapshot: &StatusSnapshot) -> Vec<Warning> {
                 "" => id.clone(),
                 name => format!("\"{name}\""),
             };
-            Warning::new(
-                Code::LEDGER_QUOTA,
-                format!(
-                    "Events from {whose} use {} of the ledger, more than {} (ledger.author_quota). They are \
-                     still accepted; to review them: syncctl log --device {id}",
-                    Size(bytes),
-                    Size(quota)
-                ),
+            warning!(
+                LEDGER_QUOTA,
+                "Events from {whose} use {} of the ledger, more than {} (ledger.author_quota). They are \
+                 still accepted; to review them: syncctl log --device {id}",
+                Size(bytes),
+                Size(quota)
             )
         })
         .collect()

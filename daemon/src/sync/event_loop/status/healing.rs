@@ -7,7 +7,7 @@ use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
 
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 use crate::sync::event_loop::EventLoop;
 
 /// How long a rebuild or a loss is reported. Deleting the damaged database ends its report early.
@@ -83,19 +83,17 @@ fn removed_copies(removed: &RemovedCopies) -> Warning {
     let files = counted(removed.files, "file", "files");
     let example = escape(removed.example.as_bytes());
     let more = if removed.files > 1 { ", \u{2026}" } else { "" };
-    Warning::new(
-        Code::FILES_REMOVED,
-        format!(
-            "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring one back: \
-             syncctl restore PATH. The web UI lists them all, under Files > Deleted"
-        ),
+    warning!(
+        FILES_REMOVED,
+        "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring one back: \
+         syncctl restore PATH. The web UI lists them all, under Files > Deleted"
     )
 }
 
 fn hidden_edit(edit: &HiddenEdit) -> Warning {
     let [from, to] = [&edit.from, &edit.to].map(|path| escape(path.as_bytes()));
-    Warning::new(
-        Code::EDIT_HIDDEN,
-        format!("An edit of {from} followed a move into a hidden directory, and is now in {to}"),
+    warning!(
+        EDIT_HIDDEN,
+        "An edit of {from} followed a move into a hidden directory, and is now in {to}"
     )
 }

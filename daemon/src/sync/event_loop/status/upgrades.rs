@@ -2,9 +2,8 @@
 
 use p2p_sync_core::engine::{Status, UpgradeStatus};
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_proto::findings::Code;
 
-use crate::sync::api::Warning;
+use crate::sync::api::{Warning, warning};
 
 /// Returns why synchronisation has stopped, if this device must be upgraded.
 pub(super) fn failure(upgrades: &UpgradeStatus, status: &Status) -> Option<String> {
@@ -17,25 +16,21 @@ pub(super) fn failure(upgrades: &UpgradeStatus, status: &Status) -> Option<Strin
 
 /// Returns the warnings that name the devices to upgrade.
 pub(super) fn warnings(upgrades: &UpgradeStatus, status: &Status) -> impl Iterator<Item = Warning> {
-    let older = (!upgrades.older.is_empty()).then(|| Warning::new(
-        Code::MEMBER_OUTDATED,
-        format!(
-            "Upgrade p2p-sync on {}: files still sync with an older release, but newer features do not work there",
-            names(&upgrades.older, status)
-        ),
+    let older = (!upgrades.older.is_empty()).then(|| warning!(
+        MEMBER_OUTDATED,
+        "Upgrade p2p-sync on {}: files still sync with an older release, but newer features do not work there",
+        names(&upgrades.older, status)
     ));
     let newer = (!upgrades.newer.is_empty()).then(|| {
-        Warning::new(
-            Code::DEVICE_OUTDATED,
-            format!(
-                "Upgrade p2p-sync on this device: a newer release runs on {}",
-                names(&upgrades.newer, status)
-            ),
+        warning!(
+            DEVICE_OUTDATED,
+            "Upgrade p2p-sync on this device: a newer release runs on {}",
+            names(&upgrades.newer, status)
         )
     });
-    let served = (!upgrades.still_served.is_empty()).then(|| Warning::new(
-Code::FORMER_MEMBER_SERVED,
-format!("{} can still read new files through an older release that does not know of departures. Upgrade or remove {}", upgrades.still_served.join(", "), names(&upgrades.older, status)),
+    let served = (!upgrades.still_served.is_empty()).then(|| warning!(
+FORMER_MEMBER_SERVED,
+"{} can still read new files through an older release that does not know of departures. Upgrade or remove {}", upgrades.still_served.join(", "), names(&upgrades.older, status)
 ));
     served.into_iter().chain(older).chain(newer)
 }
