@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tonic::{Request, Status};
 
-pub(crate) use self::folders::{Folders, List};
+pub(crate) use self::folders::{DeviceInfo, FolderSource, Folders, List, ask, base_of};
 pub(crate) use self::now::Now;
 pub(crate) use self::site::{Report, Site};
 

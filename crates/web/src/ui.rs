@@ -11,6 +11,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::words::{escape, escape_line};
 use tonic::Status;
 
+pub(crate) use self::forms::{beside, both, invalid, is_edited, original, remembered};
 pub(crate) use self::icons::icon;
 use crate::http::Reply;
 

@@ -22,7 +22,7 @@ use crate::paths::REWIND;
 use crate::sections::merges;
 use crate::sections::sentences::{self, Sentence};
 use crate::state::changes::{Change, Withdrawn, kind};
-use crate::state::{Site, group, site};
+use crate::state::{Site, group};
 use crate::time;
 use crate::ui::{self, Mood, icon};
 
@@ -59,7 +59,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         @else {
             section {
                 @if !found.is_empty() {
-                    ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, site::may_write(site))) } }
+                    ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, site.may_write())) } }
                 }
                 @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters. Enter part of a name, or a whole path such as docs/budget.csv.")) }
                 @else { (ui::empty("log", "No matches so far", "Older changes have not been searched yet.")) }

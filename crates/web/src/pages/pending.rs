@@ -18,7 +18,7 @@ use crate::auth::Visitor;
 use crate::http::{Query, page_of};
 use crate::paths::SETTINGS;
 use crate::sections::sharing;
-use crate::state::{Site, empty, site};
+use crate::state::{Site, empty};
 use crate::ui;
 
 pub(crate) const LIVE: &str = "/questions/now";
@@ -85,7 +85,7 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
     let (folder, has_applied) = status(site).await?;
     let request = Request::new(v1::ListJoinRequestsRequest {});
     let requests = rpcs.list_join_requests(request).await?.into_inner().requests;
-    let may_write = site::may_write(site);
+    let may_write = site.may_write();
     let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
     // Accepting would also confirm the device's held changes.
     let may_accept = folder.mass_changes.is_empty() && has_applied;

@@ -11,7 +11,7 @@ use p2p_sync_proto::words::{escape, escape_line};
 use tonic::{Request, Status};
 
 use crate::http::Query;
-use crate::state::{Site, site};
+use crate::state::Site;
 
 /// How long a form may wait for a search of the folder.
 pub(crate) const FORM_SEARCH: Duration = Duration::from_secs(2);
@@ -77,7 +77,7 @@ pub(crate) fn rule_for(path: &[u8]) -> Result<String, Status> {
 /// Returns whether a form is about the group's rules.
 pub(crate) fn of_group(site: &Site, fields: &Query) -> Result<bool, Status> {
     let of_group = fields.number("group") == 1;
-    if of_group && !site::may_write(site) {
+    if of_group && !site.may_write() {
         return Err(Status::permission_denied(
             "This device sends no changes, so it cannot change the rules of all devices.",
         ));

@@ -12,9 +12,8 @@ use super::devices;
 use crate::auth::Visitor;
 use crate::http::Query;
 use crate::paths::DEVICE;
-use crate::state::folders::FolderSource;
-use crate::state::{Site, now};
-use crate::ui::forms::{both, invalid, is_edited, original, remembered};
+use crate::state::{FolderSource, Site, now};
+use crate::ui::{both, invalid, is_edited, original, remembered};
 
 /// The fields for downloads and uploads: of all devices together, and of each one.
 const TOTAL: [&str; 2] = ["download", "upload"];

@@ -28,8 +28,7 @@ use crate::auth::tls::{self, Tls};
 use crate::auth::{Fixed, Server};
 use crate::http::config::{Origin, Web};
 use crate::server;
-use crate::state::folders::FolderSource;
-use crate::state::{Folders, locked};
+use crate::state::{FolderSource, Folders, locked};
 
 /// The time between two attempts to start. An interface or a certificate may appear after the daemon has started.
 const RETRY: Duration = Duration::from_secs(2);

@@ -14,8 +14,7 @@ use tonic::{Request, Response, Status};
 use super::WebUi;
 use super::temporary::Temporary;
 use crate::auth::sessions::{self, Sessions, TOKEN_LIFE};
-use crate::state::folders::FolderSource;
-use crate::state::{Folders, Site, locked};
+use crate::state::{FolderSource, Folders, Site, locked};
 
 /// Answers `OpenPage` on one control socket.
 #[derive(Debug, Clone)]

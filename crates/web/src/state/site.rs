@@ -90,6 +90,11 @@ impl Site {
             && status.folder.is_some_and(|it| it.state() != FolderState::Failed)
     }
 
+    /// Returns whether this device's role allows any change, which decides whether buttons are shown.
+    pub(crate) fn may_write(&self) -> bool {
+        self.rpcs.role().is_some_and(|role| role.may_write()) && !self.rpcs.is_receive_only()
+    }
+
     pub(crate) fn device_name(&self) -> String {
         self.rpcs.device_name()
     }
@@ -136,11 +141,6 @@ async fn wait_for_report(
         let _is_late = timeout_at(since + patience, answered).await.is_err();
     }
     query.borrow().report(Instant::now())
-}
-
-/// Returns whether this device's role allows any change, which decides whether buttons are shown.
-pub(crate) fn may_write(site: &Site) -> bool {
-    site.rpcs.role().is_some_and(|role| role.may_write()) && !site.rpcs.is_receive_only()
 }
 
 #[cfg(test)]

@@ -14,7 +14,6 @@ use crate::http::{Query, Refusal, link};
 use crate::pages::files;
 use crate::paths::REWIND;
 use crate::state::listing::PAGE;
-use crate::state::site::may_write;
 use crate::state::{Site, thumbnails};
 use crate::time;
 use crate::ui::{self, icon};
@@ -41,7 +40,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 form.acts.grow role="search" method="get" action=(visitor.at("/deleted")) {
                     (path_field(dir)) (search_field(query, "Search deleted files"))
                 }
-                @if let Some(last) = found.first().filter(|_| found.len() > 1 && words.is_empty() && skip == 0 && may_write(site)) {
+                @if let Some(last) = found.first().filter(|_| found.len() > 1 && words.is_empty() && skip == 0 && site.may_write()) {
                     a.button.quiet href=(link(&link(&visitor.at(REWIND), "path", dir), "event", format!("{}:{}", last.by.to_hex(), last.seq).as_bytes())) {
                         (icon("restore")) "Undo the last deletions\u{2026}"
                     }
@@ -97,7 +96,7 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted, locations:
     );
     let label = format!("Restore {name}");
     let actions = html! {
-        @if may_write(site) {
+        @if site.may_write() {
             @if node.is_dir() {
                 a.button.quiet href=(before("/restore")) aria-label=(label) { (icon("restore")) "Restore\u{2026}" }
             } @else if !is_gone {

@@ -21,7 +21,6 @@ use crate::pages::files;
 use crate::paths::{FETCH, REWIND};
 use crate::sections::locks;
 use crate::state::listing::{self, Column, Details, Kind, Listing, ListingQuery, PAGE};
-use crate::state::site::may_write;
 use crate::state::{Site, thumbnails};
 use crate::time;
 use crate::ui::{self, Mood, icon};
@@ -93,7 +92,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 .last_status()
                 .folder
                 .is_some_and(|it| it.bytes_needed > 0),
-        may_change: at.is_none() && may_write(site),
+        may_change: at.is_none() && site.may_write(),
     };
     let may_add = place.may_change && place.wanted.filter.is_empty();
     let dir = bytes(place.wanted.dir.as_ref());
@@ -109,7 +108,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             }
         }
         (tabs(visitor, dir, "/files"))
-        @if let Some(at) = at { (place.past(at, may_write(site))) }
+        @if let Some(at) = at { (place.past(at, site.may_write())) }
         section #dropzone {
             @if may_add { (upload::progress()) }
             @if may_add { (locks::requirement(site, dir).await) }

@@ -20,7 +20,6 @@ use crate::paths::QUESTIONS;
 use crate::sections::{differences, merges};
 use crate::state::changes::Withdrawn;
 use crate::state::content::Content;
-use crate::state::site::may_write;
 use crate::state::thumbnails::{self, MAX_FILE};
 use crate::state::{Site, group};
 use crate::time;
@@ -119,7 +118,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     @if let Some(copies) = copies { (copies) }
                     @else if can_download && selector.is_none() && !is_ignored { p { a href={ (here) "&copies=1" } { "Check which devices have it" } } }
                     p { (locks.on(bytes)) }
-                    @if may_write(site) { (locks.button(visitor, bytes, current.as_ref())) }
+                    @if site.may_write() { (locks.button(visitor, bytes, current.as_ref())) }
                 }
                 section #versions {
                     h2 { "Versions" }
@@ -128,7 +127,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     @else { p.hint { "Restoring a version syncs it to all devices. The current file is kept as an old version." } }
                     ul.rows {
                         @for (index, mark) in marks.into_iter().enumerate() {
-                            (row(visitor, bytes, (&found, &locations), (index, mark), comparable, may_write(site), is_ignored))
+                            (row(visitor, bytes, (&found, &locations), (index, mark), comparable, site.may_write(), is_ignored))
                         }
                     }
                     @if found.more || found.versions.len() > VERSIONS as usize {

@@ -15,8 +15,7 @@ use crate::http::{Query, Refusal, Reply, link, page_of};
 use crate::pages::members;
 use crate::paths::{DASHBOARD, OTHER_DEVICE};
 use crate::sections::{Call, devices, limits, manual, reports, sharing};
-use crate::state::folders::ask;
-use crate::state::{Folders, List, Site, group};
+use crate::state::{Folders, List, Site, ask, group};
 use crate::ui;
 use crate::ui::forms::{self, both};
 

@@ -11,7 +11,7 @@ use tonic::{Request, Status};
 use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::sections::differences::{self, Texts};
-use crate::state::{Site, group, site};
+use crate::state::{Site, group};
 use crate::time;
 use crate::ui::{self, Mood};
 
@@ -42,7 +42,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let questions = page.conflicts.iter().map(|conflict| async move {
         let texts = Texts::of(site, conflict).await;
         let choices = Choices {
-            may_write: site::may_write(site),
+            may_write: site.may_write(),
             can_merge: texts.merged(conflict).await.is_some(),
         };
         question(visitor, conflict, choices, &texts.view(visitor, conflict).await)

@@ -12,7 +12,7 @@ use crate::auth::Visitor;
 use crate::http::Query;
 use crate::pages::pending;
 use crate::paths::QUESTIONS;
-use crate::state::{Site, site};
+use crate::state::Site;
 use crate::{time, ui};
 
 /// The number of failed files that are named.
@@ -36,7 +36,7 @@ pub(super) fn question(site: &Site, visitor: &Visitor, change: &v1::MassChange) 
             (visitor.form("/mass", &html! {
                 input type="hidden" name="device" value=(device.id);
                 input type="hidden" name="count" value=(change.count);
-                @if site::may_write(site) { button name="answer" value="restore" { "Restore the files" } }
+                @if site.may_write() { button name="answer" value="restore" { "Restore the files" } }
                 @else { p { "This device sends no changes. To restore the files, open Pending on a device that does." } }
                 @if site.rpcs.role().is_some_and(|role| role.may_write()) {
                     button.quiet.danger name="answer" value="delete" {

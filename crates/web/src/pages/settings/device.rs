@@ -20,8 +20,7 @@ use crate::auth::{Server, Visitor, as_user};
 use crate::http::{Query, Refusal, Reply};
 use crate::paths::DEVICE;
 use crate::sections::{Call, limits, manual};
-use crate::state::folders::{DeviceInfo, ask};
-use crate::state::{List, Site, group};
+use crate::state::{DeviceInfo, List, Site, ask, group};
 use crate::ui::forms::{self, beside, both, invalid, is_edited, remembered};
 use crate::{time, ui};
 

@@ -20,7 +20,7 @@ use crate::http::{Query, link};
 use crate::paths::{EDIT_RULES, SETTINGS};
 use crate::sections::ignore_rules::{FORM_SEARCH, NOT_WITHDRAWN};
 use crate::sections::withheld;
-use crate::state::{Site, empty, site};
+use crate::state::{Site, empty};
 use crate::{sections, ui};
 
 /// How long the folder is searched for the settings page, and for a form.
@@ -39,7 +39,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
                 autocapitalize="none" spellcheck="false" value=(entered.text("pattern"));
             select name="group" aria-label="Applies to" {
                 option value="0" { "This device" }
-                @if site::may_write(site) { option value="1" selected[entered.number("group") == 1] { "All devices" } }
+                @if site.may_write() { option value="1" selected[entered.number("group") == 1] { "All devices" } }
             }
             button.quiet { "Add rule" }
         }
@@ -53,14 +53,14 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
         @if !own.is_empty() {
             table {
                 thead { tr { th { "Rule" } th { "Applies to" } th { span.unseen { "Action" } } } }
-                tbody { @for (pattern, found) in own.iter().zip(counts) { (row(visitor, pattern, found, site::may_write(site))) } }
+                tbody { @for (pattern, found) in own.iter().zip(counts) { (row(visitor, pattern, found, site.may_write())) } }
             }
         }
         @if !own.is_empty() { (withdrawal::notice(site, visitor).await) }
         (visitor.form("/ignore", &fields))
         div.acts {
             a.button.quiet href=(visitor.at(EDIT_RULES)) { "Edit this device's rules as text" }
-            @if site::may_write(site) { a.button.quiet href=(visitor.at(editor::GROUP_PATH)) { "Edit the rules of all devices" } }
+            @if site.may_write() { a.button.quiet href=(visitor.at(editor::GROUP_PATH)) { "Edit the rules of all devices" } }
         }
         (withheld::table(site, visitor).await?)
         @if !built_in.is_empty() {

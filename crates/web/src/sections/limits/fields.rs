@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use tonic::Status;
 
 use crate::http::Query;
-use crate::ui::forms::{beside, invalid};
+use crate::ui::{beside, invalid};
 
 /// The rule for no limit, which the form shows as an empty field.
 pub(super) const NONE: &str = "none";

@@ -4,8 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1::InviteState;
 
 use crate::http::{Query, Reply, link, page_of};
-use crate::state::folders::ask;
-use crate::state::{Folders, List, empty};
+use crate::state::{Folders, List, ask, empty};
 use crate::ui::{self, Mood};
 
 pub(crate) const LIVE: &str = "/add-device/now";

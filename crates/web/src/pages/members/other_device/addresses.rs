@@ -9,7 +9,7 @@ use tonic::Status;
 use super::{Page, Share};
 use crate::auth::as_user;
 use crate::http::Query;
-use crate::ui::forms::{beside, invalid, original};
+use crate::ui::{beside, invalid, original};
 
 const KEY: &str = "network.peers";
 

@@ -8,7 +8,7 @@ use tonic::Status;
 use super::Page;
 use crate::auth::Visitor;
 use crate::http::Query;
-use crate::ui::forms::{is_edited, remembered};
+use crate::ui::{is_edited, remembered};
 
 const FIELD: &str = "nickname";
 const MAX_CHARS: usize = 64;

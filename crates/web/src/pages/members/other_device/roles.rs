@@ -11,9 +11,8 @@ use crate::pages::members::{self, invites};
 use crate::paths::DASHBOARD;
 use crate::sections::devices::url;
 use crate::sections::sharing::{self, ROLES};
-use crate::state::folders::ask;
-use crate::ui;
-use crate::ui::forms::original;
+use crate::state::ask;
+use crate::ui::{self, original};
 
 fn field(folder: &v1::Folder) -> String {
     format!("role.{}", folder.name)

@@ -5,9 +5,8 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, listed};
 use tonic::{Request, Status};
 
-use crate::state::folders::ask;
 use crate::state::group::other_devices;
-use crate::state::{Folders, List};
+use crate::state::{Folders, List, ask};
 use crate::ui;
 
 /// The checkbox that gives every folder the name in the form.

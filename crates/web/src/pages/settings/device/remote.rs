@@ -8,8 +8,7 @@ use tonic::Status;
 
 use crate::http::{Query, Reply};
 use crate::pages::settings::sync_settings::Values;
-use crate::ui::forms::{beside, invalid, is_edited, original, remembered};
-use crate::ui::{self, plain};
+use crate::ui::{self, beside, invalid, is_edited, original, plain, remembered};
 
 pub(super) const LISTEN: &str = "web.listen";
 const SUGGESTED_PORT: &str = "22080";

@@ -14,8 +14,7 @@ use crate::paths::DEVICE;
 use crate::sections::Call;
 use crate::state::folders::Ending;
 use crate::state::{List, Site};
-use crate::ui::forms::{beside, remembered};
-use crate::ui::{self, plain};
+use crate::ui::{self, beside, plain, remembered};
 
 pub(crate) const RESTART: &str = "/this-device/restart";
 pub(crate) const STOP: &str = "/this-device/stop";

@@ -4,7 +4,7 @@
 use maud::{Markup, html};
 
 use crate::http::Query;
-use crate::ui::forms::remembered;
+use crate::ui::remembered;
 
 pub(super) const KEY: &str = "web.theme";
 

@@ -10,7 +10,7 @@ use crate::auth::Visitor;
 use crate::http::{Query, encoded};
 use crate::paths::{IGNORE_RULES, WITHDRAW};
 use crate::sections::manual;
-use crate::state::{Site, site};
+use crate::state::Site;
 use crate::ui;
 
 pub(crate) const TITLE: &str = "Withdraw ignored files";
@@ -35,7 +35,7 @@ pub(crate) async fn list(site: &Site, only_unsent: bool) -> Result<Files, Status
 
 /// Returns the line for the Settings view. A folder that is too large to search gets it without a count.
 pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
-    if !site::may_write(site) || site.rpcs.last_status().peers.is_none_or(|peers| peers.total == 0) {
+    if !site.may_write() || site.rpcs.last_status().peers.is_none_or(|peers| peers.total == 0) {
         return Markup::default();
     }
     let subject = match tokio::time::timeout(PAGE_SEARCH, list(site, false)).await {

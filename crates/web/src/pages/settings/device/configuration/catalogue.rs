@@ -7,7 +7,7 @@ use crate::pages::settings::device::service::{self, RESTART};
 use crate::pages::settings::sync_settings;
 use crate::paths::{DEVICE, IGNORE_RULES, LOCKING, MEMBERS, SETTINGS};
 use crate::sections::manual;
-use crate::state::folders::base_of;
+use crate::state::base_of;
 
 pub(super) struct Topic {
     pub(super) title: &'static str,
