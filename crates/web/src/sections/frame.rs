@@ -3,7 +3,6 @@
 use axum::body::Body;
 use axum::http::Response;
 use maud::{DOCTYPE, Markup, html};
-use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules;
-use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, escape_line};
 use tonic::{Request, Status};

@@ -11,8 +11,8 @@ use p2p_sync_daemon_api::files::Pick;
 use p2p_sync_folder::file_set::is_incomplete_database;
 use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_folder::vfs::Root;
+use p2p_sync_platform::ext::FileExt as _;
 use p2p_sync_platform::ext::MetadataExt as _;
-use p2p_sync_platform::ext::{FileExt as _, MetadataExt as _};
 use tonic::Status;
 
 use super::{Site, blocking};

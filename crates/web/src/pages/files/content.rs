@@ -8,7 +8,6 @@ use axum::body::Body;
 use axum::http::header::{ACCEPT_RANGES, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE, ETAG};
 use axum::http::{HeaderValue, Response, StatusCode};
 use futures::stream;
-use p2p_sync_platform::ext::MetadataExt as _;
 use p2p_sync_proto::words::escape;
 use tokio::runtime::Handle;
 use tonic::Status;

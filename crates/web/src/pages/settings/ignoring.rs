@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::matches::{self, Matches};
-use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, IgnoreSource};
 use p2p_sync_proto::words::{counted, device_text, escape, escape_line, listed};
