@@ -20,7 +20,6 @@ mod rebinding;
 mod registry;
 mod reload;
 mod rpc;
-mod sandbox;
 mod settings;
 mod sharing;
 mod sockets;

@@ -8,6 +8,8 @@ pub mod backoff;
 pub mod identity;
 pub mod logging;
 pub mod memory;
+#[doc(hidden)] // Internal.
+pub mod sandbox;
 pub mod systemd;
 pub mod user_program;
 #[doc(hidden)] // Internal.

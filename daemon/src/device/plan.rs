@@ -5,9 +5,9 @@ use std::path::Path;
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_folder::word_file;
 
+use super::FolderError;
 use super::overrides::Overrides;
 use super::registry::{Entry, Registry};
-use super::{FolderError, sandbox};
 use crate::config::Settings;
 use crate::config::folders::{name_of_path, overlap};
 use crate::config::paths::states;
@@ -186,7 +186,7 @@ pub(super) fn check_place(
             path.display()
         )))
     };
-    sandbox::check_visible(path)?;
+    check_visible(path)?;
     if let Some(other) = others.iter().find(|other| overlap(path, other.path())) {
         let (name, place) = (&other.name, other.path().display());
         return refuse(
@@ -252,7 +252,14 @@ pub(super) fn prepare_new(path: &Path, mode: FolderMode) -> Result<(), FolderErr
 pub(super) fn unreachable(path: &Path, error: std::io::Error) -> FolderError {
     FolderError::Unreachable {
         path: path.to_owned(),
-        remedy: sandbox::remedy(path, error.kind()),
+        remedy: crate::support::sandbox::remedy(path, error.kind()),
         error,
     }
+}
+
+/// Refuses a folder that no user could see.
+pub(super) fn check_visible(folder: &Path) -> Result<(), DaemonError> {
+    let folder = folder.to_owned();
+    crate::support::sandbox::private_dir_above(&folder)
+        .map_or(Ok(()), |dir| Err(DaemonError::PrivateTmp { folder, dir }))
 }

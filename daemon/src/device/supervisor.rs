@@ -192,7 +192,7 @@ impl Supervisor {
 
     async fn run(&mut self) -> Result<Next, DaemonError> {
         let is_own = |()| super::owner::check_owner(&self.folder.plan.settings, self.options.rebind);
-        if let Err(error) = super::sandbox::check_visible(&self.options.folder).and_then(is_own) {
+        if let Err(error) = super::plan::check_visible(&self.options.folder).and_then(is_own) {
             return self.start_failed(error);
         }
         let keep_alive = self.keep_alive();

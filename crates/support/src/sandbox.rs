@@ -1,30 +1,26 @@
-//! The limits of the systemd units' sandboxes: which paths cannot be synced, and the command that allows one.
+//! The limits of the systemd units' sandboxes: which paths cannot be used, and the command that allows one.
 
 use std::io::ErrorKind;
 use std::path::Path;
 
 use p2p_sync_proto::words::shell_word;
 
-use crate::daemon::DaemonError;
-use crate::support::systemd;
+use crate::systemd;
 
-/// Refuses a folder in a directory of which this service has a private copy, which no user sees.
-pub(super) fn check_visible(folder: &Path) -> Result<(), DaemonError> {
+/// Returns the directory above a path of which this service has a private copy, which no user sees.
+#[must_use]
+pub fn private_dir_above(path: &Path) -> Option<String> {
     // A daemon that another service has started shares that service's /tmp with the programs that use the folder.
     let is_main = std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid == std::process::id().to_string());
     if !is_main && systemd::sandboxed_unit().is_none() {
-        return Ok(());
+        return None;
     }
-    p2p_sync_platform::mounts::private_dir_above(folder).map_or(Ok(()), |dir| {
-        Err(DaemonError::PrivateTmp {
-            folder: folder.to_owned(),
-            dir,
-        })
-    })
+    p2p_sync_platform::mounts::private_dir_above(path)
 }
 
 /// Returns how to make a path writable for the service, on further lines; empty if the daemon is not sandboxed.
-pub(super) fn remedy(path: &Path, error: ErrorKind) -> String {
+#[must_use]
+pub fn remedy(path: &Path, error: ErrorKind) -> String {
     let is_denied = matches!(error, ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem);
     let unit = systemd::sandboxed_unit().filter(|_| is_denied);
     unit.map_or_else(String::new, |unit| remedy_for(&unit, path, error))
