@@ -49,7 +49,7 @@ pub use api::rewinding::Unsettled;
 pub use api::{
     callback::Callback, copies::CopiesInput, driving::EngineInput, driving::EngineOutput,
     folder::FolderInput, mass_changes::MassInput, members::MemberInput, merges::MergeInput,
-    purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput,
+    purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput, vault::VaultInput,
 };
 #[doc(hidden)] // Internal.
 pub use folder::follow::hidden::HiddenEdit;
@@ -73,6 +73,8 @@ pub use replica::rebuild::backup::Backup;
 pub use replica::recovery_keys::RecoveryStatus;
 pub use replica::rollback::{OwnLogName, OwnLogSize};
 pub use replica::upgrade::capabilities::UpgradeStatus;
+#[doc(hidden)] // Internal.
+pub use replica::vault::{VaultAccess, VaultSetting};
 pub use replica::verdict::Verdict;
 pub use replica::versions::version_of;
 pub use replica::{COMPARE, COMPARE_NOW};

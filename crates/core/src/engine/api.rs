@@ -14,3 +14,4 @@ mod repositories;
 pub(super) mod rewinding;
 pub(super) mod scrub;
 pub(super) mod selection;
+pub(super) mod vault;

@@ -16,6 +16,7 @@ pub(super) mod rebuild;
 pub(super) mod recovery_keys;
 pub(super) mod rollback;
 pub(super) mod upgrade;
+pub(super) mod vault;
 pub(super) mod verdict;
 pub(super) mod versions;
 
@@ -28,6 +29,7 @@ use self::group::Group;
 use self::rebuild::LogSizes;
 use self::rollback::OwnLogSize;
 use self::upgrade::Upgrades;
+use self::vault::VaultSetting;
 use crate::access::Role;
 use crate::engine::io::{EngineConfig, FolderMode, Recovered};
 use crate::ids::{DeviceId, ShortId};
@@ -66,6 +68,7 @@ pub(super) struct Replica {
     pub(super) presented: BTreeSet<DeviceId>,
     pub(super) upgrades: Upgrades,
     pub(super) mode: FolderMode,
+    pub(super) vault: Option<VaultSetting>,
 }
 
 impl Replica {
@@ -89,6 +92,7 @@ impl Replica {
             presented: presented(&recovered.settings),
             upgrades: Upgrades::recover(&recovered.settings),
             mode: FolderMode::default(),
+            vault: VaultSetting::recover(&recovered.settings),
             logs: recovered.logs.clone(),
             expected_log: OwnLogSize::default(),
             rebuild: rebuild::recover(&recovered.settings),

@@ -13,6 +13,7 @@ use super::merges::MergeInput;
 use super::purges::PurgeInput;
 use super::scrub::ScrubInput;
 use super::selection::SelectionInput;
+use super::vault::VaultInput;
 use crate::engine::SyncEngine;
 use crate::engine::coordinator::Parts;
 use crate::engine::folder::work::fetching::FetchChanges;
@@ -52,6 +53,7 @@ pub enum EngineInput<'a> {
     Purge(PurgeInput<'a>),
     Scrub(ScrubInput<'a>),
     Selection(SelectionInput<'a>),
+    Vault(VaultInput<'a>),
 }
 
 macro_rules! convert {
@@ -66,7 +68,8 @@ macro_rules! convert {
 
 convert! {
     Basic(Input), Copies(CopiesInput<'a>), Folder(FolderInput<'a>), Mass(MassInput), Member(MemberInput<'a>),
-    Merge(MergeInput<'a>), Purge(PurgeInput<'a>), Scrub(ScrubInput<'a>), Selection(SelectionInput<'a>)
+    Merge(MergeInput<'a>), Purge(PurgeInput<'a>), Scrub(ScrubInput<'a>), Selection(SelectionInput<'a>),
+    Vault(VaultInput<'a>)
 }
 
 /// Everything that the engine asks of its caller, in the order in which it is returned.
@@ -154,6 +157,7 @@ impl EngineInput<'_> {
             Self::Purge(input) => input.apply(engine, now, view),
             Self::Scrub(input) => input.apply(engine, now, view),
             Self::Selection(input) => input.apply(engine, now, view),
+            Self::Vault(input) => input.apply(engine, now, view),
         }
     }
 }

@@ -155,6 +155,7 @@ impl SyncEngine {
             let (confirmed, waiting) = members.partition(|device| {
                 if *device == replica.me {
                     order.stage == PurgeStage::Erased
+                        && (!replica.has_vault() || order.confirmed.contains(device))
                 } else {
                     order.confirmed.contains(device)
                 }

@@ -4,6 +4,7 @@ use crate::engine::context::Context;
 use crate::engine::coordinator::Parts;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{Batch, BatchNo, EngineConfig, Input, Output, Recovered, StateView};
+use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rebuild::REBUILD;
 use crate::engine::replica::rebuild::backup::Backup;
 use crate::engine::replica::rollback::{OwnLogName, OwnLogSize};
@@ -56,6 +57,26 @@ impl Rebuilder {
                 let _refused = parts.accept(event, cx);
             }
         })
+    }
+
+    /// Like [`Self::add`], but leaves the skipped events in `events`, to be offered again. Also counts those of them that are
+    /// neither duplicates nor ignored by the group's rules.
+    #[doc(hidden)] // Internal.
+    pub fn offer(
+        &mut self,
+        events: &mut Vec<SignedEvent>,
+        now: Now,
+        view: &dyn StateView,
+    ) -> (Option<Batch>, u64) {
+        let mut failed = 0;
+        let batch = self.step(now, view, |parts, cx| {
+            events.retain(|event| {
+                let refused = parts.accept(event, cx).err();
+                failed += u64::from(refused.is_some_and(|why| why != Refused::Known));
+                refused.is_some()
+            });
+        });
+        (batch, failed)
     }
 
     /// Returns whether all events that are known to have existed were salvaged.

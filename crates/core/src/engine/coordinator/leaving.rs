@@ -174,7 +174,7 @@ impl Parts {
         Ok(Reply::Left { group })
     }
 
-    /// Deletes all state of the group, but keeps this device's name and whether it is paused.
+    /// Deletes all state of the group, but keeps this device's name, its vault and whether it is paused.
     pub(super) fn leave_group(&mut self, cx: &mut Context<'_>) {
         cx.pending.forget();
         self.global.replica.forget_logs();
@@ -190,5 +190,8 @@ impl Parts {
         self.peers.heads_moved();
         self.folder.forget_folder(cx);
         self.joining.keep_name(cx);
+        if self.global.replica.vault.is_some() {
+            self.global.replica.save_vault(cx);
+        }
     }
 }

@@ -36,7 +36,7 @@ impl Parts {
     }
 
     pub(super) fn publish_draft(&mut self, mut draft: Draft, cx: &mut Context<'_>) {
-        if !self.has_connected_member() {
+        if !self.has_connected_member() && !self.global.replica.has_vault() {
             let (seq, rules) = (self.global.replica.own_seq(), self.folder.ignoring.rules().id());
             self.folder.unsent.add(seq, rules, cx);
         }
@@ -66,6 +66,9 @@ impl Parts {
 
     /// Cancels the changes to ignored paths for which all members wait in vain.
     pub(super) fn cancel_stuck(&mut self, cx: &mut Context<'_>) {
+        if self.global.replica.has_vault() {
+            return;
+        }
         let stuck = stuck_everywhere(&mut self.peers, &self.global);
         let drafts = withdrawing::draft_stuck(&mut self.folder, &stuck, &self.global, cx);
         self.publish_drafts(drafts, cx);

@@ -116,6 +116,7 @@ impl Layers {
         };
         let key = signature::key_pair(&config.secret);
         let replica = Replica {
+            vault: None,
             mode: FolderMode::default(),
             upgrades: Upgrades::default(),
             me: DeviceId::new(key.verifying_key().to_bytes()),

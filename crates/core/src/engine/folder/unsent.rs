@@ -1,8 +1,8 @@
 //! Records which of this device's events no member can have, and finds their changes that a new ignore rule cancels
 //! (docs/internals/selection.md#unsent-changes).
 //!
-//! **An event is unsent only if no member has been connected since it was written.** The record is written with the first such
-//! event, and its removal is durable before any of them leaves.
+//! **An event is unsent only if no member has been connected, and there has been no vault, since it was written.** The record is
+//! written with the first such event, and its removal is durable before any of them leaves.
 //!
 //! The setting `unsent` is the CBOR `[1, first uint, rules bstr32 / null]`.
 

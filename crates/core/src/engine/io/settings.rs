@@ -43,6 +43,7 @@ const NAMES: &[&str] = &[
     "selection",
     "unsent",
     "upgrades",
+    "vault",
     "voter",
     "votes",
 ];

@@ -385,6 +385,11 @@ impl Joining {
                 "This folder has been shared, so other devices may already have its files",
             ));
         }
+        if global.replica.has_vault() {
+            return Err(CommandError::Invalid(
+                "This folder has a vault, which may already have its files",
+            ));
+        }
         Ok(group)
     }
 

@@ -103,7 +103,13 @@ impl Receipt {
             .cloned()
             .map(origin)
             .filter_map(held);
-        let stuck: Stuck = stuck.take(MAX_FILES_ASKED).collect();
+        // A vault may have the contents that no member has.
+        let limit = if global.replica.has_vault() {
+            0
+        } else {
+            MAX_FILES_ASKED
+        };
+        let stuck: Stuck = stuck.take(limit).collect();
         let paths: BTreeSet<_> = match is_partial {
             true => stuck.keys().cloned().collect(),
             false => folder.work.all_needed().map(origin).collect(),

@@ -61,7 +61,7 @@ impl Group {
     }
 
     /// Returns the valid replacement keys, each with its creator.
-    fn replacement_keys(&self) -> impl Iterator<Item = (DeviceId, DeviceId)> {
+    pub(super) fn replacement_keys(&self) -> impl Iterator<Item = (DeviceId, DeviceId)> {
         let valid = self.devices().filter(|key| self.has_authority(key));
         valid.filter_map(|key| Some((*key, self.key_creator(key)?)))
     }

@@ -37,6 +37,10 @@ impl Purges {
                 None => self.retry_later(cx.now),
             }
         }
+        // The vault still has the bytes.
+        if global.replica.has_vault() {
+            return None;
+        }
         let me = global.replica.me;
         let erased = self
             .orders

@@ -17,7 +17,7 @@ use crate::ids::{GroupId, ShortId};
 use crate::ledger::LogState;
 
 /// The user's choices on this device, which apply in any group.
-const LOCAL_SETTINGS: &[&str] = &["left", "moved_patterns", "name", "paused", "selection"];
+const LOCAL_SETTINGS: &[&str] = &["left", "moved_patterns", "name", "paused", "selection", "vault"];
 /// Settings that belong to the group but do not follow from its ledger.
 const GROUP_SETTINGS: &[&str] = &["choosing", "dial", "former", "purges", "recovery", "removed"];
 
