@@ -3,8 +3,8 @@
 use std::time::SystemTime;
 
 use jiff::Timestamp;
-use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
+use p2p_sync_proto::when;
 
 /// Returns a time like `2026-11-22 17:00`.
 pub(crate) fn local(time: prost_types::Timestamp) -> String {
@@ -34,22 +34,9 @@ pub(crate) fn exact(time: prost_types::Timestamp) -> String {
         .to_string()
 }
 
-/// Reads a time as [`local`] writes it, perhaps without the time of day, or as RFC 3339 does. The date may be `today` or
-/// `yesterday`, and is today's if it is missing.
+/// Reads a time as [`local`] writes it, or in another form that [`when::read`] accepts.
 pub(crate) fn read(text: &str) -> Option<SystemTime> {
-    let today = Timestamp::now().to_zoned_datetime(zone()).date();
-    meant(text, zone()).or_else(|| meant(&with_date(text, today)?, zone()))
-}
-
-fn with_date(text: &str, today: Date) -> Option<String> {
-    let text = text.trim().to_ascii_lowercase();
-    let (date, clock) = match text.split_once(' ').unwrap_or((&text, "0:00")) {
-        ("today", clock) => (today, clock),
-        ("yesterday", clock) => (today.yesterday().ok()?, clock),
-        _ => (today, &*text),
-    };
-    let (hours, rest) = clock.trim().split_once(':')?;
-    Some(format!("{date} {hours:0>2}:{rest}"))
+    when::read(text, &zone())
 }
 
 /// The tests run anywhere.
@@ -68,15 +55,6 @@ fn shown(time: prost_types::Timestamp, zone: TimeZone) -> String {
     }
 }
 
-fn meant(text: &str, zone: TimeZone) -> Option<SystemTime> {
-    if let Ok(at) = text.parse::<Timestamp>() {
-        return at.try_into().ok();
-    }
-    let civil: DateTime = text.parse().ok()?;
-    let at = civil.to_zoned_datetime(zone).ok()?;
-    at.timestamp().try_into().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -87,16 +65,6 @@ mod tests {
             localize("2026-11-22T17:00:00Z is locked since 2026-11-22T17:00:00Z: até"),
             "2026-11-22T17:00:00Z is locked since 2026-11-22 17:00: até"
         );
-    }
-
-    #[test]
-    fn a_time_of_day_gets_its_date() {
-        let read = |text| with_date(text, jiff::civil::date(2026, 3, 1));
-        assert_eq!(read("14:30").unwrap(), "2026-03-01 14:30");
-        assert_eq!(read("Yesterday 7:05:09").unwrap(), "2026-02-28 07:05:09");
-        assert_eq!(read("yesterday").unwrap(), "2026-02-28 00:00");
-        assert_eq!([read("yesterday 17"), read("tomorrow")], [None, None]);
-        assert_eq!([super::read("25:00"), super::read("someday 17:00")], [None, None]);
     }
 
     #[test]
@@ -116,10 +84,9 @@ mod tests {
             ("2026-11-22T17:00:00Z", 1_795_366_800),
             ("2026-11-22T19:00:00+02:00", 1_795_366_800),
         ] {
-            let read = meant(text, berlin.clone()).unwrap();
+            let read = when::read(text, &berlin).unwrap();
             let since = read.duration_since(SystemTime::UNIX_EPOCH).unwrap();
             assert_eq!(since.as_secs(), seconds, "{text}");
         }
-        assert_eq!(meant("yesterday", berlin), None);
     }
 }

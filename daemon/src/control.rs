@@ -49,6 +49,7 @@ mod ticket_addresses;
 mod transfers;
 mod tree;
 mod undo;
+mod vault;
 mod versions;
 mod waiting;
 mod watch;

@@ -8,6 +8,7 @@ use p2p_sync_daemon::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
 use p2p_sync_daemon::daemon::settings::options;
 use p2p_sync_daemon::daemon::{DaemonError, refuse_callers};
 use p2p_sync_daemon::program::salvage::{Salvage, command_line};
+use p2p_sync_daemon::program::vault::VaultCommand;
 use p2p_sync_daemon::program::{
     Service, Signals, check_owner, demo, manual, overridden_settings, record_failure, relay, runtime,
 };
@@ -20,6 +21,8 @@ static ALLOCATOR: memory::Allocator = memory::Allocator;
 
 /// The exit code for wrong arguments (`EX_USAGE`).
 const EXIT_USAGE: u8 = 64;
+/// The exit code when a vault lacks files or is damaged (`EX_DATAERR`).
+const EXIT_DATA: u8 = 65;
 /// The exit code when another daemon has the folder, the store or the socket, or the disk refuses (`EX_UNAVAILABLE`).
 const EXIT_UNAVAILABLE: u8 = 69;
 /// The exit code when a manual page cannot be written (`EX_CANTCREAT`).
@@ -43,9 +46,10 @@ fn main() -> ExitCode {
             return ExitCode::SUCCESS;
         }
     };
-    let done = match matches.subcommand_matches("versions") {
-        Some(args) => Salvage::from_arg_matches(args).map(|salvage| run_salvage(&salvage)),
-        None => Cli::from_arg_matches(&matches).map(|cli| run_command(&cli)),
+    let done = match matches.subcommand() {
+        Some(("vault", args)) => VaultCommand::from_arg_matches(args).map(|command| run_vault(&command)),
+        Some(("versions", args)) => Salvage::from_arg_matches(args).map(|salvage| run_salvage(&salvage)),
+        _ => Cli::from_arg_matches(&matches).map(|cli| run_command(&cli)),
     };
     done.unwrap_or_else(|error| fail(&error, EXIT_USAGE))
 }
@@ -54,6 +58,13 @@ fn run_salvage(salvage: &Salvage) -> ExitCode {
     match salvage.run(&mut std::io::stdout()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => fail(&error, 1),
         _ => ExitCode::SUCCESS,
+    }
+}
+
+fn run_vault(command: &VaultCommand) -> ExitCode {
+    match command.run(&mut std::io::stdout()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => fail(&error, if error.is_partial { EXIT_DATA } else { 1 }),
     }
 }
 

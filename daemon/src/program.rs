@@ -7,6 +7,8 @@ mod reload;
 mod restart;
 pub mod salvage;
 mod signals;
+#[doc(hidden)] // Internal.
+pub mod vault;
 
 use std::sync::Arc;
 

@@ -19,6 +19,7 @@ pub(crate) mod missing;
 pub mod progress;
 pub(crate) mod samba;
 pub(crate) mod tasks;
+pub(crate) mod vault;
 
 pub use p2p_sync_core::engine::{FolderMode, SyncEngine};
 

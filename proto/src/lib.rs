@@ -21,10 +21,14 @@ mod lock;
 mod merge;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod method;
+#[cfg_attr(not(internal_docs), doc(hidden))]
+pub mod phrase;
 pub mod reason;
 mod rewind;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod socket_path;
+#[cfg_attr(not(internal_docs), doc(hidden))]
+pub mod when;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod words;
 

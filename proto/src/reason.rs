@@ -125,3 +125,13 @@ pub const FOLDER_REFUSED: &str = "FOLDER_REFUSED";
 pub const FOLDER_UNREACHABLE: &str = "FOLDER_UNREACHABLE";
 /// Only root and the daemon's user may make this call.
 pub const CALLER_NOT_OWNER: &str = "CALLER_NOT_OWNER";
+/// The recovery phrase is still on this device, because nobody has written it down.
+pub const RECOVERY_UNREAD: &str = "RECOVERY_UNREAD";
+/// The folder has no vault on this device.
+pub const NO_VAULT: &str = "NO_VAULT";
+/// The folder already has another vault on this device.
+pub const HAS_VAULT: &str = "HAS_VAULT";
+/// The vault's directory is absent.
+pub const VAULT_OFFLINE: &str = "VAULT_OFFLINE";
+/// The vault cannot be read or written.
+pub const VAULT_FAILED: &str = "VAULT_FAILED";

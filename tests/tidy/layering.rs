@@ -9,9 +9,10 @@ use serde_json::Value;
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 18] = [
+const CRATE_ARROWS: [(&str, &[&str]); 19] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
     ("p2p_sync_folder", &["p2p_sync_core", "p2p_sync_platform"]),
+    ("p2p_sync_vault", &["p2p_sync_core", "p2p_sync_platform"]),
     ("p2p_sync_platform", &[]),
     ("p2p_sync_manual", &[]),
     ("p2p_sync_texts", &[]),
@@ -81,6 +82,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 18] = [
             "p2p_sync_platform",
             "p2p_sync_proto",
             "p2p_sync_texts",
+            "p2p_sync_vault",
         ],
     ),
     (
@@ -197,7 +199,7 @@ const DAEMON_LAYERS: Layers = &[
 const SYNC_LAYERS: Layers = &[
     &["progress", "health", "adapters", "samba", "missing"],
     &["api"],
-    &["history", "ledger", "documents", "hooks"],
+    &["history", "ledger", "documents", "hooks", "vault"],
     &["tasks"],
     &["event_loop"],
 ];

@@ -7,6 +7,7 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::io::{BufRead as _, Read as _};
 
 use bip39::{Language, Mnemonic};
+use p2p_sync_proto::phrase::{self, WORDS};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recovery_renewal_service_client::RecoveryRenewalServiceClient;
 use serde::Serialize;
@@ -14,11 +15,9 @@ use serde::Serialize;
 use crate::client::{Channel, Recovery};
 use crate::confirm::ask;
 use crate::exit::{Exit, Failure};
-use crate::output::{Stop, counted};
+use crate::output::Stop;
 use crate::{CALL_TIMEOUT, Session};
 
-/// Words of a secret of 32 bytes.
-const WORDS: usize = 24;
 /// Words on a line.
 const PER_LINE: usize = 4;
 /// Words that are asked for.
@@ -127,26 +126,7 @@ fn to_words(secret: &[u8]) -> Result<Vec<&'static str>, Failure> {
 
 /// Reads the words of a secret.
 fn from_words(text: &str) -> Result<[u8; 32], Failure> {
-    let text = text.to_lowercase();
-    let words: Vec<&str> = text.split_whitespace().collect();
-    if words.len() != WORDS {
-        let found = counted(words.len() as u64, "word", "words");
-        return Err(bad(&format!("found {found}, expected {WORDS}")));
-    }
-    let unknown = words
-        .iter()
-        .position(|word| Language::English.find_word(word).is_none());
-    if let Some(number) = unknown {
-        return Err(bad(&format!("word {} is not in the word list", number + 1)));
-    }
-    let read = Mnemonic::parse_in_normalized(Language::English, &words.join(" "));
-    let (bytes, length) = read
-        .map_err(|_| bad("a word is wrong or out of order"))?
-        .to_entropy_array();
-    bytes
-        .get(..length)
-        .and_then(|bytes| bytes.try_into().ok())
-        .ok_or_else(|| bad("too few words"))
+    phrase::read(text).map_err(|why| bad(&why))
 }
 
 fn bad(why: &str) -> Failure {

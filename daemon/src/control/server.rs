@@ -42,6 +42,7 @@ use super::waiting::WaitRpcs;
 use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
 use crate::sync::health::Health;
 use crate::sync::samba::Samba;
+use crate::sync::vault::Vault;
 pub use refusing::refuse_waiting;
 pub(crate) use router::{Router, Served, Target};
 
@@ -77,6 +78,7 @@ pub struct ControlService {
     access: Access,
     health: Option<Health>,
     samba: Option<Arc<Samba>>,
+    vault: Option<Vault>,
     merges: Option<Weak<dyn MergeBackend>>,
     versions: Option<Weak<dyn VersionsBackend>>,
 }
@@ -92,6 +94,7 @@ impl ControlService {
             },
             health: None,
             samba: None,
+            vault: None,
             merges: None,
             versions: None,
             access,
@@ -100,6 +103,11 @@ impl ControlService {
 
     pub(crate) fn with_samba(mut self, samba: Arc<Samba>) -> Self {
         self.samba = Some(samba);
+        self
+    }
+
+    pub(crate) fn with_vault(mut self, vault: Vault) -> Self {
+        self.vault = Some(vault);
         self
     }
 
@@ -167,13 +175,14 @@ impl ControlService {
 
     /// Returns the services for a device's socket. They run on the current runtime, and their streams end with `stopping`.
     pub(crate) fn into_served(self, stopping: latest::Receiver<bool>) -> Served {
+        let vault = self.vault.clone().zip(self.health.clone());
         let samba = SambaRpcs {
             client: self.client.clone(),
             samba: self.samba.clone(),
             stopping: stopping.clone(),
         };
         let rpcs = self.into_rpcs(stopping);
-        let (routes, names) = registry::services(&rpcs, samba);
+        let (routes, names) = registry::services(&rpcs, samba, vault);
         let (reporter, health) = tonic_health::server::health_reporter();
         let is_failed = rpcs.client.status().failure.is_some();
         // No other task has the reporter yet, so this does not wait.

@@ -24,6 +24,7 @@ use crate::sync::event_loop::changing::Changes;
 use crate::sync::event_loop::{Channels, EventLoop, LoopError};
 use crate::sync::tasks::scan::{CHANGE_BATCHES, ScanTask};
 use crate::sync::tasks::versions::VersionsTask;
+use crate::sync::vault::Vault;
 use crate::watcher::FileWatcher;
 
 /// The folder's ends of the channels to its `Daemon`.
@@ -60,11 +61,13 @@ pub(super) struct Workers {
     pub(super) install: Worker,
     pub(super) watcher: Arc<FileWatcher>,
     pub(super) versions: VersionsTask,
+    pub(super) vault: Vault,
 }
 
 impl Workers {
     /// Blocks until the threads have ended. The event loop, which holds their senders, must be dropped first.
     fn join(self) {
+        self.vault.close();
         drop(self.watcher);
         drop(self.scan.commands);
         self.scan.worker.join();
@@ -98,7 +101,7 @@ impl Running {
             (&network, summaries.sender),
             scanning,
             storage,
-            saves,
+            (saves, wiring.start_vault(engine.device(), secret, &transfers)),
             judge_sender,
         )?;
         let (writer, installs) = (wiring.writer, opened.installs);

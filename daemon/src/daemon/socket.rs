@@ -57,6 +57,7 @@ pub(super) fn service(
         .with_samba(event_loop.documents().samba)
         .with_merges(event_loop.merge_backend())
         .with_versions(event_loop.versions_backend())
+        .with_vault(event_loop.vault())
         .with_requests(requests)
 }
 

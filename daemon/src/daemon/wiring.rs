@@ -36,6 +36,7 @@ use crate::sync::tasks::install::{self, DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{self, ScanEvent, ScanTask};
 use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
 use crate::sync::tasks::versions::{OldVersions, VersionsTask};
+use crate::sync::vault::{Local, Vault};
 use crate::transfer::{FetchEvent, FetchTiming, Fetcher, Provider, TransferStats};
 use crate::watcher::{FileWatcher, Hints};
 
@@ -262,13 +263,24 @@ impl<'a> Wiring<'a> {
         Ok((storage, disk_events, asks))
     }
 
+    /// Starts the vault's task, if the folder has a vault.
+    pub(super) fn start_vault(&self, device: DeviceId, secret: [u8; 32], transfers: &Transfers) -> Vault {
+        let local = Local {
+            device,
+            store: self.store(),
+            chunks: transfers.chunk_reader.clone(),
+        };
+        let dirs = (&*self.options.folder, &*self.options.state_dir);
+        Vault::new(dirs, secret, self.ends.requests.clone(), local)
+    }
+
     /// Sorts the handles into those that the event loop calls and those that shutdown waits for.
     pub(super) fn finish(
         &self,
         (network, summaries): (&Prepared, mpsc::Sender<(DeviceId, Summary)>),
         scanning: Scanning,
         storage: Storage,
-        saves: SaveChecks,
+        (saves, vault): (SaveChecks, Vault),
         judges: mpsc::UnboundedSender<Judge>,
     ) -> Result<(Services, Workers), DaemonError> {
         let (options, opened, service) = (self.options, self.opened, &network.service);
@@ -299,6 +311,7 @@ impl<'a> Wiring<'a> {
             describe_merge: crate::control::describe_merge,
             versions: storage.versions.shared.clone(),
             saves,
+            vault: vault.clone(),
             ledger: Arc::new(Ledger::new(opened.store.ledger(), judges)),
             status: self.ends.status.clone(),
             notifications: self.ends.notifications.clone(),
@@ -313,6 +326,7 @@ impl<'a> Wiring<'a> {
             install: storage.install,
             watcher: scanning.watcher,
             versions: storage.versions,
+            vault,
         };
         Ok((services, workers))
     }

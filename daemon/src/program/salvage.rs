@@ -38,10 +38,12 @@ pub struct Salvage {
     extract: Option<PathBuf>,
 }
 
-/// Returns the daemon's command line: [`Cli`] and the subcommand [`Salvage`].
+/// Returns the daemon's command line: [`Cli`] and the subcommands that need no daemon.
 #[must_use]
 pub fn command_line() -> clap::Command {
-    Cli::command().subcommand(Salvage::command())
+    Cli::command()
+        .subcommand(Salvage::command())
+        .subcommand(super::vault::VaultCommand::command())
 }
 
 impl Salvage {

@@ -71,7 +71,7 @@ impl SharedStore {
         versions.filter_map(|version| version.node()?.content()).collect()
     }
 
-    fn read<T>(&self, read: impl FnOnce(&StoreView) -> T) -> T {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&StoreView) -> T) -> T {
         // A reader that panicked leaves nothing half done behind.
         read(&self.view.lock().unwrap_or_else(PoisonError::into_inner))
     }

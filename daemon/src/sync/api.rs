@@ -27,7 +27,7 @@ pub use self::error::ControlError;
 pub(crate) use self::error::{error_text, own_reply};
 pub(crate) use self::request::{
     DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
-    UndoCommand, UndoTarget,
+    UndoCommand, UndoTarget, VaultCommand,
 };
 pub use self::status::{StatusSnapshot, Warning};
 pub(crate) use self::status::{WITHHELD_REASON, other_members, warning};

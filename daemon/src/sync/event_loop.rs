@@ -42,6 +42,7 @@ mod transfers;
 mod undo;
 mod unfinished;
 mod unread;
+mod vault;
 mod waits;
 mod why;
 mod withheld;
@@ -342,6 +343,7 @@ impl EventLoop {
         self.finish_installs();
         self.note_own_log();
         self.services.ledger.grown();
+        self.services.vault.follow_setting(&self.services.view);
         siblings::note_commit();
         self.input(Input::Persisted(no))
     }

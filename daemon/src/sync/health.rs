@@ -6,6 +6,7 @@ mod backlog;
 mod disks;
 mod presence;
 mod receipt;
+mod vault;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -25,6 +26,7 @@ use tokio::sync::watch;
 pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{Contact, LogSizes, Presence, Reported, Sighting};
 pub(crate) use self::receipt::Receipt;
+pub(crate) use self::vault::{VaultReport, VaultState};
 use crate::config::DEFAULT_ABSENT_AFTER;
 use crate::network::{DialFailure, Identity, RelayHealth};
 
@@ -60,6 +62,7 @@ pub(crate) struct Report {
     /// The members that are connected only in other folders.
     pub(crate) online_elsewhere: BTreeSet<DeviceId>,
     pub(crate) last_scan: Option<SystemTime>,
+    pub(crate) vault: Option<VaultReport>,
 }
 
 /// Another member's connection history and backlog.

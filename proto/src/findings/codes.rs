@@ -273,6 +273,15 @@ codes! {
     STIGNORE_INEXACT: PROBLEM,
     /// This device holds 900 locks, so further open documents are not locked. Close some.
     TOO_MANY_OPEN_DOCUMENTS: PROBLEM,
+    /// Objects in the [vault](vault.md#checking-a-vault) were damaged or deleted, and were replaced where possible. Run
+    /// `syncctl vault check --read-data`, which lists them and clears the warning. If it recurs, replace the disk.
+    VAULT_DAMAGED: PROBLEM.notify(),
+    /// The [vault](vault.md) cannot be updated, for example because its disk is full. The daemon keeps trying; after fixing the
+    /// cause, `syncctl wait --for vault` tries at once.
+    VAULT_FAILED: PROBLEM.notify(),
+    /// The [vault](vault.md) has not held every current file for a week. Connect its disk, or see which files it lacks with
+    /// `syncctl vault status`.
+    VAULT_STALE: PROBLEM.notify(),
     /// This lock voter lost its state, and [recovers](internals/self-healing.md#voter-recovery) by itself. Connect the members
     /// that `status` names.
     VOTER_RECOVERING: PROBLEM,

@@ -1,7 +1,7 @@
-//! Reads the headers of events, without their bodies.
+//! Reads events and their headers by order of arrival.
 
 use p2p_sync_core::ids::{EventId, ShortId};
-use p2p_sync_core::ledger::Header;
+use p2p_sync_core::ledger::{Header, SignedEvent};
 
 use super::StoreView;
 
@@ -20,6 +20,34 @@ impl StoreView {
                 page.extend(header.map(|header| (arrival.cast_unsigned(), id, log, header)));
             }
             Ok(page)
+        })
+    }
+
+    /// Returns the events that arrived after one, with their arrival numbers, until they have `max_bytes`.
+    #[doc(hidden)] // Internal.
+    pub fn events_after(&self, arrival: u64, max_bytes: usize) -> Vec<(u64, SignedEvent)> {
+        self.read("events", |c| {
+            let sql = "SELECT author, seq, id, kind, header, sig, body, short, arrival FROM events WHERE arrival > ?1 ORDER BY arrival";
+            let mut statement = c.prepare_cached(sql)?;
+            let mut rows = statement.query([arrival.cast_signed()])?;
+            let (mut page, mut bytes) = (Vec::new(), 0);
+            while let Some(row) = rows.next()?.filter(|_| bytes < max_bytes) {
+                let event = crate::rows::stored_event(row)?.event;
+ bytes += event.len();
+ page.push((row.get::<_, i64>(8)?.cast_unsigned(), event));
+            }
+            Ok(page)
+        })
+    }
+
+    /// Returns the arrival number and the id of the last event.
+    #[doc(hidden)] // Internal.
+    pub fn last_event(&self) -> Option<(u64, EventId)> {
+        self.read("the last event", |c| {
+            let sql = "SELECT arrival, id FROM events ORDER BY arrival DESC LIMIT 1";
+            super::optional(c, sql, [], |row| {
+                Ok((row.get::<_, i64>(0)?.cast_unsigned(), EventId::new(row.get(1)?)))
+            })
         })
     }
 

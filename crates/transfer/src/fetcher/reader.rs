@@ -116,6 +116,11 @@ impl Fetcher {
 }
 
 impl ChunkReader {
+    /// Returns a verified chunk if this device has it and would send it to a member. Blocks.
+    pub fn read_local(&self, chunk: ChunkId) -> Option<Vec<u8>> {
+        self.local.read_local(&chunk.data_request())
+    }
+
     /// Returns a verified chunk; `None` if neither this device nor any of `members` provides it.
     pub async fn read(&self, chunk: ChunkId, mut members: Vec<DeviceId>) -> Option<Vec<u8>> {
         let _permit = self.reads.acquire().await.ok()?;

@@ -7,10 +7,10 @@ use std::time::Instant;
 use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport};
 use p2p_sync_core::engine::scrub::{ScrubError, ScrubReport};
 use p2p_sync_core::engine::{
-    FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining, RestoreReport,
-    WithdrawalReport,
+    CommandError, FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining,
+    RestoreReport, VaultAccess, WithdrawalReport,
 };
-use p2p_sync_core::ids::{DeviceId, Dot, EventId};
+use p2p_sync_core::ids::{DeviceId, Dot, EventId, GroupId};
 use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
@@ -31,6 +31,7 @@ pub(crate) enum LoopRequest {
     Files(FilesCommand),
     Rules(RulesCommand),
     Wait(WaitCommand),
+    Vault(VaultCommand),
     /// Report which of these lock files are this device's: ignored, or published by it.
     OwnLockFiles(Vec<RelPath>, oneshot::Sender<Vec<RelPath>>),
     /// Report a number that changes whenever a purge makes progress on any device.
@@ -129,6 +130,15 @@ pub(crate) enum PurgeCommand {
         approve: bool,
         reply: ReplyTo<()>,
     },
+}
+
+/// A request about the vault, for the engine.
+#[derive(Debug)]
+pub(crate) enum VaultCommand {
+    /// Store its location, or with `None` remove it.
+    Set(Option<Vec<u8>>, ReplyTo<()>),
+    /// Report who may read this group's vault.
+    Access(GroupId, oneshot::Sender<Result<VaultAccess, CommandError>>),
 }
 
 /// A request about the ignore rules.

@@ -326,6 +326,7 @@ impl EventLoop {
             can_reset_ledger: self.engine.can_reset_ledger(),
             voters: locks.voters,
             recovery: self.engine.recovery_status(),
+            vault: self.services.vault.report(),
             reverted_edits: self.engine.reverted_edits().to_vec(),
         };
         monitor.save(false);

@@ -44,6 +44,7 @@ impl EventLoop {
             LoopRequest::Scrub(command) => self.scrub_command(command)?,
             LoopRequest::Rules(command) => self.rules_command(command)?,
             LoopRequest::Wait(command) => self.wait_command(command)?,
+            LoopRequest::Vault(command) => super::vault::command(self, command)?,
             LoopRequest::OwnLockFiles(paths, reply) => drop(reply.send(self.own_lock_files(paths))),
             LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
             LoopRequest::Files(command) => self.services.history.browse(command),

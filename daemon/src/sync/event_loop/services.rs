@@ -67,6 +67,7 @@ pub(crate) struct Services {
     /// Words a merge for the log.
     pub(crate) describe_merge: fn(&MergeRecord, &StatusSnapshot) -> Option<MergeText>,
     pub(crate) versions: Arc<OldVersions>,
+    pub(crate) vault: crate::sync::vault::Vault,
     pub(crate) saves: super::SaveChecks,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) status: watch::Sender<Arc<StatusSnapshot>>,

@@ -129,6 +129,11 @@ impl EventLoop {
             .publish_failure()
             .or_else(|| upgrades::failure(&releases, &engine));
         self.notices.note_reverted(&self.engine, &engine);
+        let author_bytes = match self.fatal {
+            None => self.services.view.author_bytes(),
+            Some(_) => self.services.status.borrow().author_bytes.clone(),
+        };
+        let vault = super::vault::observe(self, &engine, failure.is_some(), &author_bytes);
         let connections = self.update_health(&engine);
         let view = Some(&self.services.view).filter(|_| self.fatal.is_none());
         let warnings = self
@@ -155,14 +160,11 @@ impl EventLoop {
             .chain(self.notices.fenced_warning(view))
             .chain(self.approval_warning())
             .chain(connections)
+            .chain(vault)
             .chain(short_retention(self.services.changing.now.retention.keep))
             .chain(self.services.is_shared.then(shared))
             .chain(upgrades::warnings(&releases, &engine))
             .collect();
-        let author_bytes = match view {
-            Some(view) => view.author_bytes(),
-            None => self.services.status.borrow().author_bytes.clone(),
-        };
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
         let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),

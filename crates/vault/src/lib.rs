@@ -1,0 +1,101 @@
+//! Vaults: a folder's events and contents as ciphertext on untrusted storage.
+//!
+//! `docs/internals/vault-format.md` specifies the objects, and `docs/internals/vault.md` the rules for writing them. A [`Writer`]
+//! keeps a vault up to date; an [`Archive`] reads one with nothing but a secret key. Everything here blocks. The crate is internal
+//! to the daemon and may change in any release.
+
+mod archive;
+mod extract;
+#[cfg(any(test, fuzzing))]
+pub mod fuzzing;
+mod index;
+mod keys;
+mod object;
+mod pack;
+mod record;
+mod storage;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub use archive::{Archive, Unusable};
+pub use extract::{Extraction, Failure};
+pub use storage::directory::Directory;
+pub use storage::{Kind, ObjectId, Storage};
+pub use writer::{Cursor, Depth, Fault, File, Outcome, Snapshot, Source, Step, Times, Writer};
+
+/// Why an operation on a vault ended. Nothing that was stored before is affected.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The storage is absent, as an unplugged disk is.
+    #[error("The vault is offline")]
+    Offline,
+    /// The storage refused, or is full.
+    #[error("Cannot {action}")]
+    Io {
+        /// What was tried.
+        action: String,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The local index failed.
+    #[error("Cannot use the vault's index")]
+    Index(#[from] rusqlite::Error),
+    /// A member has written records that this release must not ignore.
+    #[error("The vault was changed by a later release; upgrade p2p-sync on this device")]
+    Newer,
+    /// An object could not be built correctly: memory is faulty, or a limit of the format is exceeded.
+    #[error("Cannot encrypt an object for the vault")]
+    Seal,
+    /// The folder cannot be backed up now, for this reason.
+    #[error("{0}")]
+    Folder(String),
+    /// The caller no longer wants the result.
+    #[error("The operation was cancelled")]
+    Cancelled,
+}
+
+impl Error {
+    fn io(action: impl Into<String>, source: impl Into<io::Error>) -> Self {
+        let (action, source) = (action.into(), source.into());
+        Self::Io { action, source }
+    }
+}
+
+/// Bytes that do not follow the format, or fail authentication.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Invalid;
+
+fn random() -> Result<[u8; 32], Error> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(|_| Error::Seal)?;
+    Ok(bytes)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs `work` on enough threads for so many pieces of it, and returns the first error. There is one thread more than processors,
+/// because each also waits for a disk.
+fn in_parallel(pieces: u64, work: impl Fn() -> Result<(), Error> + Sync) -> Result<(), Error> {
+    /// Each thread of an upload holds a pack in memory.
+    const MAX_THREADS: u64 = 4;
+    let processors = std::thread::available_parallelism().map_or(1, usize::from) as u64;
+    std::thread::scope(|scope| {
+        let spawn = |_| std::thread::Builder::new().spawn_scoped(scope, &work).ok();
+        let others: Vec<_> = (1..pieces.min(processors + 1).min(MAX_THREADS))
+            .filter_map(spawn)
+            .collect();
+        let join = |other: std::thread::ScopedJoinHandle<'_, _>| {
+            other
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        };
+        others.into_iter().map(join).fold(work(), Result::and)
+    })
+}

@@ -1,0 +1,86 @@
+//! The interface to a vault's storage.
+
+pub(crate) mod directory;
+
+use std::fmt;
+
+use data_encoding::HEXLOWER;
+
+use crate::Error;
+
+/// The BLAKE3 hash of an object's bytes.
+pub(crate) type Name = [u8; 32];
+
+/// The kinds of object, with their numbers in a header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Kind {
+    /// Wrapped data keys.
+    Key = 0,
+    /// Signed records.
+    Log = 1,
+    /// Chunks.
+    Pack = 2,
+}
+
+impl Kind {
+    /// In this order, a listing includes everything that its log objects depend on.
+    pub(crate) const LISTING_ORDER: [Self; 3] = [Self::Log, Self::Key, Self::Pack];
+
+    const fn directory(self) -> &'static str {
+        match self {
+            Self::Key => "keys",
+            Self::Log => "log",
+            Self::Pack => "packs",
+        }
+    }
+
+    pub(crate) const fn named(self, name: Name) -> ObjectId {
+        ObjectId { kind: self, name }
+    }
+}
+
+/// Identifies an object. It is displayed as its path below the group's directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ObjectId {
+    pub(crate) kind: Kind,
+    pub(crate) name: Name,
+}
+
+impl ObjectId {
+    pub(crate) fn of(kind: Kind, bytes: &[u8]) -> Self {
+        kind.named(*blake3::hash(bytes).as_bytes())
+    }
+}
+
+impl fmt::Display for ObjectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (directory, name) = (self.kind.directory(), HEXLOWER.encode(&self.name));
+        match self.kind {
+            Kind::Key => write!(f, "{directory}/{name}"),
+            Kind::Log | Kind::Pack => write!(f, "{directory}/{}/{name}", &name[..2]),
+        }
+    }
+}
+
+/// The objects of one group. Nothing that it returns is trusted.
+///
+/// An error concerns the storage and says nothing about any object. Every call may be repeated.
+pub trait Storage: Send + Sync {
+    /// Returns all objects of a kind with their sizes, in any order.
+    ///
+    /// # Errors
+    /// [`Error::Offline`] rather than an empty list if the storage is absent.
+    fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error>;
+
+    /// Returns a range of an object; `None` if the object is absent, too short, or on an unreadable part of the medium.
+    ///
+    /// # Errors
+    /// [`Error::Offline`] or [`Error::Io`].
+    fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error>;
+
+    /// Stores an object. It appears whole or not at all, and is durable when this returns.
+    ///
+    /// # Errors
+    /// [`Error::Offline`] or [`Error::Io`].
+    fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error>;
+}

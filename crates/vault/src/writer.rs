@@ -1,0 +1,449 @@
+//! Brings a vault up to date with a folder (docs/internals/vault.md).
+//!
+//! **An update only adds objects, each after those that it depends on.** Contents precede their events, so an interrupted update
+//! leaves the previous tree whole. **Everything is sealed under a key that this device generated after the last removal it knows.**
+
+mod log;
+mod survey;
+mod upload;
+
+use std::collections::{BTreeSet, HashSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use ed25519_dalek::SigningKey;
+use p2p_sync_core::content::Manifest;
+use p2p_sync_core::engine::VaultAccess;
+use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
+use p2p_sync_core::ledger::{Item, SignedEvent};
+use p2p_sync_core::rel_path::RelPath;
+
+use self::log::Batch;
+use crate::Error;
+use crate::index::{Index, PackNo};
+use crate::keys::{self, DataKey};
+use crate::record::{MAX_LIST, Record};
+use crate::storage::{Kind, ObjectId, Storage};
+
+/// Key objects and records are stored this often.
+const COPIES: u32 = 2;
+/// The version of the index's tables.
+const INDEX_FORMAT: u8 = 1;
+
+/// The folder that is backed up. All reads may be repeated.
+pub trait Source: Sync {
+    /// Returns who may read the vault. The answer must reflect every event that an earlier call has returned.
+    ///
+    /// # Errors
+    /// [`Error::Folder`] or [`Error::Cancelled`], here and below.
+    fn access(&self) -> Result<VaultAccess, Error>;
+    /// Returns the current files, or at least those that changed since an earlier snapshot or are at the paths in `also`.
+    fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error>;
+    /// Returns a page of the durable events that arrived after a number, each with its own; empty at the end.
+    fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error>;
+    /// Returns the manifest of a content of several chunks, if this device has it.
+    fn manifest(&self, content: ContentHash) -> Option<Manifest>;
+    /// Returns a verified chunk; `None` if this device lacks it or keeps it back.
+    fn chunk(&self, content: ContentHash, size: u64, index: u64) -> Option<Vec<u8>>;
+    /// Reports the bytes of a step that are done, and their total. An error ends the update.
+    fn progress(&self, step: Step, done: u64, total: u64) -> Result<(), Error>;
+}
+
+/// The last event of a snapshot: its number in order of arrival, and its id.
+pub type Cursor = (u64, EventId);
+
+/// The files of a folder after one event.
+#[derive(Debug)]
+pub struct Snapshot {
+    /// That event.
+    pub cursor: Cursor,
+    /// The number of the event since which `files` has all changes; 0 if it has all files.
+    pub since: u64,
+    /// The current files and conflict copies.
+    pub files: Vec<File>,
+    /// Why the ledger may lack files of the folder, so that no backup of it is complete.
+    pub gap: Option<String>,
+}
+
+/// A current file.
+#[derive(Debug)]
+pub struct File {
+    /// Its path; for a conflict copy, that of the original.
+    pub path: RelPath,
+    /// The hash of its bytes.
+    pub content: ContentHash,
+    /// Their number.
+    pub size: u64,
+}
+
+/// The long parts of an update.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// Objects are being read.
+    Checking,
+    /// Contents are being stored.
+    Uploading,
+}
+
+/// How much of the vault an update verifies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Depth {
+    /// The presence and size of each object.
+    Listing,
+    /// Also the bytes of the key and log objects.
+    Log,
+    /// Also those of the packs.
+    Data,
+}
+
+/// An object that is damaged or missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fault {
+    /// The object.
+    pub object: ObjectId,
+    /// Whether it is missing.
+    pub is_missing: bool,
+    /// Whether it was found since the last call of [`Writer::set_reported`].
+    pub is_unreported: bool,
+    /// Its chunks that are stored nowhere else.
+    pub lost_chunks: u64,
+}
+
+/// The state of a vault after an update.
+#[derive(Debug, Clone, Default)]
+pub struct Outcome {
+    /// The current files that it lacks.
+    pub missing: Vec<RelPath>,
+    /// See [`Snapshot::gap`].
+    pub gap: Option<String>,
+    /// The faults that are unreported, or were not fully repaired.
+    pub faults: Vec<Fault>,
+    /// The number of its objects.
+    pub objects: u64,
+    /// Their size.
+    pub size: u64,
+    /// The objects that this device cannot open.
+    pub unreadable: u64,
+}
+
+impl Outcome {
+    /// Returns whether the vault has every current file.
+    #[must_use]
+    pub const fn is_complete(&self) -> bool {
+        self.missing.is_empty() && self.gap.is_none()
+    }
+}
+
+/// What a writer remembers about its updates, in milliseconds since 1970.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Times {
+    /// The start of the last update that left the vault complete.
+    pub complete: Option<u64>,
+    /// The start of the last one that verified the log.
+    pub verified: Option<u64>,
+    /// The first of the updates that have found the vault offline since it was last online.
+    pub offline: Option<u64>,
+}
+
+/// One device's writer for one vault.
+pub struct Writer {
+    storage: Arc<dyn Storage>,
+    index: Index,
+    group: GroupId,
+    signer: SigningKey,
+    /// The packs whose chunks need no upload.
+    usable: HashSet<PackNo>,
+    /// The last snapshot that was uploaded; `None` if everything must be compared.
+    cursor: Option<Cursor>,
+    /// The files that it lacked.
+    missing: Vec<RelPath>,
+    /// The start of this update.
+    now_ms: u64,
+}
+
+impl std::fmt::Debug for Writer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Writer({:?})", self.group)
+    }
+}
+
+impl Writer {
+    /// Opens the index, but not the storage. An index that was made with another `identity` is replaced.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn open(
+        storage: Arc<dyn Storage>,
+        (group, secret): (GroupId, &[u8; 32]),
+        (index, identity): (&Path, &[u8]),
+    ) -> Result<Self, Error> {
+        let signer = SigningKey::from_bytes(secret);
+        let identity = [
+            &[INDEX_FORMAT][..],
+            group.as_bytes(),
+            signer.verifying_key().as_bytes(),
+            identity,
+        ]
+        .concat();
+        Ok(Self {
+            storage,
+            index: Index::open(index, &identity)?,
+            group,
+            signer,
+            usable: HashSet::new(),
+            cursor: None,
+            missing: Vec::new(),
+            now_ms: 0,
+        })
+    }
+
+    /// Returns [`Times::complete`] from an index, without the check that opening a writer takes.
+    #[must_use]
+    pub fn last_complete(index: &Path) -> Option<u64> {
+        let index = Index::connect(Some(index).filter(|path| path.exists())?).ok()?;
+        index.get("complete").ok()?.map(i64::cast_unsigned)
+    }
+
+    /// Returns the times of earlier updates, including those of earlier runs.
+    #[must_use]
+    pub fn times(&self) -> Times {
+        let get = |name| self.index.get(name).ok().flatten().map(i64::cast_unsigned);
+        Times {
+            complete: get("complete"),
+            verified: get("verified"),
+            offline: get("offline"),
+        }
+    }
+
+    /// Notes that the user has seen the faults of the last outcome.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn set_reported(&self) -> Result<(), Error> {
+        self.index.set_reported()
+    }
+
+    /// Verifies the vault, repairs it, and uploads what it lacks. If nothing has changed, it writes nothing there.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The next update continues where this one ended.
+    pub fn update(&mut self, source: &dyn Source, depth: Depth, now_ms: u64) -> Result<Outcome, Error> {
+        self.now_ms = now_ms;
+        let result = self.try_update(source, depth);
+        self.index.release_memory();
+        let now = now_ms.cast_signed();
+        match &result {
+            Err(Error::Offline) => self
+                .index
+                .set("offline", self.times().offline.map_or(now, u64::cast_signed))?,
+            Ok(outcome) if outcome.is_complete() => self.index.set("complete", now)?,
+            _ => {}
+        }
+        if result.is_err() {
+            self.cursor = None;
+        }
+        result
+    }
+
+    fn try_update(&mut self, source: &dyn Source, depth: Depth) -> Result<Outcome, Error> {
+        self.survey(source, depth)?;
+        let faults = self.index.new_faults()?;
+        self.key(source)?;
+        self.restore_copies(source)?;
+        self.salvage(source, &faults)?;
+        let since = self.cursor.filter(|_| faults.is_empty());
+        let Snapshot {
+            cursor,
+            since,
+            mut files,
+            gap,
+        } = source.snapshot(since, &self.missing)?;
+        let events = (since, cursor.0);
+        self.drop_stored(&mut files)?;
+        let mut contents: Vec<_> = files.iter().map(|file| (file.content, file.size)).collect();
+        self.add_old_versions(
+            source,
+            events,
+            !faults.is_empty() || depth == Depth::Data,
+            &mut contents,
+        )?;
+        let mut batch = Batch::new(COPIES);
+        // There is no earlier tree to keep whole, and this way an interrupted first backup is of some use.
+        if !self.index.has_event(EventId::new(*self.group.as_bytes()))? {
+            self.log_events(source, events, &mut batch)?;
+            self.flush(source, &mut batch)?;
+        }
+        self.upload(source, &contents)?;
+        self.log_contents(source, &contents, &mut batch)?;
+        self.log_events(source, events, &mut batch)?;
+        for some in faults.chunks(MAX_LIST) {
+            self.log(
+                source,
+                &Record::Replaced(some.iter().map(|id| id.name).collect()),
+                &mut batch,
+            )?;
+        }
+        self.flush(source, &mut batch)?;
+        self.drop_stored(&mut files)?;
+        self.missing = files.into_iter().map(|file| file.path).collect();
+        self.missing.dedup();
+        self.cursor = Some(cursor);
+        let [objects, size, unreadable] = self.index.totals()?;
+        Ok(Outcome {
+            missing: self.missing.clone(),
+            gap,
+            faults: self.faults()?,
+            objects,
+            size,
+            unreadable,
+        })
+    }
+
+    fn me(&self) -> DeviceId {
+        DeviceId::new(self.signer.verifying_key().to_bytes())
+    }
+
+    /// Returns the key to seal the next object with, once it is durable for all readers together with every other known key.
+    fn key(&self, source: &dyn Source) -> Result<DataKey, Error> {
+        let access = source.access()?;
+        let recovery_keys = access.recovery_keys.iter().map(|(key, _)| *key);
+        let readers: BTreeSet<_> = access.members.iter().copied().chain(recovery_keys).collect();
+        let epoch = digest(
+            readers.iter().map(DeviceId::as_bytes),
+            access.removals.iter().map(EventId::as_bytes),
+        );
+        let key = match (self.index.get("epoch")?, self.index.get("key")?) {
+            (Some::<[u8; 32]>(own), Some(key)) if own == epoch => DataKey(key),
+            _ => self.index.together(|| {
+                let key = DataKey(crate::random()?);
+                self.index.add_key(&key)?;
+                self.index.set("epoch", epoch)?;
+                self.index.set("key", key.0)?;
+                Ok(key)
+            })?,
+        };
+        let mut keys = self.index.keys()?;
+        keys.retain(|other| *other != key);
+        let keyring = digest([&key.0].into_iter(), keys.iter().map(|key| &key.0));
+        let lacking = self.index.count_keyrings(keyring)?..COPIES;
+        if !lacking.is_empty() {
+            let removals = access.removals.into_iter().collect();
+            let record = Record::Keys { removals, keys }.sign(&self.signer, self.group, self.now_ms);
+            record.open(self.group).map_err(|_| Error::Seal)?;
+            for _ in lacking {
+                let bytes = keys::seal((&key, self.group), &readers, &record)?;
+                let id = ObjectId::of(Kind::Key, &bytes);
+                self.storage.put(id, &bytes)?;
+                self.index.add_object(id, bytes.len(), Some(keyring))?;
+            }
+        }
+        Ok(key)
+    }
+
+    fn has_chunk(&self, hash: &[u8; 32]) -> Result<bool, Error> {
+        Ok(self
+            .index
+            .packs_with(hash)?
+            .iter()
+            .any(|no| self.usable.contains(no)))
+    }
+
+    fn has_chunks(&self, hashes: &[[u8; 32]]) -> Result<bool, Error> {
+        hashes
+            .iter()
+            .try_fold(true, |has, hash| Ok(has && self.has_chunk(hash)?))
+    }
+
+    fn has_content(&self, content: ContentHash, size: u64) -> Result<bool, Error> {
+        self.index
+            .chunks_of(content, size)?
+            .map_or(Ok(false), |hashes| self.has_chunks(&hashes))
+    }
+
+    fn drop_stored(&self, files: &mut Vec<File>) -> Result<(), Error> {
+        let has = |file: &File| self.has_content(file.content, file.size);
+        let stored: Vec<bool> = self.index.together(|| files.iter().map(has).collect())?;
+        let mut stored = stored.into_iter();
+        files.retain(|_| stored.next() == Some(false));
+        Ok(())
+    }
+
+    /// Adds the other contents that the events name. They are tried once, with their event, or with `is_all` again.
+    fn add_old_versions(
+        &self,
+        source: &dyn Source,
+        events: (u64, u64),
+        is_all: bool,
+        contents: &mut Vec<(ContentHash, u64)>,
+    ) -> Result<(), Error> {
+        let mut seen = HashSet::new();
+        contents.retain(|it| seen.insert(*it));
+        each_event(source, events, |event| {
+            if !is_all && self.index.has_event(event.id())? {
+                return Ok(());
+            }
+            for item in event.read_stored().map(|it| it.body.items).unwrap_or_default() {
+                if let Item::Put(put) = item
+                    && let Some(old) = put.entry.node.content().map(|it| (it, put.entry.node.size()))
+                    && seen.insert(old)
+                    && !self.has_content(old.0, old.1)?
+                {
+                    contents.push(old);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn faults(&self) -> Result<Vec<Fault>, Error> {
+        let mut faults = Vec::new();
+        for (object, is_missing, is_unreported) in self.index.faults()? {
+            let mut lost_chunks = 0;
+            for pack in self.trusted_descriptions(object)? {
+                for entry in pack.entries() {
+                    lost_chunks += u64::from(!self.has_chunk(&entry.chunk.hash)?);
+                }
+            }
+            if is_unreported || lost_chunks > 0 {
+                faults.push(Fault {
+                    object,
+                    is_missing,
+                    is_unreported,
+                    lost_chunks,
+                });
+            }
+        }
+        Ok(faults)
+    }
+}
+
+/// Passes the events whose numbers are greater than `after` and at most `last`.
+fn each_event(
+    source: &dyn Source,
+    (mut after, last): (u64, u64),
+    mut each: impl FnMut(SignedEvent) -> Result<(), Error>,
+) -> Result<(), Error> {
+    while after < last {
+        let page = source.events(after)?;
+        after = page
+            .last()
+            .ok_or_else(|| Error::Folder("The ledger was replaced".to_owned()))?
+            .0;
+        let mut page = page.into_iter().take_while(|(arrival, _)| *arrival <= last);
+        page.try_for_each(|(_, event)| each(event))?;
+    }
+    Ok(())
+}
+
+/// Hashes two lists.
+fn digest<'a>(
+    first: impl ExactSizeIterator<Item = &'a [u8; 32]>,
+    second: impl Iterator<Item = &'a [u8; 32]>,
+) -> [u8; 32] {
+    let mut hasher = blake3::Hasher::new();
+    hasher.update(&(first.len() as u64).to_be_bytes());
+    for part in first.chain(second) {
+        hasher.update(part);
+    }
+    hasher.finalize().into()
+}

@@ -1,0 +1,240 @@
+//! The RPCs of the vault.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use p2p_sync_folder::error_chain;
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::v1::vault_service_server::VaultService;
+use p2p_sync_proto::{reason, v1};
+use p2p_sync_vault::{Depth, Error, Outcome};
+use tonic::{Request, Response, Status};
+
+use super::client::LoopClient;
+use super::require_own_user;
+use super::status::{from_error, invalid, refused};
+use crate::sync::api::{ControlError, LoopRequest, VaultCommand};
+use crate::sync::health::{Health, VaultReport, VaultState};
+use crate::sync::vault::Vault;
+
+/// The damaged objects that a response names.
+const MAX_NAMED: usize = 100;
+
+#[derive(Debug)]
+pub(super) struct VaultRpcs {
+    pub(super) client: LoopClient,
+    /// `None` if the service runs without a daemon.
+    pub(super) running: Option<(Vault, Health)>,
+}
+
+impl VaultRpcs {
+    fn vault(&self) -> Result<&Vault, Status> {
+        self.running
+            .as_ref()
+            .map(|(vault, _)| vault)
+            .ok_or_else(|| self.client.not_running())
+    }
+
+    fn report(&self) -> Result<VaultReport, Status> {
+        self.vault()?.report().ok_or_else(no_vault)
+    }
+
+    async fn set(&self, location: Option<&Path>) -> Result<(), Status> {
+        let location = location.map(|path| path.as_os_str().as_bytes().to_vec());
+        self.client
+            .ask_loop(|reply| LoopRequest::Vault(VaultCommand::Set(location, reply)))
+            .await?;
+        self.client.refresh().await;
+        Ok(())
+    }
+
+    /// Fails unless somebody has a phrase that opens the vault.
+    fn check_phrase(&self) -> Result<(), Status> {
+        let recovery = self
+            .running
+            .as_ref()
+            .and_then(|(_, health)| health.report().recovery.clone());
+        if self.client.status().engine.recovery_unread {
+            let message = "Only the recovery phrase opens a vault after this device is lost, and it has not been written down";
+            return Err(refused(reason::RECOVERY_UNREAD, message));
+        }
+        if recovery.is_some_and(|it| !it.is_covered) {
+            let message = "Only a recovery phrase opens a vault after all devices are lost, and no current owner has one";
+            return Err(refused(reason::NO_RECOVERY, message));
+        }
+        Ok(())
+    }
+
+    /// Returns the outcome of an update, and the state that it left, whatever has changed since.
+    async fn update(&self, depth: Depth) -> Result<(Outcome, v1::Vault), Status> {
+        self.client.refresh().await;
+        let result = self.vault()?.update(depth).ok_or_else(no_vault)?.await;
+        let mut report = self.report()?;
+        let outcome = result
+            .unwrap_or(Err(Error::Cancelled))
+            .map_err(|error| match error {
+                Error::Offline => {
+                    let message = format!(
+                        "The vault is offline: its files are not in {}",
+                        report.location.display()
+                    );
+                    refused(reason::VAULT_OFFLINE, message)
+                }
+                Error::Cancelled => from_error(&ControlError::Stopping),
+                error => refused(reason::VAULT_FAILED, error_chain(&error)),
+            })?;
+        report.state = match outcome.is_complete() {
+            true => VaultState::Complete,
+            false => VaultState::Incomplete(outcome.gap.clone()),
+        };
+        self.client.refresh().await;
+        Ok((outcome, message(&report)))
+    }
+}
+
+#[tonic::async_trait]
+impl VaultService for VaultRpcs {
+    async fn add_vault(
+        &self,
+        request: Request<v1::AddVaultRequest>,
+    ) -> Result<Response<v1::AddVaultResponse>, Status> {
+        require_own_user(&request, "add a vault")?;
+        let location: PathBuf = Path::new(OsStr::from_bytes(&request.get_ref().location))
+            .components()
+            .collect();
+        if !location.is_absolute() {
+            return Err(invalid(reason::BAD_PATH, "The path of a vault must be absolute"));
+        }
+        let vault = self.vault()?.clone();
+        if let Some(other) = vault.report().filter(|it| it.location != location) {
+            let message = format!("This folder already has a vault in {}", other.location.display());
+            return Err(refused(reason::HAS_VAULT, message));
+        }
+        self.client.refresh().await;
+        let group = self
+            .client
+            .status()
+            .engine
+            .group
+            .ok_or_else(|| from_error(&ControlError::NotReady))?;
+        let access = self
+            .client
+            .send(|reply| LoopRequest::Vault(VaultCommand::Access(group, reply)))
+            .await?;
+        let access = access
+            .ok_or_else(|| self.client.no_answer())
+            .and_then(|it| Ok(it?));
+        let access = access.map_err(|error| from_error(&error))?;
+        self.check_phrase()?;
+        let path = location.clone();
+        let prepared = tokio::task::spawn_blocking(move || vault.prepare(&path, group)).await;
+        let prepared = prepared.map_err(|_| from_error(&ControlError::Stopping))?;
+        let same_disk = prepared.map_err(|error| invalid(reason::BAD_PATH, error.to_string()))?;
+        self.set(Some(&location)).await?;
+        Ok(Response::new(v1::AddVaultResponse {
+            vault: Some(message(&self.report()?)),
+            phrase_creators: access
+                .recovery_keys
+                .into_iter()
+                .map(|(_, creator)| creator)
+                .collect(),
+            same_disk,
+        }))
+    }
+
+    async fn get_vault(
+        &self,
+        _: Request<v1::GetVaultRequest>,
+    ) -> Result<Response<v1::GetVaultResponse>, Status> {
+        let vault = self.vault()?.report().as_ref().map(message);
+        Ok(Response::new(v1::GetVaultResponse { vault }))
+    }
+
+    async fn upload_vault(
+        &self,
+        _: Request<v1::UploadVaultRequest>,
+    ) -> Result<Response<v1::UploadVaultResponse>, Status> {
+        let (_, vault) = self.update(Depth::Listing).await?;
+        Ok(Response::new(v1::UploadVaultResponse { vault: Some(vault) }))
+    }
+
+    async fn check_vault(
+        &self,
+        request: Request<v1::CheckVaultRequest>,
+    ) -> Result<Response<v1::CheckVaultResponse>, Status> {
+        let depth = if request.get_ref().read_data {
+            Depth::Data
+        } else {
+            Depth::Log
+        };
+        let (outcome, vault) = self.update(depth).await?;
+        let mut faults = outcome.faults;
+        faults.sort_by_key(|fault| fault.lost_chunks == 0);
+        let damaged = faults.iter().take(MAX_NAMED).map(|fault| v1::DamagedObject {
+            path: fault.object.to_string(),
+            missing: fault.is_missing,
+            lost_chunks: fault.lost_chunks,
+        });
+        Ok(Response::new(v1::CheckVaultResponse {
+            vault: Some(vault),
+            objects: outcome.objects,
+            unreadable: outcome.unreadable,
+            damaged_count: faults.len() as u64,
+            damaged: damaged.collect(),
+        }))
+    }
+
+    async fn remove_vault(
+        &self,
+        _: Request<v1::RemoveVaultRequest>,
+    ) -> Result<Response<v1::RemoveVaultResponse>, Status> {
+        let location = message(&self.report()?).location;
+        self.set(None).await?;
+        Ok(Response::new(v1::RemoveVaultResponse { location }))
+    }
+}
+
+fn no_vault() -> Status {
+    refused(reason::NO_VAULT, "This folder has no vault on this device")
+}
+
+pub(super) fn message(report: &VaultReport) -> v1::Vault {
+    let mut vault = v1::Vault {
+        location: report.location.as_os_str().as_bytes().to_vec(),
+        added_at: Some(report.added_at.into()),
+        complete_at: report.complete_at.map(Into::into),
+        stale: report.is_stale(SystemTime::now()),
+        size: report.size,
+        missing_count: report.missing.0,
+        missing: report
+            .missing
+            .1
+            .iter()
+            .map(|path| path.as_bytes().to_vec())
+            .collect(),
+        damaged_count: report.damaged,
+        ..v1::Vault::default()
+    };
+    match report.state.clone() {
+        VaultState::Uploading(done, total) | VaultState::Checking(done, total) => {
+            (vault.bytes_done, vault.bytes_total) = (done, total);
+        }
+        VaultState::Incomplete(Some(why)) | VaultState::Failed(why) | VaultState::Waiting(why) => {
+            vault.reason = why;
+        }
+        VaultState::Offline(since) => vault.offline_since = Some(since.into()),
+        _ => {}
+    }
+    vault.set_state(match report.state {
+        VaultState::Complete => v1::VaultState::Complete,
+        VaultState::Pending => v1::VaultState::Pending,
+        VaultState::Uploading(..) => v1::VaultState::Uploading,
+        VaultState::Checking(..) => v1::VaultState::Checking,
+        VaultState::Incomplete(_) => v1::VaultState::Incomplete,
+        VaultState::Offline(_) => v1::VaultState::Offline,
+        VaultState::Failed(_) => v1::VaultState::Failed,
+        VaultState::Waiting(_) => v1::VaultState::Waiting,
+    });
+    vault
+}

@@ -1,0 +1,362 @@
+//! `p2p_sync_daemon vault export`: restores a folder from a vault and the recovery phrase, without a daemon or its state.
+
+mod ledger;
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, SystemTime};
+
+use clap::{Args, Parser, Subcommand};
+use jiff::tz::TimeZone;
+use p2p_sync_core::ledger::SignedEvent;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Entry;
+use p2p_sync_folder::error_chain;
+use p2p_sync_platform::ext::DirBuilderExt as _;
+use p2p_sync_platform::terminal::HiddenInput;
+use p2p_sync_proto::words::{counted, escape, size};
+use p2p_sync_proto::{phrase, when};
+use p2p_sync_vault::{Archive, Directory, Extraction, Failure, Unusable};
+
+use self::ledger::{Ledger, Summary};
+use crate::store::StoreError;
+use crate::support::identity;
+use crate::support::logging::print_error;
+
+/// The bytes of a phrase that are read; 24 words have at most 215.
+const MAX_TYPED: u64 = 4096;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+const CTRL_C: u8 = 3;
+
+/// Restore a folder from a vault without a running daemon
+#[derive(Debug, Parser)]
+#[command(name = "vault")]
+pub struct VaultCommand {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Write the files in a vault into a new directory
+    #[command(
+        after_help = "Reads the recovery phrase from standard input, and changes nothing in the vault.
+Exits with 65 after listing anything that is missing or damaged; all other files are still written.
+
+Examples:
+  p2p_sync_daemon vault export /mnt/usb/backup restored
+  p2p_sync_daemon vault export /mnt/usb/backup restored --at 'yesterday 17:00'"
+    )]
+    Export(Export),
+}
+
+#[derive(Debug, Args)]
+struct Export {
+    /// The vault's directory, as given to syncctl vault add
+    location: PathBuf,
+    /// A new or empty directory
+    dir: PathBuf,
+    /// The folder as it was at this local time, such as '2026-11-22 17:00'
+    #[arg(long, value_name = "TIME", value_parser = read_time)]
+    at: Option<SystemTime>,
+    /// The start of the group's id, if the key opens several folders
+    #[arg(long, value_name = "ID")]
+    group: Option<String>,
+    /// Use the device key in this state directory instead of the phrase
+    #[arg(long, value_name = "DIR")]
+    key_from: Option<PathBuf>,
+}
+
+/// Why an export failed or is incomplete.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct ExportError {
+    message: String,
+    /// Whether it ran to its end, and listed what is missing or damaged.
+    pub is_partial: bool,
+}
+
+impl From<String> for ExportError {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            is_partial: false,
+        }
+    }
+}
+
+macro_rules! with_causes {
+    ($($error:ty),*) => {$(
+        impl From<$error> for ExportError {
+            fn from(error: $error) -> Self {
+                error_chain(&error).into()
+            }
+        }
+    )*};
+}
+with_causes!(
+    io::Error,
+    StoreError,
+    identity::IdentityError,
+    p2p_sync_vault::Error
+);
+
+type Found = (Archive, Vec<SignedEvent>, Summary);
+
+impl VaultCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// If nothing could be exported, or anything is missing or damaged.
+    pub fn run(&self, out: &mut dyn Write) -> Result<(), ExportError> {
+        let Command::Export(export) = &self.command;
+        export.run(out)
+    }
+}
+
+impl Export {
+    fn run(&self, out: &mut dyn Write) -> Result<(), ExportError> {
+        let location = self.location.display();
+        let groups = Directory::find_all(&self.location)
+            .map_err(|error| format!("Cannot read {location}: {error}"))?;
+        if groups.is_empty() {
+            return Err(format!("There is no vault in {location}").into());
+        }
+        if fs::read_dir(&self.dir).is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(format!("{} is not empty; name a new directory", self.dir.display()).into());
+        }
+        let (archive, events, summary) = self.choose(groups, &self.secret()?)?;
+        // A closed pipe must not end the export.
+        let _ = writeln!(out, "Exporting {summary}");
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.dir);
+        created.map_err(|error| format!("Cannot create {}: {error}", self.dir.display()))?;
+        let mut ledger = Ledger::rebuild(archive.group(), events, &self.dir)?;
+        let skipped = ledger.skipped;
+        if let Some(time) = self.at {
+            ledger = ledger
+                .before(time, &self.dir)?
+                .ok_or_else(|| "The folder did not exist at that time".to_owned())?;
+        }
+        let tree = ledger.tree()?;
+        let Written {
+            files,
+            bytes,
+            lacking,
+        } = write(&archive, ledger, &tree, &self.dir)?;
+        let _ = writeln!(
+            out,
+            "Exported {} ({}) to {}",
+            counted(files, "file", "files"),
+            size(bytes),
+            self.dir.display()
+        );
+        report(&archive, skipped, lacking)
+    }
+
+    fn secret(&self) -> Result<[u8; 32], ExportError> {
+        if let Some(dir) = &self.key_from {
+            return Ok(
+                identity::load(dir)?.ok_or_else(|| format!("There is no device key in {}", dir.display()))?
+            );
+        }
+        let (mut input, mut text) = (io::stdin().lock().take(MAX_TYPED), Vec::new());
+        if io::stdin().is_terminal() {
+            let _hidden = HiddenInput::start(CTRL_C)?;
+            write!(io::stderr(), "Recovery phrase (24 words, not shown): ")?;
+            while let buffer @ [.., last] = input.fill_buf()? {
+                let (len, is_end) = (buffer.len(), matches!(*last, b'\n' | CTRL_C));
+                text.extend_from_slice(buffer);
+                input.consume(len);
+                if is_end {
+                    break;
+                }
+            }
+            writeln!(io::stderr())?;
+        } else {
+            input.read_to_end(&mut text)?;
+        }
+        if text.contains(&CTRL_C) {
+            return Err("Cancelled".to_owned().into());
+        }
+        Ok(phrase::read(&String::from_utf8_lossy(&text))
+            .map_err(|why| format!("Invalid recovery phrase: {why}"))?)
+    }
+
+    /// Opens the only group that the key opens. Anybody who knows the public key can add another, so it never picks one of several.
+    fn choose(&self, groups: Vec<(String, Directory)>, secret: &[u8; 32]) -> Result<Found, ExportError> {
+        let (mut found, mut notes) = (Vec::<Found>::new(), String::new());
+        for (name, storage) in groups {
+            match Archive::open(Arc::new(storage), &name, secret) {
+                Ok(Ok((archive, events))) => {
+                    let summary = Summary::of(archive.group(), &events);
+                    found.push((archive, events, summary));
+                }
+                Ok(Err(0)) => {}
+                Ok(Err(damaged)) => {
+                    let objects = counted(damaged as u64, "damaged key object", "damaged key objects");
+                    notes += &format!("\n{name} has {objects}");
+                }
+                Err(error) => notes += &format!("\n{}", error_chain(&error)),
+            }
+        }
+        let list = |found: &[Found]| {
+            found
+                .iter()
+                .map(|(.., summary)| format!("\n  {summary}"))
+                .collect::<String>()
+        };
+        let all = list(&found);
+        let wanted = self.group.as_deref().unwrap_or_default().to_ascii_lowercase();
+        found.retain(|(archive, ..)| archive.group().to_hex().starts_with(&wanted));
+        let (key, location) = (
+            if self.key_from.is_some() { "key" } else { "phrase" },
+            self.location.display(),
+        );
+        match <[Found; 1]>::try_from(found) {
+            Ok([only]) => Ok(only),
+            Err(_) if all.is_empty() => Err(format!(
+                "This {key} opens no vault in {location}. A vault does not know a phrase that was created after its last backup{notes}"
+            )
+            .into()),
+            Err(_) => Err(format!("Choose one of the folders that this {key} opens with --group ID:{all}").into()),
+        }
+    }
+}
+
+struct Written {
+    files: u64,
+    bytes: u64,
+    /// The entries that are missing, or were written in an older version.
+    lacking: u64,
+}
+
+fn write(
+    archive: &Archive,
+    ledger: Ledger,
+    tree: &[(RelPath, Entry)],
+    dir: &Path,
+) -> Result<Written, ExportError> {
+    let extraction = Extraction::new(archive, dir)?;
+    let total = tree
+        .iter()
+        .fold(0_u64, |total, (_, entry)| total.saturating_add(entry.node.size()));
+    let mut failures = with_progress(&extraction, total, || extraction.write_files(tree))?;
+    failures.sort_by_key(|(path, _)| *path);
+    let mut files = tree.iter().filter(|(_, entry)| !entry.node.is_dir()).count() as u64;
+    let mut lacking = 0;
+    let mut list = |path: &RelPath, problem: String, is_absent: bool| {
+        print_error(&format!("warning: {}: {problem}", escape(path.as_bytes())));
+        (lacking, files) = (lacking + 1, files.saturating_sub(is_absent.into()));
+    };
+    let describe = |failure: &Failure| match failure {
+        Failure::NoContent => "missing or damaged in the vault".to_owned(),
+        Failure::Write(error) => format!("cannot be written: {error}"),
+    };
+    for (path, failure) in failures {
+        let mut substitute = None;
+        for older in matches!(failure, Failure::NoContent)
+            .then(|| ledger.versions(path))
+            .into_iter()
+            .flatten()
+        {
+            if extraction.write_file(path, &older)?.is_none() {
+                substitute = Some(local_time(older.mtime_ns / 1_000_000));
+                break;
+            }
+        }
+        let instead = substitute
+            .as_ref()
+            .map(|time| format!("; wrote its version of {time} instead"));
+        list(
+            path,
+            describe(&failure) + &instead.unwrap_or_default(),
+            substitute.is_none(),
+        );
+    }
+    drop(ledger);
+    for (path, failure) in extraction.finish(tree)? {
+        list(path, describe(&failure), true);
+    }
+    let bytes = extraction.written.load(Ordering::Relaxed);
+    Ok(Written {
+        files,
+        bytes,
+        lacking,
+    })
+}
+
+/// Shows the written bytes on a terminal while `work` runs.
+fn with_progress<T>(extraction: &Extraction<'_>, total: u64, work: impl FnOnce() -> T) -> T {
+    let (running, ended) = mpsc::channel::<()>();
+    std::thread::scope(|scope| {
+        if io::stderr().is_terminal() {
+            scope.spawn(move || {
+                // Progress is not worth an error.
+                while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    let done = size(extraction.written.load(Ordering::Relaxed));
+                    let _ = write!(io::stderr(), "\r\x1b[KWritten {done} of {}", size(total));
+                }
+                let _ = write!(io::stderr(), "\r\x1b[K");
+            });
+        }
+        let result = work();
+        drop(running);
+        result
+    })
+}
+
+fn report(archive: &Archive, skipped: u64, lacking: u64) -> Result<(), ExportError> {
+    let unusable = archive.unusable();
+    for (object, why) in &unusable {
+        let why = match why {
+            Unusable::Damaged => "is missing or damaged",
+            Unusable::NoKey => "cannot be opened with this key; it may hold later changes",
+            Unusable::Newer => "needs a later release",
+        };
+        print_error(&format!("warning: The vault's object {object} {why}"));
+    }
+    let problems = [
+        (
+            lacking,
+            "file was not restored as it was",
+            "files were not restored as they were",
+        ),
+        (
+            skipped,
+            "change could not be applied",
+            "changes could not be applied",
+        ),
+        (
+            unusable.len() as u64,
+            "object of the vault is unusable",
+            "objects of the vault are unusable",
+        ),
+    ];
+    let problems = problems.iter().filter(|(count, ..)| *count > 0);
+    let problems: Vec<_> = problems
+        .map(|(count, one, many)| counted(*count, one, many))
+        .collect();
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(ExportError {
+            message: problems.join("; "),
+            is_partial: true,
+        }),
+    }
+}
+
+fn read_time(text: &str) -> Result<SystemTime, &'static str> {
+    when::read(text, &TimeZone::system())
+        .ok_or("expected a time such as '2026-11-22 17:00' or 'yesterday 17:00'")
+}
+
+fn local_time(ms: i64) -> String {
+    let time = jiff::Timestamp::from_millisecond(ms).unwrap_or_default();
+    time.to_zoned_datetime(TimeZone::system())
+        .strftime("%Y-%m-%d %H:%M")
+        .to_string()
+}

@@ -1,0 +1,67 @@
+//! Connects the vault service to the engine and to the status.
+
+use std::time::SystemTime;
+
+use p2p_sync_core::engine::{CommandError, FolderState, Status, VaultInput};
+use p2p_sync_core::ids::DeviceId;
+
+use super::{EventLoop, LoopError, Waiting};
+use crate::sync::api::{VaultCommand, Warning};
+use crate::sync::vault::{self, FolderFacts, Vault};
+
+impl EventLoop {
+    pub(crate) fn vault(&self) -> Vault {
+        self.services.vault.clone()
+    }
+}
+
+/// A caller that has gone needs no reply.
+pub(super) fn command(this: &mut EventLoop, command: VaultCommand) -> Result<(), LoopError> {
+    match command {
+        VaultCommand::Set(location, reply) => {
+            let id = this.callers.await_reply(Waiting::Done(reply));
+            this.input(VaultInput::Set {
+                id,
+                location: location.as_deref(),
+            })?;
+        }
+        VaultCommand::Access(group, reply) => {
+            let mut result = Err(CommandError::NoGroup);
+            this.apply(VaultInput::Access {
+                group,
+                result: &mut result,
+            });
+            let _ = reply.send(result);
+        }
+    }
+    Ok(())
+}
+
+/// Tells the service about the folder, and returns its warnings.
+pub(super) fn observe(
+    this: &EventLoop,
+    status: &Status,
+    has_failed: bool,
+    author_bytes: &[(DeviceId, u64)],
+) -> Vec<Warning> {
+    let service = &this.services.vault;
+    let halt = match status.state {
+        _ if has_failed => Some("sync has stopped"),
+        FolderState::Starting => Some("the folder is starting"),
+        FolderState::Scanning => Some("the folder is being scanned"),
+        FolderState::Paused => Some("sync is paused"),
+        FolderState::Syncing | FolderState::InSync | FolderState::Removed => None,
+    };
+    service.observe(FolderFacts {
+        ledger: FolderFacts::ledger_of(author_bytes, this.engine.device()),
+        needed: status.files_needed,
+        halt: halt.map(str::to_owned),
+        unread: service
+            .is_set()
+            .then(|| this.scan_problems.unread(&this.engine))
+            .flatten(),
+    });
+    service
+        .report()
+        .map_or_else(Vec::new, |report| vault::warnings(&report, SystemTime::now()))
+}

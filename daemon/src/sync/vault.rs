@@ -1,0 +1,238 @@
+//! Keeps the folder's vault up to date in the background (docs/internals/vault.md).
+//!
+//! The durable setting decides whether a task runs. The task has a thread of its own, which nobody waits for: storage on a
+//! network can block for ever.
+
+mod location;
+mod source;
+mod task;
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::SystemTime;
+
+use p2p_sync_core::engine::VaultSetting;
+use p2p_sync_core::ids::GroupId;
+use p2p_sync_proto::words::{counted, span};
+use p2p_sync_vault::{Depth, Directory, Error, Outcome};
+use tokio::sync::{mpsc, oneshot};
+use tracing::warn;
+
+pub(crate) use self::location::LocationError;
+pub(crate) use self::source::Local;
+use self::task::Task;
+use crate::store::StoreView;
+use crate::sync::api::{LoopRequest, Warning, warning};
+use crate::sync::health::{VaultReport, VaultState};
+
+/// The directory of the index, in the state directory.
+const INDEX_DIR: &str = "vault";
+
+/// The facts about the folder on which the result of an update depends.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct FolderFacts {
+    /// The durable bytes of this device's events, and of all others'.
+    pub(crate) ledger: (u64, u64),
+    /// The files that are still to be downloaded.
+    pub(crate) needed: u64,
+    /// Why the folder is not scanned now; updates then start only on request.
+    pub(crate) halt: Option<String>,
+    /// Which files the ledger may lack.
+    pub(crate) unread: Option<String>,
+}
+
+/// A cloneable handle to the vault service of one run of a folder.
+#[derive(Debug, Clone)]
+pub(crate) struct Vault {
+    shared: Arc<Shared>,
+    task: Arc<Mutex<Option<Task>>>,
+}
+
+struct Shared {
+    folder: PathBuf,
+    index_dir: PathBuf,
+    secret: [u8; 32],
+    requests: mpsc::WeakSender<LoopRequest>,
+    /// `None` once the folder has stopped, so that a blocked task does not keep its store open.
+    local: RwLock<Option<Local>>,
+    facts: Mutex<FolderFacts>,
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Vault({})", self.folder.display())
+    }
+}
+
+impl Vault {
+    pub(crate) fn new(
+        (folder, state_dir): (&Path, &Path),
+        secret: [u8; 32],
+        requests: mpsc::WeakSender<LoopRequest>,
+        local: Local,
+    ) -> Self {
+        let shared = Shared {
+            folder: folder.to_owned(),
+            index_dir: state_dir.join(INDEX_DIR),
+            secret,
+            requests,
+            local: RwLock::new(Some(local)),
+            facts: Mutex::new(FolderFacts {
+                halt: Some("the folder is starting".to_owned()),
+                ..FolderFacts::default()
+            }),
+        };
+        let vault = Self {
+            shared: Arc::new(shared),
+            task: Arc::default(),
+        };
+        vault.switch(
+            vault
+                .shared
+                .read(|view| VaultSetting::stored(view))
+                .ok()
+                .flatten(),
+        );
+        vault
+    }
+
+    /// Starts or ends the task if the durable setting has changed.
+    pub(crate) fn follow_setting(&self, view: &StoreView) {
+        let setting = VaultSetting::stored(view);
+        let is_followed = lock(&self.task).as_ref().map(|task| &task.setting) == setting.as_ref();
+        if !is_followed && !view.failed() {
+            self.switch(setting);
+        }
+    }
+
+    /// Also deletes the indexes of former vaults, which hold keys.
+    fn switch(&self, setting: Option<VaultSetting>) {
+        let mut task = lock(&self.task);
+        *task = None;
+        let name = setting.as_ref().map(|it| format!("{}.sqlite", it.added_ms));
+        for entry in std::fs::read_dir(&self.shared.index_dir)
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            let is_own = name
+                .as_ref()
+                .is_some_and(|name| entry.file_name().to_string_lossy().starts_with(name));
+            if !is_own && let Err(error) = std::fs::remove_file(entry.path()) {
+                warn!(path = %entry.path().display(), %error, "Cannot delete the index of a former vault");
+            }
+        }
+        let start = |(setting, name)| {
+            Task::start(
+                self.shared.clone(),
+                setting,
+                self.shared.index_dir.join::<String>(name),
+            )
+        };
+        *task = setting.zip(name).map(start);
+    }
+
+    /// Ends the task, and waits until it no longer reads the store.
+    pub(crate) fn close(&self) {
+        lock(&self.task).take();
+        self.shared
+            .local
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        lock(&self.task).is_some()
+    }
+
+    pub(crate) fn observe(&self, facts: FolderFacts) {
+        *lock(&self.shared.facts) = facts;
+    }
+
+    pub(crate) fn report(&self) -> Option<VaultReport> {
+        let facts = lock(&self.shared.facts).clone();
+        Some(lock(&self.task).as_ref()?.report(&facts))
+    }
+
+    /// Starts an update; `None` without a vault. A check also clears the warning about damage, and ends with its caller.
+    pub(crate) fn update(&self, depth: Depth) -> Option<oneshot::Receiver<Result<Outcome, Error>>> {
+        Some(lock(&self.task).as_ref()?.request(depth))
+    }
+
+    /// Checks a location, and creates the group's directory there. Returns whether it is on the folder's file system. Blocks.
+    pub(crate) fn prepare(&self, location: &Path, group: GroupId) -> Result<bool, LocationError> {
+        location::prepare(
+            location,
+            &self.shared.folder,
+            &Directory::new(location, group, &self.shared.secret),
+        )
+    }
+}
+
+/// An offline vault is normal, until the backup is stale.
+pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    if let VaultState::Failed(why) = &report.state {
+        warnings.push(warning!(
+            VAULT_FAILED,
+            "The backup to the vault has stopped. {why}"
+        ));
+    }
+    if report.is_stale(now) {
+        let age = now.duration_since(report.complete_at.unwrap_or(report.added_at));
+        let age = span(age.unwrap_or_default().as_secs());
+        warnings.push(warning!(
+            VAULT_STALE,
+            "No complete backup to the vault for {age}; see: syncctl vault status"
+        ));
+    }
+    if report.damaged > 0 {
+        let objects = counted(
+            report.damaged,
+            "damaged or missing object",
+            "damaged or missing objects",
+        );
+        warnings.push(warning!(
+            VAULT_DAMAGED,
+            "Found {objects} in the vault; check it: syncctl vault check --read-data"
+        ));
+    }
+    warnings
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_week_without_a_complete_backup_is_a_warning_but_being_offline_is_not() {
+        let day = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 3600);
+        let mut report = VaultReport {
+            location: PathBuf::new(),
+            state: VaultState::Offline(day(1)),
+            added_at: day(1),
+            complete_at: None,
+            size: 0,
+            missing: (0, Vec::new()),
+            damaged: 0,
+        };
+        let codes =
+            |report: &VaultReport, now| Vec::from_iter(warnings(report, day(now)).iter().map(|it| it.code));
+        assert_eq!(
+            [codes(&report, 8), codes(&report, 9)],
+            [vec![], vec!["VAULT_STALE"]]
+        );
+        report.complete_at = Some(day(5));
+        assert_eq!(
+            [codes(&report, 12), codes(&report, 13)],
+            [vec![], vec!["VAULT_STALE"]]
+        );
+    }
+}

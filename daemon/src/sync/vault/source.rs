@@ -1,0 +1,169 @@
+//! The folder as the vault's writer reads it: the durable ledger, and the contents that a member could download.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
+
+use p2p_sync_core::content::Manifest;
+use p2p_sync_core::engine::{StateView as _, VaultAccess};
+use p2p_sync_core::fold::PathState;
+use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
+use p2p_sync_core::ledger::{Body, EventKind, Item, Put, SignedEvent};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
+use p2p_sync_vault::{Cursor, Error, File, Snapshot, Source, Step};
+use tokio::sync::oneshot;
+
+use super::{Shared, lock};
+use crate::store::StoreView;
+use crate::sync::adapters::SharedStore;
+use crate::sync::api::{LoopRequest, VaultCommand};
+use crate::transfer::{ChunkId, ChunkReader};
+
+/// A page of events ends with the one that takes it to this size.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// The services that the task reads from.
+#[derive(Debug)]
+pub(crate) struct Local {
+    pub(crate) device: DeviceId,
+    pub(crate) store: SharedStore,
+    pub(crate) chunks: Arc<ChunkReader>,
+}
+
+impl Shared {
+    fn with_local<T>(&self, read: impl FnOnce(&Local) -> T) -> Option<T> {
+        self.local
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .map(read)
+    }
+
+    /// Reads the store in one transaction. A failed read looks like an empty result, which must not count as a backup.
+    pub(super) fn read<T>(&self, read: impl FnOnce(&StoreView) -> T) -> Result<T, Error> {
+        let read = self.with_local(|local| local.store.read(|view| (view.together(read), view.failed())));
+        match read.ok_or(Error::Cancelled)? {
+            (result, false) => Ok(result),
+            (_, true) => Err(Error::Folder("The database cannot be read".to_owned())),
+        }
+    }
+
+    pub(super) fn ledger_bytes(&self) -> Result<(u64, u64), Error> {
+        let device = self.with_local(|local| local.device).ok_or(Error::Cancelled)?;
+        self.read(|view| super::FolderFacts::ledger_of(&view.author_bytes(), device))
+    }
+}
+
+impl super::FolderFacts {
+    pub(crate) fn ledger_of(author_bytes: &[(DeviceId, u64)], device: DeviceId) -> (u64, u64) {
+        let sum = |is_own| {
+            author_bytes
+                .iter()
+                .filter(|(id, _)| (*id == device) == is_own)
+                .map(|(_, bytes)| bytes)
+                .sum()
+        };
+        (sum(true), sum(false))
+    }
+}
+
+/// The source of one update.
+pub(super) struct Folder<'a> {
+    pub(super) shared: &'a Shared,
+    pub(super) group: GroupId,
+    pub(super) progress: &'a (dyn Fn(Step, u64, u64) -> Result<(), Error> + Sync),
+}
+
+impl Source for Folder<'_> {
+    fn access(&self) -> Result<VaultAccess, Error> {
+        let (reply, answer) = oneshot::channel();
+        if let Some(requests) = self.shared.requests.upgrade() {
+            // A request that cannot be sent drops its reply channel.
+            let _ = requests.blocking_send(LoopRequest::Vault(VaultCommand::Access(self.group, reply)));
+        } else {
+            drop(reply);
+        }
+        let answer = answer
+            .blocking_recv()
+            .map_err(|_| Error::Folder("Sync has stopped".to_owned()))?;
+        answer.map_err(|error| Error::Folder(error.to_string()))
+    }
+
+    fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error> {
+        let facts = lock(&self.shared.facts).clone();
+        let snapshot = self.shared.read(|view| {
+            let since = since.filter(|(arrival, id)| view.id_at(*arrival) == Some(*id));
+            let mut files = Vec::new();
+            let mut add = |path: &RelPath, state: &PathState| {
+                for node in state.standing().filter_map(|version| version.node()) {
+                    if let Node::File { content, size } = *node {
+                        files.push(File {
+                            path: path.clone(),
+                            content,
+                            size,
+                        });
+                    }
+                }
+            };
+            match since.and_then(|(arrival, _)| changed_paths(view, arrival)) {
+                Some(mut paths) => {
+                    paths.extend(also.iter().cloned());
+                    paths
+                        .iter()
+                        .for_each(|path| add(path, &view.path_state(path).unwrap_or_default()));
+                }
+                None => view.for_each_state(add),
+            }
+            let (cursor, since) = (view.last_event()?, since.map_or(0, |(arrival, _)| arrival));
+            Some(Snapshot {
+                cursor,
+                since,
+                files,
+                gap: facts.halt.or(facts.unread),
+            })
+        });
+        snapshot?.ok_or_else(|| Error::Folder("This device is not in a group yet".to_owned()))
+    }
+
+    fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error> {
+        self.shared.read(|view| view.events_after(after, PAGE_BYTES))
+    }
+
+    fn manifest(&self, content: ContentHash) -> Option<Manifest> {
+        self.shared.read(|view| view.manifest(&content)).ok()?
+    }
+
+    fn chunk(&self, content: ContentHash, size: u64, index: u64) -> Option<Vec<u8>> {
+        let chunk = ChunkId::new(content, size, index)?;
+        self.shared.with_local(|local| local.chunks.read_local(chunk))?
+    }
+
+    fn progress(&self, step: Step, done: u64, total: u64) -> Result<(), Error> {
+        (self.progress)(step, done, total)
+    }
+}
+
+/// Returns the paths that the events after one have changed; `None` if that may be any, as after a change of roles or locks.
+fn changed_paths(view: &StoreView, mut after: u64) -> Option<BTreeSet<RelPath>> {
+    let mut paths = BTreeSet::new();
+    loop {
+        let page = view.events_after(after, PAGE_BYTES);
+        let Some((last, _)) = page.last() else {
+            return Some(paths);
+        };
+        after = *last;
+        for (_, event) in page {
+            let header = p2p_sync_core::ledger::Header::from_bytes(&event.header).ok();
+            header.filter(|header| header.kind == EventKind::Work)?;
+            for item in Body::from_bytes(&event.body).ok()?.items {
+                match item {
+                    Item::Put(Put { path, .. }) | Item::Del { path, .. } | Item::Discard { path, .. } => {
+                        paths.insert(path);
+                    }
+                    Item::LockBreak { .. } => return None,
+                    _ => {}
+                }
+            }
+        }
+    }
+}
