@@ -291,3 +291,18 @@ fn more_files_than_a_receipt_can_name_are_cancelled() {
     );
     assert_synced(&world, &["d/x=one"]);
 }
+
+#[test]
+fn nothing_is_cancelled_while_any_member_has_a_vault() {
+    for keeper in 0..2 {
+        let mut world = played(2, "1 write d/x one");
+        world.set_vault(keeper, Some(b"/usb")).unwrap();
+        world
+            .play(&format!("0 pause; 1 write d/x two; {LOSE}; 0 resume; rest"))
+            .unwrap();
+        assert!(world.devices.iter().all(|it| it.status().files_needed > 0));
+        world.set_vault(keeper, None).unwrap();
+        world.play("rest; rest").unwrap();
+        assert_synced(&world, &["d/x=one"]);
+    }
+}

@@ -52,4 +52,5 @@ mod scrubbing;
 mod selecting;
 mod test_group;
 mod upgrading;
+mod vault;
 mod vouching;

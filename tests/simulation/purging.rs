@@ -188,3 +188,18 @@ fn a_purge_by_an_admin_who_was_demoted_meanwhile_erases_nothing() {
         assert_eq!(group.devices[0].engine.held_purges(), usize::from(!at_once));
     }
 }
+
+#[test]
+fn a_device_with_a_vault_erases_but_does_not_confirm() {
+    let mut group = TestGroup::pair();
+    group.set_vault(1, Some(b"/usb"));
+    save(&mut group, 0..1, 1);
+    save(&mut group, 0..1, 2);
+    purge(&mut group, 0, 0);
+    assert_eq!([erase(&mut group, 0), erase(&mut group, 1)], [[hash(1)]; 2]);
+    for device in &group.devices {
+        assert_eq!(device.engine.purges()[0].waiting, [group.devices[1].id()]);
+    }
+    group.set_vault(1, None);
+    assert_eq!(group.devices[0].engine.purges()[0].waiting, []);
+}

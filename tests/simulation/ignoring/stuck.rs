@@ -128,3 +128,19 @@ fn a_paused_folder_cancels_too() {
         rig.expect(&[], &["x=one"]);
     });
 }
+
+#[test]
+fn nothing_is_cancelled_if_either_device_has_a_vault() {
+    for keeper in [PLAIN, CHOOSY] {
+        both_ways(|rig| {
+            rig.world.set_vault(keeper, Some(b"/usb")).unwrap();
+            rig.pause(PLAIN, true);
+            rig.play("1 write new one");
+            rig.ignore(&["new"]);
+            rig.rest();
+            rig.pause(PLAIN, false);
+            rig.rest();
+            assert_eq!(rig.needed(), 1);
+        });
+    }
+}

@@ -193,3 +193,17 @@ fn a_cancelled_edit_does_not_follow_a_concurrent_move() {
         }
     }
 }
+
+#[test]
+fn with_a_vault_no_change_is_cancelled() {
+    both_ways(|rig| {
+        rig.part_with(&[]);
+        rig.save("before", "one");
+        rig.world.set_vault(CHOOSY, Some(b"/usb")).unwrap();
+        rig.save("after", "two");
+        rig.ignore(&["before", "after"]);
+        rig.world.set_reachable(PLAIN, CHOOSY, true).unwrap();
+        rig.rest();
+        assert_eq!(rig.world.devices[PLAIN].status().files_needed, 2);
+    });
+}

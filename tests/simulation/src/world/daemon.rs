@@ -80,6 +80,16 @@ impl World {
         self.tell(device, Input::IgnoreRules(rules))
     }
 
+    /// Adds or removes a device's vault. Nothing is uploaded.
+    ///
+    /// # Errors
+    /// What an observer found in the outputs.
+    pub fn set_vault(&mut self, device: usize, location: Option<&[u8]>) -> Result<(), String> {
+        let id = p2p_sync_core::engine::CommandId(1 << 43);
+        self.give(device, p2p_sync_core::engine::VaultInput::Set { id, location });
+        self.drain(device)
+    }
+
     /// Has a device's engine handle an input; returns whether it is running. The caller drains the outputs.
     pub(super) fn give<'a>(&mut self, device: usize, input: impl Into<EngineInput<'a>>) -> bool {
         let here = &mut self.devices[device];
