@@ -61,3 +61,8 @@ pub fn check(bytes: &[u8]) {
         assert_eq!(Record::decode(&signed.record), Ok(record));
     }
 }
+
+#[test]
+fn the_corpus_and_its_mutations_pass() {
+    crate::fuzz_replay::run("vault", 400, check);
+}

@@ -6,6 +6,9 @@
 
 mod archive;
 mod extract;
+#[cfg(test)]
+#[path = "../../../fuzz/replay.rs"]
+mod fuzz_replay;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod index;

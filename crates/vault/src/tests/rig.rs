@@ -1,0 +1,400 @@
+//! A folder and a storage in memory, with a writer between them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+
+use ed25519_dalek::SigningKey;
+use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
+use p2p_sync_core::engine::VaultAccess;
+use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
+use p2p_sync_core::ledger::{Body, EventKind, Header, Item, Put, PutFlags, SignedEvent};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::time::Hlc;
+use p2p_sync_core::tree::{Entry, Node};
+use tempfile::TempDir;
+
+use crate::keys::directory_name;
+use crate::{
+    Archive, Cursor, Depth, Error, File, Kind, ObjectId, Outcome, Snapshot, Source, Step, Storage, Writer,
+    lock,
+};
+
+/// The secret of the recovery key.
+pub(super) const PHRASE: [u8; 32] = [200; 32];
+
+pub(super) type Files = BTreeMap<String, Vec<u8>>;
+
+/// Returns the id for the secret key that repeats this byte.
+pub(super) fn device(number: u8) -> DeviceId {
+    DeviceId::new(SigningKey::from_bytes(&[number; 32]).verifying_key().to_bytes())
+}
+
+pub(super) fn noise(seed: u8, len: usize) -> Vec<u8> {
+    let mut bytes = vec![0; len];
+    blake3::Hasher::new()
+        .update(&[seed])
+        .finalize_xof()
+        .fill(&mut bytes);
+    bytes
+}
+
+#[derive(Default)]
+pub(super) struct Memory {
+    objects: Mutex<BTreeMap<ObjectId, Vec<u8>>>,
+    /// The writes that still succeed, and whether the first that fails stores its object.
+    allowance: Mutex<Option<(usize, bool)>>,
+    is_offline: Mutex<bool>,
+}
+
+impl Memory {
+    pub(super) fn objects(&self) -> BTreeMap<ObjectId, Vec<u8>> {
+        lock(&self.objects).clone()
+    }
+
+    pub(super) fn ids(&self, kind: Kind) -> Vec<ObjectId> {
+        lock(&self.objects)
+            .keys()
+            .copied()
+            .filter(|id| id.kind == kind)
+            .collect()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        lock(&self.objects).len()
+    }
+
+    pub(super) fn size(&self, kind: Kind) -> usize {
+        self.list(kind)
+            .unwrap()
+            .iter()
+            .map(|(_, size)| *size as usize)
+            .sum()
+    }
+
+    pub(super) fn plant(&self, kind: Kind, bytes: Vec<u8>) -> ObjectId {
+        let id = ObjectId::of(kind, &bytes);
+        self.replace(id, Some(bytes));
+        id
+    }
+
+    pub(super) fn replace(&self, id: ObjectId, bytes: Option<Vec<u8>>) -> Option<Vec<u8>> {
+        match bytes {
+            Some(bytes) => lock(&self.objects).insert(id, bytes),
+            None => lock(&self.objects).remove(&id),
+        }
+    }
+
+    pub(super) fn flip(&self, id: ObjectId, at: usize) {
+        lock(&self.objects).get_mut(&id).unwrap()[at] ^= 4;
+    }
+
+    pub(super) fn fail_after(&self, allowance: Option<(usize, bool)>) {
+        *lock(&self.allowance) = allowance;
+    }
+
+    pub(super) fn set_offline(&self, is_offline: bool) {
+        *lock(&self.is_offline) = is_offline;
+    }
+}
+
+impl Storage for Memory {
+    fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
+        let objects = lock(&self.objects);
+        let all = objects
+            .iter()
+            .filter(|(id, _)| id.kind == kind)
+            .map(|(id, bytes)| (*id, bytes.len() as u64));
+        (!*lock(&self.is_offline))
+            .then(|| all.collect())
+            .ok_or(Error::Offline)
+    }
+
+    fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error> {
+        assert!(len <= 32 << 20, "an oversized object must not be read");
+        let range = offset as usize..offset as usize + len;
+        Ok(lock(&self.objects)
+            .get(&id)
+            .and_then(|bytes| Some(bytes.get(range)?.to_vec())))
+    }
+
+    fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
+        let (result, is_stored) = match &mut *lock(&self.allowance) {
+            Some((0, is_stored)) => (Err(Error::Offline), std::mem::take(is_stored)),
+            Some((left, _)) => {
+                *left -= 1;
+                (Ok(()), true)
+            }
+            None => (Ok(()), true),
+        };
+        if is_stored {
+            assert!(
+                self.replace(id, Some(bytes.to_vec())).is_none(),
+                "an object never changes"
+            );
+        }
+        result
+    }
+}
+
+/// One author's log, in which the last Put of a path wins.
+#[derive(Clone)]
+pub(super) struct Folder {
+    pub(super) group: GroupId,
+    access: VaultAccess,
+    events: Vec<SignedEvent>,
+    files: Files,
+    contents: HashMap<ContentHash, Vec<u8>>,
+}
+
+impl Folder {
+    pub(super) fn new() -> Self {
+        let mut access = VaultAccess::default();
+        (access.members, access.writers) = ([1, 2].map(device).into(), [1, 2].map(device).into());
+        access.recovery_keys.push((device(PHRASE[0]), String::new()));
+        let (events, files, contents) = Default::default();
+        let mut folder = Self {
+            group: GroupId::new([0; 32]),
+            access,
+            events,
+            files,
+            contents,
+        };
+        folder.group = folder.publish(Vec::new()).as_group();
+        folder
+    }
+
+    fn publish(&mut self, items: Vec<Item>) -> EventId {
+        let seq = self.events.len() as u64;
+        let header = Header {
+            author: device(1),
+            seq,
+            prev_root: [0; 32],
+            hlc: Hlc::from_bits(seq),
+            wall_ms: 0,
+            seen: Vec::new(),
+            kind: EventKind::Work,
+            n_items: 0,
+            body_len: 0,
+            body_root: [0; 32],
+        };
+        let body = Body { seed: [0; 16], items };
+        let (event, id) = SignedEvent::sign(&SigningKey::from_bytes(&[1; 32]), &self.group, header, &body);
+        self.events.push(event);
+        id
+    }
+
+    pub(super) fn save<'a>(&mut self, files: impl IntoIterator<Item = (&'a str, &'a Vec<u8>)>) {
+        let mut items = Vec::new();
+        for (name, bytes) in files {
+            self.gain(bytes);
+            self.files.insert(name.to_owned(), bytes.clone());
+            let node = Node::File {
+                content: ContentHash::of(bytes),
+                size: bytes.len() as u64,
+            };
+            items.push(Item::Put(Put {
+                path: RelPath::parse(name).unwrap(),
+                entry: Entry {
+                    node,
+                    mode: 0o644,
+                    mtime_ns: 0,
+                },
+                base: Vec::new(),
+                flags: PutFlags::default(),
+                moved_from: None,
+            }));
+        }
+        self.publish(items);
+    }
+
+    pub(super) fn files(&self) -> Files {
+        self.files.clone()
+    }
+
+    pub(super) fn gain(&mut self, bytes: &[u8]) {
+        self.contents.insert(ContentHash::of(bytes), bytes.to_vec());
+    }
+
+    pub(super) fn lose(&mut self, bytes: &[u8]) {
+        self.contents.remove(&ContentHash::of(bytes));
+    }
+
+    pub(super) fn change_members(&mut self, change: impl FnOnce(&mut VaultAccess)) {
+        change(&mut self.access);
+    }
+
+    pub(super) fn remove(&mut self, number: u8) {
+        let event = self.publish(Vec::new());
+        self.access.members.remove(&device(number));
+        self.access.writers.remove(&device(number));
+        self.access.removals.insert(event);
+        self.access.admin_events.insert(event);
+    }
+}
+
+impl Source for Folder {
+    fn access(&self) -> Result<VaultAccess, Error> {
+        Ok(self.access.clone())
+    }
+
+    fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error> {
+        let since = since.map_or(0, |(arrival, _)| arrival);
+        let changed = tree(&self.events[since as usize..]);
+        let mut files = tree(&self.events);
+        files.retain(|path, _| changed.contains_key(path) || also.contains(path));
+        let files = files
+            .into_iter()
+            .map(|(path, (content, size))| File { path, content, size })
+            .collect();
+        let cursor = (self.events.len() as u64, self.events.last().unwrap().id());
+        Ok(Snapshot {
+            cursor,
+            since,
+            files,
+            gap: None,
+        })
+    }
+
+    fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error> {
+        Ok((1..)
+            .zip(self.events.iter().cloned())
+            .skip(after as usize)
+            .take(2)
+            .collect())
+    }
+
+    fn manifest(&self, content: ContentHash) -> Option<Manifest> {
+        let mut hasher = ManifestHasher::new();
+        hasher.update(self.contents.get(&content)?);
+        Some(hasher.finish())
+    }
+
+    fn chunk(&self, content: ContentHash, _: u64, index: u64) -> Option<Vec<u8>> {
+        Some(
+            self.contents
+                .get(&content)?
+                .chunks(CHUNK_SIZE as usize)
+                .nth(index as usize)?
+                .to_vec(),
+        )
+    }
+
+    fn progress(&self, _: Step, done: u64, total: u64) -> Result<(), Error> {
+        assert!(done <= total);
+        Ok(())
+    }
+}
+
+fn tree(events: &[SignedEvent]) -> BTreeMap<RelPath, (ContentHash, u64)> {
+    let items = events
+        .iter()
+        .flat_map(|event| event.read_stored().unwrap().body.items);
+    let file = |item| match item {
+        Item::Put(Put { path, entry, .. }) => Some((path, (entry.node.content()?, entry.node.size()))),
+        _ => None,
+    };
+    items.filter_map(file).collect()
+}
+
+pub(super) struct Rig {
+    pub(super) folder: Folder,
+    pub(super) storage: Arc<Memory>,
+    pub(super) writer: Writer,
+    number: u8,
+    state: TempDir,
+    now_ms: u64,
+}
+
+impl Rig {
+    pub(super) fn new() -> Self {
+        Self::with(Folder::new(), Arc::default(), 1)
+    }
+
+    pub(super) fn with(folder: Folder, storage: Arc<Memory>, number: u8) -> Self {
+        let state = TempDir::new().unwrap();
+        let index = state.path().join("index");
+        let writer = Writer::open(storage.clone(), (folder.group, &[number; 32]), (&index, b"")).unwrap();
+        Self {
+            folder,
+            storage,
+            writer,
+            number,
+            state,
+            now_ms: 0,
+        }
+    }
+
+    /// Returns another device that has the same folder and vault.
+    pub(super) fn other(&self, number: u8) -> Self {
+        Self::with(self.folder.clone(), self.storage.clone(), number)
+    }
+
+    pub(super) fn reopen(&mut self, is_index_damaged: bool) {
+        let index = self.state.path().join("index");
+        // This closes the index.
+        self.writer = self.other(self.number).writer;
+        if is_index_damaged {
+            std::fs::write(&index, noise(0, 5000)).unwrap();
+        }
+        let keys = (self.folder.group, &[self.number; 32]);
+        self.writer = Writer::open(self.storage.clone(), keys, (&index, b"")).unwrap();
+    }
+
+    pub(super) fn try_update(&mut self, depth: Depth) -> Result<Outcome, Error> {
+        self.now_ms += 1;
+        self.writer.update(&self.folder, depth, self.now_ms)
+    }
+
+    pub(super) fn update(&mut self) -> Outcome {
+        self.try_update(Depth::Listing).unwrap()
+    }
+
+    fn open(&self, secret: &[u8; 32]) -> Option<(Archive, Vec<SignedEvent>)> {
+        Archive::open(self.storage.clone(), &directory_name(self.folder.group), secret)
+            .unwrap()
+            .ok()
+    }
+
+    /// Returns the files that can be read with a secret key, and the number of objects that could not be used.
+    pub(super) fn export(&self, secret: &[u8; 32]) -> (Files, usize) {
+        let Some((archive, events)) = self.open(secret) else {
+            return (Files::new(), usize::MAX);
+        };
+        let file = |(path, content): (RelPath, _)| Some((path.to_string(), read(&archive, content)?));
+        let files = tree(&events).into_iter().filter_map(file).collect();
+        (files, archive.unusable().len())
+    }
+
+    pub(super) fn has(&self, secret: &[u8; 32], bytes: &[u8]) -> bool {
+        let content = (ContentHash::of(bytes), bytes.len() as u64);
+        self.open(secret)
+            .and_then(|(archive, _)| read(&archive, content))
+            .as_deref()
+            == Some(bytes)
+    }
+
+    #[track_caller]
+    pub(super) fn assert_survives_any_single_loss(&self) {
+        assert!(self.export(&PHRASE) == (self.folder.files(), 0));
+        for id in [Kind::Key, Kind::Log]
+            .into_iter()
+            .flat_map(|kind| self.storage.ids(kind))
+        {
+            let bytes = self.storage.replace(id, None);
+            assert!(self.export(&PHRASE).0 == self.folder.files(), "without {id}");
+            self.storage.replace(id, bytes);
+        }
+    }
+}
+
+fn read(archive: &Archive, content: (ContentHash, u64)) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let sink = |chunk: &[u8]| {
+        bytes.extend(chunk);
+        Ok(())
+    };
+    archive
+        .read(content, &mut Default::default(), sink)
+        .unwrap()
+        .then_some(bytes)
+}
