@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status};
 use super::client::LoopClient;
 use super::require_own_user;
 use super::status::{from_error, invalid, refused};
+use crate::sync::api::waiting::WaitCommand;
 use crate::sync::api::{ControlError, LoopRequest, VaultCommand};
 use crate::sync::health::{Health, VaultReport, VaultState};
 use crate::sync::vault::Vault;
@@ -69,6 +70,10 @@ impl VaultRpcs {
     /// Returns the outcome of an update, and the state that it left, whatever has changed since.
     async fn update(&self, depth: Depth) -> Result<(Outcome, v1::Vault), Status> {
         self.client.refresh().await;
+        // The task reads only the durable ledger.
+        self.client
+            .ask_loop(|reply| LoopRequest::Wait(WaitCommand::Stored(reply)))
+            .await?;
         let result = self.vault()?.update(depth).ok_or_else(no_vault)?.await;
         let mut report = self.report()?;
         let outcome = result

@@ -11,6 +11,8 @@ use super::ReplyTo;
 /// A request to wait. Dropping its receiver cancels it.
 #[derive(Debug)]
 pub(crate) enum WaitCommand {
+    /// Replies like `Settle`, once everything that the engine has recorded so far is durable.
+    Stored(ReplyTo<Option<String>>),
     /// Reply when the changes that the watcher has received are scanned and, with `until_synced`, synced. `scan` adds a full
     /// scan. The reply describes the files that could not be read.
     Settle {

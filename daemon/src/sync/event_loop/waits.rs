@@ -48,6 +48,7 @@ impl EventLoop {
                 }
                 self.waits.settling.push((Stage::Scanned { until_synced }, reply));
             }
+            WaitCommand::Stored(reply) => self.waits.settling.push((Stage::Stored(self.submitted), reply)),
             WaitCommand::Outgoing { hurry, reply } => {
                 if hurry {
                     self.services.watcher.hurry();
