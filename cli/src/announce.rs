@@ -8,7 +8,7 @@ use p2p_sync_proto::reason;
 
 use crate::args::{
     ChooseCommand, Command, ConflictCommand, DeviceCommand, IgnoreCommand, InviteCommand, MemberCommand,
-    PeersCommand, PolicyCommand, QuarantineCommand, VotersCommand,
+    PeersCommand, PolicyCommand, QuarantineCommand, VaultCommand, VotersCommand,
 };
 use crate::client::Ambiguity;
 use crate::output::escape;
@@ -135,6 +135,7 @@ fn only_reads(command: &Command) -> bool {
         Command::Policy { command } => matches!(command, PolicyCommand::List),
         Command::Quarantine { command } => matches!(command, QuarantineCommand::List),
         Command::Purge(args) => args.only_lists(),
+        Command::Vault { command } => matches!(command, None | Some(VaultCommand::Status)),
         Command::Versions { command } => command.is_none(),
         Command::Voters { command } => matches!(command, VotersCommand::List),
         _ => false,

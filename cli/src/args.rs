@@ -18,6 +18,7 @@ mod rewind;
 mod samba;
 mod scrub;
 mod value;
+mod vault;
 mod versions;
 mod voters;
 mod wait;
@@ -50,6 +51,7 @@ pub(crate) use self::rewind::{CommonArgs, RewindArgs, UndoArgs};
 pub(crate) use self::samba::SambaCommand;
 pub(crate) use self::scrub::ScrubArgs;
 use self::value::{duration, past};
+pub(crate) use self::vault::VaultCommand;
 pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
 pub(crate) use self::voters::VotersCommand;
 pub(crate) use self::wait::Awaited;
@@ -333,6 +335,12 @@ Examples:
     Versions {
         #[command(subcommand)]
         command: Option<VersionsCommand>,
+    },
+    /// Keep an encrypted backup of the folder
+    #[command(after_help = vault::HELP)]
+    Vault {
+        #[command(subcommand)]
+        command: Option<VaultCommand>,
     },
     /// Erase a file's past versions on all devices
     #[command(after_help = versions::PURGE_HELP)]

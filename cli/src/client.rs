@@ -18,6 +18,7 @@ use p2p_sync_proto::v1::lock_service_client::LockServiceClient;
 use p2p_sync_proto::v1::member_service_client::MemberServiceClient;
 use p2p_sync_proto::v1::quarantine_service_client::QuarantineServiceClient;
 use p2p_sync_proto::v1::recovery_service_client::RecoveryServiceClient;
+use p2p_sync_proto::v1::vault_service_client::VaultServiceClient;
 use tokio::net::UnixStream;
 use tonic::transport::{self, Endpoint};
 use tower::service_fn;
@@ -34,6 +35,7 @@ pub(crate) type Members = MemberServiceClient<Channel>;
 pub(crate) type Invites = InviteServiceClient<Channel>;
 pub(crate) type Quarantine = QuarantineServiceClient<Channel>;
 pub(crate) type Recovery = RecoveryServiceClient<Channel>;
+pub(crate) type Vaults = VaultServiceClient<Channel>;
 pub(crate) type LedgerClient = LedgerServiceClient<Channel>;
 
 /// How long a socket that is missing or refuses is tried: a daemon that restarts is away for less.

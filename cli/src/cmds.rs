@@ -35,6 +35,7 @@ pub(crate) mod samba;
 pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod transfers;
+pub(crate) mod vault;
 pub(crate) mod version;
 pub(crate) mod versions;
 pub(crate) mod voters;

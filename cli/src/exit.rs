@@ -25,6 +25,8 @@ pub(crate) enum Exit {
 /// Where to find why a daemon ended.
 pub(crate) const SEE_LOG: &str = "check the log (add --user for a user service): journalctl -u p2p-sync";
 
+const ADD_VAULT: &str = "add one: syncctl vault add DIR";
+
 /// Why a command fails that an older daemon does not know.
 pub(crate) const TOO_OLD: &str = "TOO_OLD";
 
@@ -61,6 +63,15 @@ impl Failure {
             "Lost the connection to the daemon",
         )
         .hint("check that it is running: syncctl status")
+    }
+
+    pub(crate) fn no_vault() -> Self {
+        Self::new(
+            Exit::No,
+            reason::NO_VAULT,
+            "This folder has no vault on this device",
+        )
+        .hint(ADD_VAULT)
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
@@ -273,8 +284,20 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         ),
         reason::AMBIGUOUS => (Exit::Usage, Some("type more digits of the ID")),
         reason::BAD_PATH | reason::INVALID_ARGUMENT => (Exit::Usage, Some("see: syncctl --help")),
-        _ => by_code(code),
+        _ => by_vault_reason(reason).unwrap_or_else(|| by_code(code)),
     }
+}
+
+fn by_vault_reason(reason: &str) -> Option<(Exit, Option<&'static str>)> {
+    let (exit, hint) = match reason {
+        reason::NO_VAULT => (Exit::No, ADD_VAULT),
+        reason::HAS_VAULT => (Exit::No, "stop using that one first: syncctl vault remove"),
+        reason::VAULT_OFFLINE => (Exit::TempFail, "connect or mount its disk, then try again"),
+        reason::VAULT_FAILED => (Exit::No, "fix the cause, then run: syncctl wait --for vault"),
+        reason::RECOVERY_UNREAD => (Exit::No, "write it down first: syncctl recovery show"),
+        _ => return None,
+    };
+    Some((exit, Some(hint)))
 }
 
 fn by_code(code: Code) -> (Exit, Option<&'static str>) {

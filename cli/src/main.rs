@@ -44,7 +44,7 @@ use tokio::time::Instant;
 
 use crate::args::{
     ChooseCommand, Cli, Command, DeviceCommand, Global, InviteCommand, LedgerCommand, MemberCommand,
-    PeersCommand, QuarantineCommand, RecoveryCommand,
+    PeersCommand, QuarantineCommand, RecoveryCommand, VaultCommand,
 };
 use crate::client::{
     Ambiguity, CONNECT_PATIENCE, Channel, Client, Environment, LedgerClient, MAX_RESPONSE, Purpose,
@@ -411,6 +411,9 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Cat(args)) => cmds::cat::run(session, args).await,
         Some(Command::Conflict { command }) => cmds::conflict::run(session, command).await,
         Some(Command::Versions { command }) => cmds::versions::run(session, command).await,
+        Some(Command::Vault { command }) => {
+            cmds::vault::run(session, command.unwrap_or(VaultCommand::Status)).await
+        }
         Some(Command::Purge(args)) => cmds::purge::run(session, args).await,
         Some(Command::Quarantine { command }) => match command {
             QuarantineCommand::List => cmds::quarantine::list(session).await,

@@ -10,7 +10,7 @@ use p2p_sync_proto::v1::progress_service_client::ProgressServiceClient;
 use tonic::{Code, Streaming};
 
 pub(crate) use self::devices::{is_nobody_whole, lack, names, standing};
-pub(crate) use self::live::{Block, can_move, show};
+pub(crate) use self::live::{Block, can_move, is_visible, show, show_vault};
 pub(crate) use self::text::{counted, left, limit, speed};
 use crate::client::Channel;
 use crate::exit::{Exit, Failure, TOO_OLD};

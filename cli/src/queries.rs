@@ -5,7 +5,7 @@ use p2p_sync_proto::v1::selection_service_client::SelectionServiceClient;
 use p2p_sync_proto::v1::web_service_client::WebServiceClient;
 use p2p_sync_proto::{FOLDER_METADATA, findings, v1};
 
-use crate::client::{Channel, Locks, MAX_RESPONSE};
+use crate::client::{Channel, Locks, MAX_RESPONSE, Vaults};
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::Stop;
 use crate::{CALL_TIMEOUT, Client, Session};
@@ -17,6 +17,12 @@ pub(crate) async fn status(session: &Session<'_>) -> Result<v1::Status, Failure>
     response
         .status
         .ok_or_else(|| Failure::new(Exit::Protocol, "EMPTY_STATUS", "The daemon sent an empty status"))
+}
+
+/// Asks for the folder's vault on this device.
+pub(crate) async fn vault(session: &Session<'_>) -> Result<Option<v1::Vault>, Failure> {
+    let call = async |channel: Channel| Vaults::new(channel).get_vault(v1::GetVaultRequest {}).await;
+    Ok(session.call_on(CALL_TIMEOUT, call).await?.vault)
 }
 
 /// Asks for the overview of a named folder, or of the selected one.

@@ -6,6 +6,7 @@ pub(crate) mod lock;
 pub(crate) mod member;
 pub(crate) mod policy;
 pub(crate) mod reach;
+pub(crate) mod vault;
 pub(crate) mod version;
 
 use p2p_sync_proto::findings::Code;
@@ -36,6 +37,8 @@ pub(crate) struct StatusJson {
     warnings: Vec<WarningJson>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     merges: Vec<MergeJson>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) vault: Option<serde_json::Value>,
 }
 
 /// The speeds in force.
@@ -163,6 +166,7 @@ impl From<v1::Status> for StatusJson {
                 of_devices: limits.of_devices,
             }),
             merges: status.merges.iter().map(MergeJson::of).collect(),
+            vault: None,
             warnings: status
                 .warnings
                 .into_iter()

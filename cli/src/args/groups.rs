@@ -22,6 +22,7 @@ const GROUPS: &[(&str, &str)] = &[
         "Control syncing",
         "pause resume fetch rescan exclude include choose ignore limit",
     ),
+    ("Back up", "vault"),
     ("Read files on demand", "mount cat"),
     ("Configure locking", "policy voters samba"),
     (

@@ -82,9 +82,13 @@ With --for others, another device reads and hashes each file of this one, which
 takes a while in a large folder. --quick relies on its records instead. Either
 way, a file that the connected devices ignore or exclude fails the command.
 
+--for vault uploads at once, and fails if a file is not on this device. It waits
+for an offline vault only with --timeout.
+
 Examples:
   syncctl wait --for connected --timeout 30s
   syncctl wait --for others --quick && systemctl suspend
+  syncctl wait --for vault && umount /mnt/usb
   syncctl wait --for in-sync --timeout 5m && tar cf backup.tar sync_folder";
 
 pub(super) const MEMBER: &str = "\

@@ -11,6 +11,8 @@ pub(crate) enum Awaited {
     Connected,
     /// Connected devices are up to date and have intact copies
     Others,
+    /// The vault holds every current file
+    Vault,
 }
 
 impl Awaited {
@@ -19,6 +21,7 @@ impl Awaited {
             Self::InSync => "in-sync",
             Self::Connected => "connected",
             Self::Others => "others",
+            Self::Vault => "vault",
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::args::PurgeArgs;
 use crate::confirm::confirm;
 use crate::exit::Failure;
 use crate::output::{JsonPath, Stop};
-use crate::{Session, place, when};
+use crate::{Session, place, queries, when};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the command waits for confirmations before it shows the state.
@@ -25,6 +25,14 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         None => Vec::new(),
     };
     let known = list(session, &path).await?;
+    // An older daemon has no vault.
+    let vault = queries::vault(session).await.ok().flatten();
+    if let Some(vault) = vault.filter(|_| !args.reject && (!args.only_lists() || !known.is_empty())) {
+        session.warn(&format!(
+            "The vault in {} keeps purged versions, so this device does not confirm a purge",
+            escape(&vault.location)
+        ));
+    }
     if args.only_lists() {
         return show(session, &known);
     }
@@ -144,10 +152,19 @@ async fn follow(
     is_selected: impl Fn(&v1::Purge) -> bool,
 ) -> Result<(), Stop> {
     let deadline = Instant::now() + CONFIRMATION_WAIT;
+    let never_confirms = match queries::vault(session).await {
+        Ok(Some(_)) => Some(queries::status(session).await?.device.unwrap_or_default().id),
+        _ => None,
+    };
     loop {
         let mut purges = list(session, path).await?;
         purges.retain(&is_selected);
-        let is_final = |purge: &v1::Purge| purge.waiting.is_empty() || purge.state() == PurgeState::Rejected;
+        let is_final = |purge: &v1::Purge| {
+            let is_done = |device: &v1::Device| {
+                purge.state() == PurgeState::Erased && never_confirms.as_ref() == Some(&device.id)
+            };
+            purge.waiting.iter().all(is_done) || purge.state() == PurgeState::Rejected
+        };
         if purges.iter().all(is_final) || Instant::now() > deadline {
             return show(session, &purges);
         }
@@ -216,7 +233,7 @@ fn text(purges: &[v1::Purge]) -> String {
     } else if purges.iter().any(|purge| purge.state() == PurgeState::Held) {
         lines.push("To answer held purges: syncctl purge [PATH] --approve (or --reject)".to_owned());
     } else if purges.iter().any(|purge| !purge.waiting.is_empty()) {
-        lines.push("A device that has not confirmed may be offline, need an upgrade, or hold the\npurge for approval. To check again: syncctl purge".to_owned());
+        lines.push("A device that has not confirmed may be offline, need an upgrade, have a vault,\nor hold the purge for approval. To check again: syncctl purge".to_owned());
     }
     lines.join("\n")
 }

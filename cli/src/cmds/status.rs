@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use p2p_sync_proto::findings::Code;
 
 use crate::output::{Stop, escape};
-use crate::view::{StatusJson, folder};
+use crate::view::{StatusJson, folder, vault};
 use crate::{Session, folders, progress, queries};
 
 pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
@@ -25,6 +25,8 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             env!("CARGO_PKG_VERSION")
         );
     }
+    // An older daemon has no vault.
+    let vault = queries::vault(session).await.ok().flatten();
     let text = if session.out.json {
         String::new()
     } else {
@@ -36,6 +38,7 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             findings: overview.as_ref().map(|it| &it.findings[..]),
             progress: progress.as_ref(),
             peers: &peers,
+            vault: vault.as_ref(),
             details: overview.as_ref().map_or(&[], |it| &it.peers),
         };
         let mut offers = folders::fetch(session, true).await.unwrap_or_default();
@@ -46,7 +49,9 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
         let text = text::render(&status, &rest, SystemTime::now());
         text + &folder::render_offers(&offers)
     };
-    session.out.answer(&StatusJson::from(status), || text)
+    let mut json = StatusJson::from(status);
+    json.vault = vault.as_ref().map(vault::to_json);
+    session.out.answer(&json, || text)
 }
 
 #[cfg(test)]

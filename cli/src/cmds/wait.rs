@@ -3,13 +3,14 @@
 mod daemon;
 mod others;
 mod state;
+mod vault;
 
 use std::cell::RefCell;
 use std::convert::Infallible;
-use std::io::{self, IsTerminal as _, Write};
+use std::io::{self, Write};
 use std::time::Duration;
 
-use p2p_sync_proto::v1;
+use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -18,7 +19,7 @@ use crate::args::{Awaited, Global};
 use crate::client::{self, Environment};
 use crate::exit::{Exit, Failure, TOO_OLD};
 use crate::output::{Output, Stop, prose};
-use crate::progress::{Block, can_move, show};
+use crate::progress::{Block, is_visible, show, show_vault};
 use crate::{Keyboard, Session};
 
 /// Between two tries while the daemon restarts.
@@ -60,9 +61,7 @@ pub(crate) async fn run(
         )
         .into());
     }
-    // Only the program itself has a pipe, and so the process's stderr.
-    let is_seen = session.out.pipe.is_some() && !session.out.json && io::stderr().is_terminal() && can_move();
-    if !is_seen {
+    if !is_visible(session) {
         return until(session, awaited, quick, deadline).await;
     }
     // Its output follows once the live lines are erased; these show the missing condition.
@@ -86,9 +85,15 @@ pub(crate) async fn run(
         err: &mut err,
     };
     let mut block = Block::default();
+    let live = async {
+        match awaited {
+            Awaited::Vault => show_vault(&session.global, session.environment, &mut block).await,
+            _ => show(&session.global, session.environment, &mut block).await,
+        }
+    };
     let result = tokio::select! {
         result = until(&mut inner, awaited, quick, deadline) => result,
-        never = show(&session.global, session.environment, &mut block) => match never {},
+        never = live => match never {},
     };
     let _ = io::stderr().write_all(block.clear().as_bytes());
     session.out.bytes(&out)?;
@@ -168,7 +173,7 @@ impl Wait<'_> {
             tokio::time::sleep(match self.awaited {
                 Awaited::InSync | Awaited::Connected => SILENCE,
                 // It counts what is left, and so changes all the time.
-                Awaited::Others => REMINDER,
+                Awaited::Others | Awaited::Vault => REMINDER,
             })
             .await;
         }
@@ -180,7 +185,8 @@ impl Wait<'_> {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
-            let can_change = failure.exit == Exit::Unavailable && failure.reason != TOO_OLD;
+            let can_change = failure.exit == Exit::Unavailable && failure.reason != TOO_OLD
+                || failure.reason == reason::VAULT_OFFLINE;
             if !can_change || self.deadline.is_none() {
                 return Err(failure);
             }
@@ -201,6 +207,7 @@ impl Wait<'_> {
         .await?;
         let condition = match self.awaited {
             Awaited::Others => return others::wait(channel, self.quick, &self.missing).await,
+            Awaited::Vault => return vault::wait(channel, &self.missing).await,
             Awaited::Connected => Condition::Connected,
             Awaited::InSync => {
                 // The state does not show changes that the watcher or a member has yet to deliver.
@@ -238,6 +245,13 @@ impl Wait<'_> {
                     self.awaited.as_str().replace('-', " ")
                 ),
                 "for details: syncctl status",
+            ),
+            Awaited::Vault => (
+                format!(
+                    "The backup is still not complete after {waited:.1}s: {}",
+                    self.missing.borrow()
+                ),
+                "for details: syncctl vault status",
             ),
             Awaited::Others => (
                 format!(

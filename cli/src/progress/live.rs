@@ -1,7 +1,7 @@
 //! Redraws the progress display in place on a terminal.
 
 use std::convert::Infallible;
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use p2p_sync_platform::ext::AsFd;
@@ -9,8 +9,10 @@ use p2p_sync_proto::v1;
 
 use super::follow;
 use super::text::{self, Style};
+use crate::Session;
 use crate::args::Global;
-use crate::client::{self, Environment};
+use crate::client::{self, Environment, Vaults};
+use crate::view::vault;
 
 /// The size of a terminal that does not report it.
 const SIZE: (usize, usize) = (80, 24);
@@ -32,6 +34,11 @@ pub(crate) fn can_move() -> bool {
     std::env::var_os("TERM").is_some_and(|term| !term.is_empty() && term != "dumb")
 }
 
+/// Returns whether live lines can be shown on stderr. Only the program itself has a pipe, and so the process's stderr.
+pub(crate) fn is_visible(session: &Session<'_>) -> bool {
+    session.out.pipe.is_some() && !session.out.json && std::io::stderr().is_terminal() && can_move()
+}
+
 /// What stands on the terminal.
 #[derive(Debug, Default)]
 pub(crate) struct Block {
@@ -49,10 +56,14 @@ impl Block {
             lines.truncate(room - 1);
             lines.push(format!("and {more} more lines: syncctl progress"));
         }
+        self.replace_lines(&lines)
+    }
+
+    fn replace_lines(&mut self, lines: &[String]) -> String {
         let mut text = self.clear();
         // A line that is too long is cut by the terminal, which knows how wide each character is.
         text.push_str("\x1b[?7l");
-        for line in &lines {
+        for line in lines {
             text.push_str(line);
             text.push('\n');
         }
@@ -90,6 +101,29 @@ pub(crate) async fn show(global: &Global, environment: &Environment, block: &mut
         }
         let _ = std::io::stderr().write_all(block.clear().as_bytes());
         tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Shows the vault's state on stderr, for as long as it is polled.
+pub(crate) async fn show_vault(global: &Global, environment: &Environment, block: &mut Block) -> Infallible {
+    loop {
+        tokio::time::sleep(PATIENCE).await;
+        // The command itself reports errors.
+        if let Ok(channel) =
+            client::reach(global, &client::Purpose::ONE_FOLDER, environment, Duration::ZERO).await
+            && let Ok(response) = Vaults::new(channel).get_vault(v1::GetVaultRequest {}).await
+            && let Some(vault) = response.into_inner().vault
+        {
+            // The state lags behind a request that has yet to start.
+            let state = match vault.state() {
+                v1::VaultState::Complete | v1::VaultState::Incomplete => {
+                    "waiting for recent changes".to_owned()
+                }
+                _ => vault::state(&vault),
+            };
+            let text = block.replace_lines(&[format!("Vault: {state}")]);
+            let _ = std::io::stderr().write_all(text.as_bytes());
+        }
     }
 }
 

@@ -1,14 +1,14 @@
 //! `syncctl ignore forget`.
 
-use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recorded_file_service_client::RecordedFileServiceClient as Client;
+use p2p_sync_proto::{reason, v1};
 
-use crate::Session;
 use crate::client::Channel;
 use crate::confirm::confirm;
 use crate::exit::{Exit, Failure};
 use crate::output::Stop;
 use crate::recorded::{TIMEOUT, describe, list};
+use crate::{Session, queries};
 
 pub(super) async fn run(session: &mut Session<'_>, yes: bool) -> Result<(), Stop> {
     let files = list(session).await?;
@@ -17,6 +17,15 @@ pub(super) async fn run(session: &mut Session<'_>, yes: bool) -> Result<(), Stop
         return session.out.answer(&json, || {
             "Nothing to do: no ignored file would be shared".to_owned()
         });
+    }
+    if !files.can_reset && queries::vault(session).await.is_ok_and(|it| it.is_some()) {
+        let text = format!(
+            "Cannot forget {}: the folder has a vault, which may already have a copy",
+            describe(&files.paths, files.total)
+        );
+        let hint = "if the folder was never shared, delete the vault's files after: syncctl vault remove\n\
+                    otherwise delete them on the other devices: syncctl ignore withdraw PATH";
+        return Err(Failure::new(Exit::No, reason::HAS_VAULT, text).hint(hint).into());
     }
     if !files.can_reset {
         let text = format!(

@@ -32,6 +32,7 @@ const MAX_LACKING: usize = 3;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Rest<'a> {
     pub(super) progress: Option<&'a Progress>,
+    pub(super) vault: Option<&'a v1::Vault>,
     pub(super) peers: &'a [v1::Peer],
     pub(super) details: &'a [v1::PeerDetails],
     /// `None` if the daemon is too old to list them.
@@ -46,6 +47,7 @@ pub(super) fn render(
         peers,
         details,
         findings,
+        vault,
     }: &Rest<'_>,
     now: SystemTime,
 ) -> String {
@@ -86,6 +88,7 @@ pub(super) fn render(
         "Excluded",
         &left_out(&folder.left_out).into_iter().collect::<Vec<_>>(),
     );
+    rows.add("Vault", vault.map(crate::view::vault::summary).as_slice());
     rows.add("Group", &[group(status)]);
     rows.add("Device", &[device(status)]);
     rows.add("Address", &addresses(&status.listen_addresses));

@@ -49,7 +49,7 @@ pub(super) async fn watch(
 }
 
 /// Returns why waiting is pointless: the state is not reached without an action of the user.
-fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
+pub(super) fn hopeless(condition: Condition, status: &v1::Status) -> Option<Failure> {
     let folder = status.folder.as_ref()?;
     let refused = status.warning(Code::JOIN_FAILED);
     let (reason, text, hint) = match (folder.state(), condition) {

@@ -18,6 +18,7 @@ fn with(progress: &Progress) -> Rest<'_> {
     Rest {
         progress: Some(progress),
         findings: None,
+        vault: None,
         details: &[],
         peers,
     }

@@ -1,0 +1,188 @@
+//! `syncctl vault`: manages this device's encrypted backup of the folder.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use p2p_sync_proto::{reason, v1};
+use serde_json::json;
+
+use crate::args::VaultCommand;
+use crate::client::Vaults;
+use crate::exit::{Exit, Failure};
+use crate::output::{JsonPath, Stop, counted, escape, size, table};
+use crate::progress::{Block, is_visible, show_vault};
+use crate::view::vault;
+use crate::{Session, folders, queries};
+
+/// The default time limit of a change; a disk may have to spin up.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The default time limit of a check, which may read the whole vault.
+const CHECK_TIMEOUT: Duration = Duration::from_hours(30 * 24);
+
+pub(crate) async fn run(session: &mut Session<'_>, command: VaultCommand) -> Result<(), Stop> {
+    match command {
+        VaultCommand::Add { directory } => add(session, &directory).await,
+        VaultCommand::Status => status(session).await,
+        VaultCommand::Check { read_data } => check(session, read_data).await,
+        VaultCommand::Remove => remove(session).await,
+    }
+}
+
+async fn add(session: &mut Session<'_>, directory: &Path) -> Result<(), Stop> {
+    let location = folders::absolute(session, directory);
+    let request = v1::AddVaultRequest { location };
+    let call = async |channel| Vaults::new(channel).add_vault(request).await;
+    let added = session.call_on(TIMEOUT, call).await;
+    let added = added.map_err(|failure| match failure.reason.as_str() {
+        reason::NO_RECOVERY => failure.hint("create one on an owner's device: syncctl recovery new"),
+        reason::BAD_PATH => failure.hint("see: syncctl vault add --help"),
+        _ => failure,
+    })?;
+    let vault = added.vault.unwrap_or_default();
+    let json = json!({
+        "schema": "p2psync.vault-add/1",
+        "vault": vault::to_json(&vault),
+        "phrase_creators": added.phrase_creators,
+        "same_disk": added.same_disk,
+    });
+    session.out.answer(&json, || {
+        let creators: Vec<_> = added
+            .phrase_creators
+            .iter()
+            .map(|it| escape(it.as_bytes()))
+            .collect();
+        format!(
+            "Added a vault in {}\nThe recovery phrase created on {} opens it\n\
+             Uploading in the background; to wait: syncctl wait --for vault",
+            escape(&vault.location),
+            creators.join(" or ")
+        )
+    })?;
+    if added.same_disk && !session.out.json {
+        session.warn("The vault is on the same disk as the folder; if that disk fails, both are lost");
+    }
+    Ok(())
+}
+
+async fn status(session: &mut Session<'_>) -> Result<(), Stop> {
+    let vault = queries::vault(session).await?.ok_or_else(Failure::no_vault)?;
+    let json = json!({ "schema": "p2psync.vault-status/1", "vault": vault::to_json(&vault) });
+    let stale = if vault.stale { " (overdue)" } else { "" };
+    let mut rows = vec![
+        ("Location", escape(&vault.location)),
+        ("State", vault::state(&vault)),
+        ("Last complete", vault::last_complete(&vault) + stale),
+    ];
+    // The size is unknown until the daemon has seen the vault.
+    rows.extend((vault.size > 0).then(|| ("Size", size(vault.size))));
+    if vault.damaged_count > 0 {
+        let objects = counted(vault.damaged_count, "object", "objects");
+        rows.push((
+            "Damaged",
+            format!("{objects}; run: syncctl vault check --read-data"),
+        ));
+    }
+    if vault.missing_count > 0 {
+        let files = counted(vault.missing_count, "file", "files");
+        rows.push(("Missing", format!("{files}; {}", vault::WHY_MISSING)));
+        rows.extend(
+            vault::missing(&vault, usize::MAX)
+                .into_iter()
+                .map(|name| ("", name)),
+        );
+    }
+    let lines = rows.iter().map(|(name, value)| format!("{name:<15}{value}\n"));
+    session.out.answer(&json, || lines.collect())
+}
+
+async fn check(session: &mut Session<'_>, read_data: bool) -> Result<(), Stop> {
+    let call = async |channel| {
+        Vaults::new(channel)
+            .check_vault(v1::CheckVaultRequest { read_data })
+            .await
+    };
+    let mut block = Block::default();
+    let report = tokio::select! {
+        report = session.call_on(CHECK_TIMEOUT, call) => report,
+        never = show_vault(&session.global, session.environment, &mut block), if is_visible(session) => match never {},
+    };
+    // Nothing is left to do if stderr is gone.
+    let _ = io::stderr().write_all(block.clear().as_bytes());
+    let mut report = report?;
+    let vault = report.vault.take().unwrap_or_default();
+    let verdict = vault::require_complete(&vault).and_then(|()| require_intact(&report));
+    let damaged = report.damaged.iter().map(|object| {
+        json!({
+            "path": object.path,
+            "missing": object.missing,
+            "replaced": object.lost_chunks == 0,
+            "lost_chunks": object.lost_chunks,
+        })
+    });
+    let json = json!({
+        "schema": "p2psync.vault-check/1",
+        "ok": verdict.is_ok(),
+        "read_data": read_data,
+        "objects": report.objects,
+        "unreadable": report.unreadable,
+        "damaged_count": report.damaged_count,
+        "damaged": damaged.collect::<Vec<_>>(),
+        "vault": vault::to_json(&vault),
+    });
+    let printed = session.out.answer(&json, || check_text(&report, read_data));
+    // A closed pipe must not turn damage into success.
+    verdict.map_err(Stop::from).and(printed)
+}
+
+fn check_text(report: &v1::CheckVaultResponse, read_data: bool) -> String {
+    let mut text = format!("Checked {}", counted(report.objects, "object", "objects"));
+    if report.damaged.is_empty() {
+        text += "; no damage found";
+    } else {
+        let mut rows = vec![["DAMAGE", "REPAIR", "OBJECT"].map(str::to_owned).to_vec()];
+        rows.extend(report.damaged.iter().map(|object| {
+            let damage = if object.missing { "missing" } else { "damaged" };
+            let repair = match object.lost_chunks {
+                0 => "replaced".to_owned(),
+                lost => format!("{} lost", counted(lost, "chunk", "chunks")),
+            };
+            vec![damage.to_owned(), repair, escape(object.path.as_bytes())]
+        }));
+        text += &format!("\n\n{}\n", table(&rows).trim_end());
+    }
+    if report.unreadable > 0 {
+        let objects = counted(report.unreadable, "object that needs", "objects that need");
+        text += &format!("\nSkipped {objects} another key or a later release");
+    }
+    if !read_data {
+        text += "\nTo verify the file contents too: syncctl vault check --read-data";
+    }
+    text
+}
+
+fn require_intact(report: &v1::CheckVaultResponse) -> Result<(), Failure> {
+    if report.damaged_count == 0 {
+        return Ok(());
+    }
+    let objects = counted(report.damaged_count, "object was", "objects were");
+    // Objects with lost chunks are listed first.
+    let outcome = match report.damaged.iter().any(|object| object.lost_chunks > 0) {
+        true => "some old versions are lost, but every current file is stored",
+        false => "the vault is repaired",
+    };
+    let text = format!("{objects} damaged or missing; {outcome}");
+    Err(Failure::new(Exit::No, "VAULT_DAMAGED", text).hint("check the vault's disk"))
+}
+
+async fn remove(session: &mut Session<'_>) -> Result<(), Stop> {
+    let call = async |channel| Vaults::new(channel).remove_vault(v1::RemoveVaultRequest {}).await;
+    let location = session.call_on(TIMEOUT, call).await?.location;
+    let json = json!({ "schema": "p2psync.vault-remove/1", "location": JsonPath::new(&location) });
+    session.out.answer(&json, || {
+        format!(
+            "Stopped backing up; the vault's files stay in {}",
+            escape(&location)
+        )
+    })
+}

@@ -1,0 +1,152 @@
+//! `syncctl wait --for vault`: uploads at once, and succeeds if the vault then holds every current file.
+//!
+//! Nothing polls on the way to a complete backup of a folder that is in sync.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use p2p_sync_proto::reason;
+use p2p_sync_proto::v1::progress_service_client::ProgressServiceClient;
+use p2p_sync_proto::v1::{self, FolderState, VaultState};
+use tokio::time::{Instant, sleep};
+
+use super::state::{Condition, hopeless};
+use super::{Met, daemon};
+use crate::client::{Channel, Client, Vaults};
+use crate::exit::{Exit, Failure};
+use crate::output::escape;
+use crate::view::vault;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long downloads or unpublished changes may make no progress before the wait gives up on them.
+const STALLED: Duration = Duration::from_secs(15);
+
+pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<Met, Failure> {
+    if get(&channel).await?.state() == VaultState::Offline {
+        // Fails before a long scan, unless the vault has just returned.
+        upload(&channel, missing).await?;
+    }
+    let mut lacked = None;
+    loop {
+        status(&channel).await?;
+        until_recorded(&channel, missing).await?;
+        let vault = upload(&channel, missing).await?;
+        let Err(failure) = vault::require_complete(&vault) else {
+            let text = format!("The backup in {} is complete", escape(&vault.location));
+            return Ok(Met { text, verified: None });
+        };
+        // Only a repeated result is final: a download may have ended during the upload.
+        let lacks = Some((vault.missing_count, vault.missing, vault.reason));
+        if lacked == lacks {
+            return Err(failure);
+        }
+        lacked = lacks;
+        until_downloaded(&channel, missing).await?;
+    }
+}
+
+/// Waits until the local changes made so far are in the ledger.
+async fn until_recorded(channel: &Channel, missing: &RefCell<String>) -> Result<(), Failure> {
+    let settle = async |until_synced| {
+        let request = v1::SettleRequest {
+            until_synced,
+            scan: false,
+        };
+        match daemon::settle(channel.clone(), request, missing).await {
+            // The other files are still uploaded; the result names these.
+            Err(failure) if failure.reason == reason::NOT_READ => Ok(()),
+            result => result,
+        }
+    };
+    // A folder with downloads that cannot proceed never settles.
+    let published = async {
+        settle(false).await?;
+        let mut stall = Stall::default();
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let progress = progress(channel).await?;
+            if progress.state() == FolderState::Scanning {
+                stall = Stall::default();
+            } else if progress.unpublished == 0 {
+                return Ok(());
+            } else if stall.is_over(progress.unpublished) {
+                let text = "The backup is incomplete: some local changes cannot be published";
+                return Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text).hint("see: syncctl status"));
+            }
+        }
+    };
+    tokio::select! {
+        result = settle(true) => result,
+        result = published => result,
+    }
+}
+
+/// Waits while the folder is starting, scanning or downloading.
+async fn until_downloaded(channel: &Channel, missing: &RefCell<String>) -> Result<(), Failure> {
+    missing.replace("files are still being scanned or downloaded".to_owned());
+    let mut stall = Stall::default();
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let is_connected = status(channel).await?.peers.is_some_and(|it| it.connected > 0);
+        let progress = progress(channel).await?;
+        let amount = progress.folder.unwrap_or_default();
+        match progress.state() {
+            FolderState::Starting | FolderState::Scanning => {}
+            FolderState::Syncing if is_connected && !stall.is_over(amount.files_done + amount.bytes_done) => {
+            }
+            _ => return Ok(()),
+        }
+    }
+}
+
+/// A counter's last value, and when it changed.
+#[derive(Default)]
+struct Stall(Option<(u64, Instant)>);
+
+impl Stall {
+    fn is_over(&mut self, counter: u64) -> bool {
+        self.0.take_if(|(last, _)| *last != counter);
+        self.0.get_or_insert((counter, Instant::now())).1.elapsed() > STALLED
+    }
+}
+
+async fn upload(channel: &Channel, missing: &RefCell<String>) -> Result<v1::Vault, Failure> {
+    let mut client = Vaults::new(channel.clone());
+    tokio::select! {
+        response = client.upload_vault(v1::UploadVaultRequest {}) => Ok(response?.into_inner().vault.unwrap_or_default()),
+        never = follow(channel, missing) => match never {},
+    }
+}
+
+async fn follow(channel: &Channel, missing: &RefCell<String>) -> Infallible {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        // The upload reports errors.
+        if let Ok(vault) = get(channel).await {
+            missing.replace(format!("the vault is {}", vault::state(&vault)));
+        }
+    }
+}
+
+async fn get(channel: &Channel) -> Result<v1::Vault, Failure> {
+    let response = Vaults::new(channel.clone())
+        .get_vault(v1::GetVaultRequest {})
+        .await?;
+    response.into_inner().vault.ok_or_else(Failure::no_vault)
+}
+
+/// Fails if the folder's changes are not being recorded, as when it is paused.
+async fn status(channel: &Channel) -> Result<v1::Status, Failure> {
+    let response = Client::new(channel.clone())
+        .get_status(v1::GetStatusRequest {})
+        .await?;
+    let status = response.into_inner().status.unwrap_or_default();
+    hopeless(Condition::InSync, &status).map_or(Ok(status), Err)
+}
+
+async fn progress(channel: &Channel) -> Result<v1::Progress, Failure> {
+    let mut client = ProgressServiceClient::new(channel.clone());
+    let response = client.get_progress(v1::GetProgressRequest {}).await?;
+    Ok(response.into_inner().progress.unwrap_or_default())
+}

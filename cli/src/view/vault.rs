@@ -1,0 +1,95 @@
+//! A vault as text and JSON.
+
+use p2p_sync_proto::v1::{Vault, VaultState};
+use serde_json::{Value, json};
+
+use crate::exit::{Exit, Failure};
+use crate::output::{JsonPath, counted, escape, number, prose, size};
+use crate::when;
+
+/// The missing files that an error names.
+const MAX_NAMED: usize = 5;
+pub(crate) const WHY_MISSING: &str =
+    "they are excluded, ignored or not yet downloaded on this device; see: syncctl why FILE";
+
+const fn state_name(state: VaultState) -> &'static str {
+    match state {
+        VaultState::Unspecified => "unknown",
+        VaultState::Complete => "complete",
+        VaultState::Pending => "pending",
+        VaultState::Uploading => "uploading",
+        VaultState::Checking => "checking",
+        VaultState::Incomplete => "incomplete",
+        VaultState::Offline => "offline",
+        VaultState::Failed => "failed",
+        VaultState::Waiting => "waiting",
+    }
+}
+
+/// Returns the state with its progress or reason.
+pub(crate) fn state(vault: &Vault) -> String {
+    let detail = match vault.offline_since {
+        Some(since) => format!(" since {}", when::local(since)),
+        None if vault.bytes_total > 0 => {
+            format!(" {} of {}", size(vault.bytes_done), size(vault.bytes_total))
+        }
+        None if !vault.reason.is_empty() => format!(": {}", prose(&vault.reason)),
+        None => String::new(),
+    };
+    format!("{}{detail}", state_name(vault.state()))
+}
+
+pub(crate) fn last_complete(vault: &Vault) -> String {
+    vault.complete_at.map_or_else(|| "never".to_owned(), when::local)
+}
+
+/// Returns the line in `syncctl status`. The reason of a failure is among the problems there.
+pub(crate) fn summary(vault: &Vault) -> String {
+    let (location, last) = (escape(&vault.location), last_complete(vault));
+    match vault.state() {
+        VaultState::Complete => format!("{location}, complete as of {last}"),
+        VaultState::Failed => format!("{location}, failed; last complete: {last}"),
+        _ => format!("{location}, {}; last complete: {last}", state(vault)),
+    }
+}
+
+/// Names the first missing files, and counts the rest.
+pub(crate) fn missing(vault: &Vault, most: usize) -> Vec<String> {
+    let mut names: Vec<_> = vault.missing.iter().take(most).map(|path| escape(path)).collect();
+    let more = vault.missing_count.saturating_sub(names.len() as u64);
+    names.extend((more > 0).then(|| format!("and {} more", number(more))));
+    names
+}
+
+/// Fails unless the vault holds every current file.
+pub(crate) fn require_complete(vault: &Vault) -> Result<(), Failure> {
+    let (text, hint) = match vault.missing_count {
+        _ if vault.state() == VaultState::Complete => return Ok(()),
+        0 => (format!("The backup is {}", state(vault)), "see: syncctl status"),
+        count => {
+            let (files, names) = (counted(count, "file", "files"), missing(vault, MAX_NAMED));
+            let text = format!("The backup lacks {files} that no copy here can supply");
+            (format!("{text}: {}", names.join(", ")), WHY_MISSING)
+        }
+    };
+    Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text).hint(hint))
+}
+
+pub(crate) fn to_json(vault: &Vault) -> Value {
+    let time = |time: Option<prost_types::Timestamp>| time.map(|time| time.to_string());
+    json!({
+        "location": JsonPath::new(&vault.location),
+        "state": state_name(vault.state()),
+        "reason": Some(&vault.reason).filter(|reason| !reason.is_empty()),
+        "added_at": time(vault.added_at),
+        "complete_at": time(vault.complete_at),
+        "stale": vault.stale,
+        "offline_since": time(vault.offline_since),
+        "size": vault.size,
+        "bytes_done": vault.bytes_done,
+        "bytes_total": vault.bytes_total,
+        "missing_count": vault.missing_count,
+        "missing": vault.missing.iter().map(|path| JsonPath::new(path)).collect::<Vec<_>>(),
+        "damaged_count": vault.damaged_count,
+    })
+}
