@@ -71,6 +71,7 @@ mod starting;
 mod stignore;
 mod switching_off;
 mod three_devices;
+mod vault;
 mod waiting;
 mod watching;
 mod web_access;

@@ -3,6 +3,7 @@
 mod follow;
 mod limits;
 mod signals;
+mod vault;
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;

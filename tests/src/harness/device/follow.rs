@@ -1,8 +1,8 @@
 //! Runs long-lived and interactive `syncctl` commands.
 
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
 
@@ -43,14 +43,26 @@ impl Device {
     pub fn ctl_with_input<'a>(&self, args: impl IntoIterator<Item = &'a str>, input: &str) -> Result<Ctl> {
         let mut command = self.isolated(&self.binaries.syncctl);
         let command = command.arg("--socket").arg(self.socket()).args(args);
+        Ctl::with_input(command, input)
+    }
+}
+
+impl Ctl {
+    /// Runs a program with this text on its standard input, which it need not read.
+    ///
+    /// # Errors
+    /// Fails only if the program cannot be run.
+    pub fn with_input(command: &mut Command, input: &str) -> Result<Self> {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command
             .stderr(Stdio::piped())
             .spawn()
-            .context("Running syncctl")?;
+            .context("Starting a program")?;
         let mut stdin = child.stdin.take().context("The input is a pipe")?;
-        stdin.write_all(input.as_bytes()).context("Typing")?;
-        drop(stdin);
-        Ok(Ctl::of(&child.wait_with_output().context("Running syncctl")?))
+        match stdin.write_all(input.as_bytes()) {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error).context("Typing"),
+            _ => drop(stdin),
+        }
+        Ok(Self::of(&child.wait_with_output().context("Running a program")?))
     }
 }
