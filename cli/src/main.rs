@@ -412,7 +412,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Conflict { command }) => cmds::conflict::run(session, command).await,
         Some(Command::Versions { command }) => cmds::versions::run(session, command).await,
         Some(Command::Vault { command }) => {
-            cmds::vault::run(session, command.unwrap_or(VaultCommand::Status)).await
+            Box::pin(cmds::vault::run(session, command.unwrap_or(VaultCommand::Status))).await
         }
         Some(Command::Purge(args)) => cmds::purge::run(session, args).await,
         Some(Command::Quarantine { command }) => match command {

@@ -70,7 +70,8 @@ async fn run_typing(socket: &Path, line: &str, typed: Option<&str>, out: &mut dy
         reader: &mut typed,
         is_terminal,
     };
-    let exit = crate::run(args, &environment, input, out, None, &mut err).await;
+    // Each copy of this large future would take a part of the test thread's stack.
+    let exit = Box::pin(crate::run(args, &environment, input, out, None, &mut err)).await;
     (exit, String::from_utf8(err).unwrap())
 }
 

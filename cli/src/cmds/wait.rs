@@ -207,7 +207,7 @@ impl Wait<'_> {
         .await?;
         let condition = match self.awaited {
             Awaited::Others => return others::wait(channel, self.quick, &self.missing).await,
-            Awaited::Vault => return vault::wait(channel, &self.missing).await,
+            Awaited::Vault => return Box::pin(vault::wait(channel, &self.missing)).await,
             Awaited::Connected => Condition::Connected,
             Awaited::InSync => {
                 // The state does not show changes that the watcher or a member has yet to deliver.
