@@ -42,6 +42,7 @@ pub(crate) const PAGES: &[(&str, &str)] = pages![
     "troubleshooting.md",
     "two-offices.md",
     "upgrading.md",
+    "vault.md",
     "versions.md",
     "web-files.md",
     "web-tasks.md",
