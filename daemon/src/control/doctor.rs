@@ -1,9 +1,10 @@
-//! The list of findings behind `status`, `doctor`, the web UI and the metrics. `machine` and `group` hold the checks.
+//! The list of findings behind `status`, `doctor`, the web UI and the metrics. `machine`, `group` and `vault` hold the checks.
 
 mod group;
 mod machine;
 #[cfg(test)]
 mod tests;
+mod vault;
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
@@ -139,6 +140,9 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
             snapshot.engine.recovery_unread,
             report.recovery.as_ref(),
         ));
+        if let Some(it) = &report.vault {
+            findings.extend(vault::check(it, &status.warnings, SystemTime::now()));
+        }
     } else {
         let checks = ["watches", "port", "peers", "voters", "clock", "recovery"];
         findings.extend(checks.map(|check| Check(check).skipped("Sync is not running")));

@@ -6,7 +6,7 @@ use p2p_sync_core::ids::DeviceId;
 
 use super::*;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::health::{DeviceHealth, Disk, DiskSpace, Report};
+use crate::sync::health::{DeviceHealth, Disk, DiskSpace, Report, VaultReport, VaultState};
 
 fn verdict(finding: &Finding) -> String {
     assert_eq!(finding.fix.is_empty(), finding.code.is_empty(), "{finding:?}");
@@ -112,6 +112,51 @@ fn only_current_members_clocks_are_compared() {
     report.devices.insert(ben, DeviceHealth::default());
     assert_eq!(check(&report, now), "warning CLOCK_SKEW");
     assert_eq!(check(&report, UNIX_EPOCH), "error CLOCK_UNSET");
+}
+
+#[test]
+fn a_vault_reports_its_last_backup_or_each_of_its_warnings_once() {
+    let day = |days: u64| UNIX_EPOCH + Duration::from_secs(days * 24 * 3600);
+    let check = |report: &VaultReport, now| {
+        let warnings = crate::sync::vault::warnings(report, day(now));
+        let warnings = Vec::from_iter(warnings.into_iter().map(|it| v1::Warning {
+            code: it.code.to_owned(),
+            message: it.message,
+        }));
+        let mut findings = vault::check(report, &warnings, day(now));
+        add_other_warnings(&mut findings, warnings);
+        assert!(findings.iter().all(|it| it.check == "vault"), "{findings:?}");
+        (
+            Vec::from_iter(findings.iter().map(verdict)),
+            findings.remove(0).message,
+        )
+    };
+    let mut report = VaultReport {
+        location: "/mnt/usb".into(),
+        state: VaultState::Offline(day(3)),
+        added_at: day(1),
+        complete_at: None,
+        size: 0,
+        missing: (0, Vec::new()),
+        damaged: 0,
+    };
+    assert_eq!(check(&report, 6).0, ["skipped"]);
+    report.complete_at = Some(day(2));
+    let (verdicts, message) = check(&report, 6);
+    assert_eq!(verdicts, ["ok"]);
+    assert_eq!(
+        message,
+        "The last complete backup to /mnt/usb was 4d 0h ago; it has been offline for 3d 0h"
+    );
+    (report.state, report.damaged) = (VaultState::Failed("No space left".to_owned()), 1);
+    assert_eq!(
+        check(&report, 10).0,
+        [
+            "warning VAULT_FAILED",
+            "warning VAULT_STALE",
+            "warning VAULT_DAMAGED"
+        ]
+    );
 }
 
 #[test]

@@ -69,6 +69,7 @@ fn row(site: &Site, visitor: &Visitor, finding: &v1::Finding) -> Markup {
         "voters" => "Locking",
         "clock" => "Clock",
         "recovery" => "Recovery phrase",
+        "vault" => "Vault",
         _ => "Folder",
     };
     attention::finding(visitor, Some(title), finding, site.rpcs.failure())
