@@ -15,7 +15,7 @@ use prometheus_client::registry::Registry;
 use crate::control::doctor::findings;
 use crate::control::health::peer_list;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::health::{Disk, DiskSpace, Report};
+use crate::sync::health::{Disk, DiskSpace, Report, VaultReport, VaultState};
 
 const PREFIX: &str = "p2psync";
 const STATES: [FolderState; 7] = [
@@ -52,6 +52,9 @@ pub(super) fn render<'a>(
         if report.is_live {
             series.add_folder(&folder, status.events);
             series.add_peers(&peer_list(snapshot, report), status.peers.unwrap_or_default());
+            if let Some(vault) = &report.vault {
+                series.add_vault(vault);
+            }
         }
     }
     series.encode()
@@ -133,6 +136,29 @@ impl Series {
         self.gauge("folder_held_items", "Changes that await confirmation", held);
         self.gauge("folder_conflicts", "Conflict copies", folder.conflicts);
         self.gauge("ledger_events", "Events in the ledger", events);
+    }
+
+    fn add_vault(&mut self, vault: &VaultReport) {
+        self.gauge(
+            "vault_last_complete_timestamp_seconds",
+            "When the vault last held every current file; 0 if never",
+            vault.complete_at.map(Into::into).and_then(seconds).unwrap_or(0),
+        );
+        self.gauge(
+            "vault_missing_files",
+            "Current files that the vault lacks and this device cannot supply",
+            vault.missing.0,
+        );
+        let is_online = !matches!(vault.state, VaultState::Offline(_));
+        self.gauge(
+            "vault_online",
+            "0 if the vault's directory is absent",
+            is_online.into(),
+        );
+        // No vault is empty, so 0 means that it has not been read in this run.
+        if vault.size > 0 {
+            self.gauge("vault_size_bytes", "Size of the vault's objects", vault.size);
+        }
     }
 
     fn add_disks(&mut self, disks: &[Disk]) {
@@ -267,4 +293,42 @@ impl Series {
 
 fn seconds(time: prost_types::Timestamp) -> Option<u64> {
     time.seconds.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, UNIX_EPOCH};
+
+    use super::*;
+
+    #[test]
+    fn only_a_folder_with_a_vault_has_its_series_and_an_unknown_size_is_absent() {
+        let snapshot = StatusSnapshot::starting(String::new(), "/data".into(), UNIX_EPOCH);
+        let scrape = |vault| {
+            let report = Report {
+                is_live: true,
+                vault,
+                ..Report::default()
+            };
+            let text = render([(&snapshot, &report, &[][..])]).unwrap();
+            let series = text
+                .lines()
+                .filter_map(|line| line.strip_prefix("p2psync_vault_"));
+            Vec::from_iter(series.map(|line| line.replace("{folder=\"/data\"}", "")))
+        };
+        assert_eq!(scrape(None), [""; 0]);
+        let vault = VaultReport {
+            location: "/mnt/usb".into(),
+            state: VaultState::Offline(UNIX_EPOCH),
+            added_at: UNIX_EPOCH,
+            complete_at: Some(UNIX_EPOCH + Duration::from_secs(7)),
+            size: 0,
+            missing: (2, Vec::new()),
+            damaged: 0,
+        };
+        assert_eq!(
+            scrape(Some(vault)),
+            ["last_complete_timestamp_seconds 7", "missing_files 2", "online 0"]
+        );
+    }
 }
