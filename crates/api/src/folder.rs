@@ -131,6 +131,9 @@ pub trait Queries {
     /// Returns whether deleted files are kept forever.
     fn keeps_deleted(&self) -> bool;
 
+    /// Returns the state of this device's vault for the folder, if it has one.
+    fn vault(&self) -> Option<v1::Vault>;
+
     /// Returns the devices that have asked to join.
     fn joining_devices(&self) -> Vec<DeviceId>;
 

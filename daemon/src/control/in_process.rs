@@ -22,7 +22,7 @@ use tonic::Status;
 use super::client::LoopClient;
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::{convert, history};
+use super::{convert, history, vault};
 use crate::sync::api::files::{FilesCommand, UploadError, UploadReply};
 use crate::sync::api::{ControlCommand, LoopRequest};
 
@@ -70,6 +70,10 @@ impl Queries for Rpcs {
         self.versions
             .backend()
             .is_ok_and(|versions| versions.keeps_deleted())
+    }
+
+    fn vault(&self) -> Option<v1::Vault> {
+        self.health_report().vault.as_ref().map(vault::message)
     }
 
     fn joining_devices(&self) -> Vec<DeviceId> {

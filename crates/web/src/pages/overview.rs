@@ -5,6 +5,7 @@ pub(crate) mod dashboard;
 pub(crate) mod doctor;
 pub(crate) mod overriding;
 pub(crate) mod pausing;
+mod vault;
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::folder::Failure;
@@ -96,16 +97,23 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
                 }
             }
             div {
-                section {
-                    h2 { "This folder" }
-                    dl.facts {
-                        dt { "Path" } dd { (escape(&folder.path)) }
-                        @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
-                        @else { (facts::last_known(visitor, list, listed)) }
-                        @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
-                    }
-                }
+                (this_folder(now, list, listed, visitor))
+                @if let Some(it) = &now.vault { (vault::section(it)) }
                 @if let Some(graph) = &now.graph { (traffic(graph)) }
+            }
+        }
+    }
+}
+
+fn this_folder(now: &Now, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
+    html! {
+        section {
+            h2 { "This folder" }
+            dl.facts {
+                dt { "Path" } dd { (escape(&now.folder().path)) }
+                @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
+                @else { (facts::last_known(visitor, list, listed)) }
+                @if list.label(listed) != listed.name { dt { "Command-line name" } dd { (listed.name) } }
             }
         }
     }
@@ -278,7 +286,7 @@ fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
             section.attention #stuck {
                 h2 { (stuck_paths(folder)) }
                 @if shown.clone().any(has_no_source) {
-                    p { "A file arrives when a device that has it is online and not paused. If no device has it any more, the change is usually cancelled once all are online." }
+                    p { "A file arrives when a device that has it is online and not paused. If no device has it any more, the change is usually cancelled once all are online, unless one has a vault." }
                 }
                 ul.rows { @for stuck in shown { (row(stuck)) } }
                 @if more > 0 { p { "and " (number(more)) " more" } }
@@ -315,6 +323,7 @@ mod tests {
         let mut copy = Now::default();
         (copy.status, copy.progress, copy.overview) =
             (now.status.clone(), now.progress.clone(), now.overview.clone());
+        copy.vault.clone_from(&now.vault);
         super::view(
             &Report::Answered(copy.into()),
             &List::default(),
@@ -363,6 +372,14 @@ mod tests {
         assert_eq!(behind.verdict().0, Mood::Busy);
         let paused = self::now(FolderState::Paused, Elsewhere::Unspecified);
         assert!(view(&paused).contains(r#"action="/resume""#));
+    }
+
+    #[test]
+    fn a_vault_is_shown_only_if_there_is_one() {
+        let mut now = now(FolderState::InSync, Elsewhere::Everywhere);
+        assert!(!view(&now).contains("Vault"));
+        now.vault = Some(v1::Vault::default());
+        assert!(view(&now).contains("<h2>Vault</h2>"));
     }
 
     #[test]

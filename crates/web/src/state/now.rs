@@ -33,6 +33,7 @@ pub(crate) struct Now {
     has_current_facts: bool,
     pub(crate) locks: Vec<v1::Lock>,
     pub(crate) limits: v1::Limits,
+    pub(crate) vault: Option<v1::Vault>,
     /// Bytes received and sent per second, by device id.
     pub(crate) peer_rates: BTreeMap<String, (u64, u64)>,
     pub(crate) graph: Option<Graph>,
@@ -132,6 +133,7 @@ impl Now {
             progress,
             has_current_facts: current.is_some(),
             limits,
+            vault: rpcs.vault(),
             locks: locks.map(|listed| listed.into_inner().locks).unwrap_or_default(),
             peer_rates: peer_rates.collect(),
             overview,

@@ -103,7 +103,7 @@ fn explanation(files: &Recorded) -> Markup {
                 " Its log, locks and open invites are dropped too, and it gets a new recovery phrase."
             }
         } @else {
-            p { "This folder was shared before, so they stay in its history. Withdraw them, so that no new member waits for them." }
+            p { "This folder was shared before or has a vault, so they stay in its history. Withdraw them, so that no new member waits for them." }
         }
     }
 }

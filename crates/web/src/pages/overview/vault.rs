@@ -1,0 +1,93 @@
+//! The state of the folder's vault on its overview.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1::{self, VaultState};
+use p2p_sync_proto::words::{counted, escape, size};
+
+use crate::time;
+
+pub(super) fn section(vault: &v1::Vault) -> Markup {
+    html! {
+        section {
+            h2 { "Vault" }
+            dl.facts {
+                dt { "Location" } dd { (escape(&vault.location)) }
+                dt { "State" } dd { (state(vault)) }
+                dt { "Last complete backup" } dd { (vault.complete_at.map_or_else(|| "None yet".to_owned(), time::local)) }
+                @if vault.size > 0 { dt { "Size" } dd { (size(vault.size)) } }
+            }
+        }
+    }
+}
+
+fn state(vault: &v1::Vault) -> String {
+    let name = match vault.state() {
+        VaultState::Complete => "Up to date",
+        VaultState::Pending => "An upload will start shortly",
+        VaultState::Uploading => "Uploading",
+        VaultState::Checking => "Checking",
+        VaultState::Incomplete => "Incomplete",
+        VaultState::Offline => "Offline",
+        VaultState::Failed => "Failed",
+        VaultState::Waiting => "Waiting",
+        VaultState::Unspecified => "Unknown",
+    };
+    if let Some(since) = vault.offline_since {
+        format!("{name} since {}", time::recent(since))
+    } else if vault.bytes_total > 0 {
+        format!(
+            "{name}: {} of {}",
+            size(vault.bytes_done),
+            size(vault.bytes_total)
+        )
+    } else if vault.state() == VaultState::Incomplete && vault.missing_count > 0 {
+        format!(
+            "{name}: {} missing",
+            counted(vault.missing_count, "file is", "files are")
+        )
+    } else if vault.reason.is_empty() {
+        name.to_owned()
+    } else {
+        format!("{name}: {}", escape(vault.reason.as_bytes()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn vault(state: VaultState) -> v1::Vault {
+        v1::Vault {
+            state: state.into(),
+            missing_count: 2,
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_state_is_followed_by_its_own_details() {
+        assert_eq!(
+            state(&vault(VaultState::Incomplete)),
+            "Incomplete: 2 files are missing"
+        );
+        let mut uploading = vault(VaultState::Uploading);
+        assert_eq!(state(&uploading), "Uploading");
+        (uploading.bytes_done, uploading.bytes_total) = (1, 2);
+        assert_eq!(
+            state(&uploading),
+            format!("Uploading: {} of {}", size(1), size(2))
+        );
+        let (mut offline, since) = (vault(VaultState::Offline), prost_types::Timestamp::default());
+        offline.offline_since = Some(since);
+        assert_eq!(state(&offline), format!("Offline since {}", time::local(since)));
+    }
+
+    #[test]
+    fn a_location_and_a_reason_made_of_html_are_text() {
+        let mut failed = vault(VaultState::Failed);
+        (failed.location, failed.reason) = ("<script>".into(), "<script>".into());
+        let page = section(&failed).0;
+        assert_eq!(page.matches("&lt;script&gt;").count(), 2, "{page}");
+        assert!(page.contains("None yet"), "{page}");
+    }
+}
