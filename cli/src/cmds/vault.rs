@@ -53,7 +53,7 @@ async fn add(session: &mut Session<'_>, directory: &Path) -> Result<(), Stop> {
             .map(|it| escape(it.as_bytes()))
             .collect();
         format!(
-            "Added a vault in {}\nThe recovery phrase created on {} opens it\n\
+            "Added a vault in {}\nThe recovery phrase created on {} opens it; make sure that it is written down\n\
              Uploading in the background; to wait: syncctl wait --for vault",
             escape(&vault.location),
             creators.join(" or ")

@@ -26,7 +26,7 @@ use crate::sync::health::{DeviceHealth, Health, LogSizes, Presence, Report, Sigh
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
-/// The same for an idle device that has no other members and is not joining.
+/// The same for an idle device that has no other members and no vault, and is not joining.
 pub(super) const INTERVAL_ALONE: Duration = Duration::from_secs(30);
 /// The name of [`Presence`]'s file in the state directory.
 const FILE: &str = "last-seen";
@@ -257,6 +257,7 @@ impl EventLoop {
         let status = self.services.status.borrow();
         self.ticket.is_none()
             && self.callers.waiting.is_empty()
+            && !self.services.vault.is_set()
             && other_members(&status.engine).next().is_none()
     }
 
