@@ -6,6 +6,7 @@
 LINTERS=$CARGO_TARGET_DIR/linters
 WEB_TOOLS=$CARGO_TARGET_DIR/web-tools
 SMB_CLIENT=$CARGO_TARGET_DIR/smb-client
+VAULT_READER=$CARGO_TARGET_DIR/vault-reader
 # Servers are unpacked here, because installing their packages would start them on all interfaces.
 SERVERS=$CARGO_TARGET_DIR/servers
 TOOLS=$CARGO_TARGET_DIR/release-tools
@@ -72,7 +73,8 @@ need_tool() {
 
 need_linters() {
   need shellcheck
-  need_venv "$LINTERS" ruff==0.17.8 mypy==2.5.0
+  # mypy checks read_vault.py against the types of its libraries.
+  need_venv "$LINTERS" ruff==0.17.8 mypy==2.5.0 -r tests/system/read_vault.txt
 }
 
 need_web_tools() {
@@ -110,6 +112,10 @@ needs() {
       has smbd || [ ! -d /run/systemd/system ] || skip "needs samba"
       need smbd:samba smbclient
       need_venv "$SMB_CLIENT" smbprotocol==1.17.0
+      ;;
+    vault)
+      need_venv "$VAULT_READER" -r tests/system/read_vault.txt
+      want mkfs.ext4:e2fsprogs mount.exfat-fuse:exfat-fuse mkfs.exfat:exfatprogs
       ;;
     resume | disk) need_namespaces ;;
     netns)
