@@ -25,13 +25,8 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         None => Vec::new(),
     };
     let known = list(session, &path).await?;
-    // An older daemon has no vault.
-    let vault = queries::vault(session).await.ok().flatten();
-    if let Some(vault) = vault.filter(|_| !args.reject && (!args.only_lists() || !known.is_empty())) {
-        session.warn(&format!(
-            "The vault in {} keeps purged versions, so this device does not confirm a purge",
-            escape(&vault.location)
-        ));
+    if !args.reject && (!args.only_lists() || !known.is_empty()) {
+        warn_of_vault(session).await;
     }
     if args.only_lists() {
         return show(session, &known);
@@ -200,6 +195,16 @@ fn to_json(purge: &v1::Purge) -> Value {
     object["confirmed"] = purge.confirmed.iter().map(device).collect();
     object["waiting"] = purge.waiting.iter().map(device).collect();
     object
+}
+
+async fn warn_of_vault(session: &mut Session<'_>) {
+    // An older daemon has no vault.
+    if let Ok(Some(vault)) = queries::vault(session).await {
+        session.warn(&format!(
+            "The vault in {} keeps purged versions, so this device does not confirm a purge",
+            escape(&vault.location)
+        ));
+    }
 }
 
 fn text(purges: &[v1::Purge]) -> String {

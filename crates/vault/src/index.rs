@@ -310,3 +310,32 @@ impl Index {
         Ok(valid.map(|manifest| manifest.chunks().to_vec()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::MANIFEST_PAGE;
+
+    #[test]
+    fn a_long_manifest_needs_all_its_pages_from_one_writer() {
+        let hashes = Vec::from_iter((0..=MANIFEST_PAGE).map(|n| *blake3::hash(&n.to_be_bytes()).as_bytes()));
+        let size = hashes.len() as u64 * CHUNK_SIZE;
+        let content = Manifest::of_chunks(size, hashes.clone()).unwrap().content();
+        let (index, (start, end)) = (Index::in_memory().unwrap(), hashes.split_at(MANIFEST_PAGE));
+        for (writer, first, page, is_whole) in [
+            (1, start.len(), end, false),
+            (2, 0, start, false),
+            (1, 0, start, true),
+        ] {
+            let record = Record::Manifest {
+                content,
+                first: first as u32,
+                hashes: page.to_vec(),
+            };
+            index
+                .add_record(&record, DeviceId::new([writer; 32]), false)
+                .unwrap();
+            assert!(index.chunks_of(content, size).unwrap() == is_whole.then(|| hashes.clone()));
+        }
+    }
+}
