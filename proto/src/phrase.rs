@@ -7,13 +7,19 @@ use crate::words::counted;
 /// The number of words in a phrase.
 pub const WORDS: usize = 24;
 
+/// Returns the words of a phrase, without the numbers that `recovery show` prints beside them.
+pub fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split_whitespace()
+        .filter(|word| word.trim_end_matches('.').parse::<u8>().is_err())
+}
+
 /// Returns the key that a phrase encodes.
 ///
 /// # Errors
 /// What is wrong with it, without any of its words.
 pub fn read(text: &str) -> Result<[u8; 32], String> {
     let text = text.to_lowercase();
-    let words: Vec<&str> = text.split_whitespace().collect();
+    let words: Vec<&str> = words(&text).collect();
     if words.len() != WORDS {
         let found = counted(words.len() as u64, "word", "words");
         return Err(format!("found {found}, expected {WORDS}"));

@@ -180,6 +180,7 @@ mod tests {
             from_words(&words.join(" ").to_uppercase()).unwrap().to_vec(),
             secret
         );
+        assert_eq!(from_words(&sheet(&words)).unwrap().to_vec(), secret);
         assert!(to_words(&[0; 16]).is_err());
     }
 
