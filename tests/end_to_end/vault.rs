@@ -2,10 +2,13 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
+use std::io::Write as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Binaries, Ctl, Device, Group, Item, PATIENCE, Tree, fill_file, wait_until};
@@ -415,4 +418,80 @@ fn a_removed_device_reads_no_later_change_and_a_new_phrase_reads_all() -> Result
     disk.phrase = anna.take_phrase(None)?;
     back_up(anna)?;
     disk.exports(&[], &anna.tree()?)
+}
+
+#[test]
+fn a_new_file_that_is_still_being_written_keeps_the_backup_incomplete() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let disk = Disk::new(&anna)?;
+    disk.add(&anna)?;
+    back_up(&anna)?;
+    let mut log = fs::File::create(anna.path("new.log"))?;
+    log.write_all(b"a line\n")?;
+    let (running, ended) = mpsc::channel::<()>();
+    let writer = std::thread::spawn(move || {
+        while ended.recv_timeout(Duration::from_millis(200)) == Err(RecvTimeoutError::Timeout) {
+            log.write_all(b"a line\n")?;
+        }
+        anyhow::Ok(())
+    });
+    anna.write("closed", "finished")?;
+    fails(
+        &anna.ctl(["wait", "--for", "vault", "--timeout", "90s"])?,
+        NO,
+        "new.log is still being written",
+    )?;
+    ensure!(anna.status()?.0["vault"]["state"] != "complete" && disk.export(&[])?.1.has("closed"));
+    drop(running);
+    writer.join().ok().context("The writer panicked")??;
+    back_up(&anna)?;
+    disk.exports(&[], &anna.tree()?)
+}
+
+#[test]
+fn a_file_that_changed_after_its_scan_is_backed_up_from_its_copy_but_an_earlier_secret_is_not() -> Result<()>
+{
+    let anna = Device::started("anna")?;
+    let disk = Disk::new(&anna)?;
+    let mut times = Vec::new();
+    for text in ["a secret", "as scanned"] {
+        anna.write("file", text)?;
+        anna.wait_in_sync()?;
+        times.push(jiff::Timestamp::now().to_string());
+    }
+    anna.ctl_ok(["pause"])?;
+    anna.write("file", "changed since")?;
+    disk.add(&anna)?;
+    fails(&anna.ctl(["vault", "check"])?, NO, "paused")?;
+    let out = disk.home.path().join("out");
+    ensure!(disk.export_to(&out, &disk.phrase, &[])?.code == Some(0));
+    ensure!(fs::read(out.join("file"))? == b"as scanned");
+    fails(&disk.export(&["--at", &times[0]])?.0, DATA, "never backed up")
+}
+
+#[test]
+fn an_export_points_out_a_mass_deletion_and_a_loss_fails_only_one_check() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let disk = Disk::new(&anna)?;
+    (0..150).try_for_each(|n| anna.write(&format!("many/{n}"), n.to_string()))?;
+    anna.wait_in_sync()?;
+    disk.add(&anna)?;
+    back_up(&anna)?;
+    fails(
+        &disk.export_to(&disk.location.join("out"), &disk.phrase, &[])?,
+        NO,
+        "into the vault",
+    )?;
+    fs::remove_dir_all(anna.path("many"))?;
+    back_up(&anna)?;
+    let (export, tree) = disk.export(&[])?;
+    ensure!(
+        export.stdout.contains("were deleted") && !tree.has("many"),
+        "{export:?}"
+    );
+
+    disk.objects("/packs/")?.iter().try_for_each(fs::remove_file)?;
+    fails(&anna.ctl(["vault", "check"])?, NO, "old versions are lost")?;
+    ensure!(anna.ctl_ok(["vault", "check"])?.contains("chunks lost"));
+    Ok(())
 }

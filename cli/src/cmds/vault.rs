@@ -166,8 +166,12 @@ fn require_intact(report: &v1::CheckVaultResponse) -> Result<(), Failure> {
         return Ok(());
     }
     let objects = counted(report.damaged_count, "object was", "objects were");
-    // Objects with lost chunks are listed first.
-    let outcome = match report.damaged.iter().any(|object| object.lost_chunks > 0) {
+    // The new objects are listed first, starting with those that have lost chunks.
+    let outcome = match report
+        .damaged
+        .first()
+        .is_some_and(|object| object.lost_chunks > 0)
+    {
         true => "some old versions are lost, but every current file is stored",
         false => "the vault is repaired",
     };

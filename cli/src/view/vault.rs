@@ -10,7 +10,7 @@ use crate::when;
 /// The missing files that an error names.
 const MAX_NAMED: usize = 5;
 pub(crate) const WHY_MISSING: &str =
-    "they are excluded, ignored or not yet downloaded on this device; see: syncctl why FILE";
+    "they are excluded, ignored, unreadable or not yet downloaded on this device; see: syncctl why FILE";
 
 const fn state_name(state: VaultState) -> &'static str {
     match state {
@@ -69,7 +69,9 @@ pub(crate) fn require_complete(vault: &Vault) -> Result<(), Failure> {
         count => {
             let (files, names) = (counted(count, "file", "files"), missing(vault, MAX_NAMED));
             let text = format!("The backup lacks {files} that no copy here can supply");
-            (format!("{text}: {}", names.join(", ")), WHY_MISSING)
+            let reason = Some(prose(&vault.reason)).filter(|it| !it.is_empty());
+            let also = reason.map(|reason| format!("; {reason}")).unwrap_or_default();
+            (format!("{text}: {}{also}", names.join(", ")), WHY_MISSING)
         }
     };
     Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text).hint(hint))

@@ -28,7 +28,7 @@ pub use archive::{Archive, Unusable};
 pub use extract::{Extraction, Failure};
 pub use storage::directory::Directory;
 pub use storage::{Kind, ObjectId, Storage};
-pub use writer::{Cursor, Depth, Fault, File, Outcome, Snapshot, Source, Step, Times, Writer};
+pub use writer::{Content, Cursor, Depth, Fault, File, Outcome, Snapshot, Source, Step, Times, Writer};
 
 /// Why an operation on a vault ended. Nothing that was stored before is affected.
 #[derive(Debug, thiserror::Error)]

@@ -44,7 +44,7 @@ pub trait Source: Sync {
     /// Returns the manifest of a content of several chunks, if this device has it.
     fn manifest(&self, content: ContentHash) -> Option<Manifest>;
     /// Returns a verified chunk; `None` if this device lacks it or keeps it back.
-    fn chunk(&self, content: ContentHash, size: u64, index: u64) -> Option<Vec<u8>>;
+    fn chunk(&self, content: Content, index: u64) -> Option<Vec<u8>>;
     /// Reports the bytes of a step that are done, and their total. An error ends the update.
     fn progress(&self, step: Step, done: u64, total: u64) -> Result<(), Error>;
 }
@@ -74,6 +74,17 @@ pub struct File {
     pub content: ContentHash,
     /// Their number.
     pub size: u64,
+}
+
+/// The bytes of a file that are to be uploaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Content {
+    /// Their hash.
+    pub hash: ContentHash,
+    /// Their number.
+    pub size: u64,
+    /// Whether they are in the snapshot, rather than an old version.
+    pub is_current: bool,
 }
 
 /// The long parts of an update.
@@ -260,7 +271,14 @@ impl Writer {
         } = source.snapshot(since, &self.missing)?;
         let events = (since, cursor.0);
         self.drop_stored(&mut files)?;
-        let mut contents: Vec<_> = files.iter().map(|file| (file.content, file.size)).collect();
+        let mut contents: Vec<_> = files
+            .iter()
+            .map(|file| Content {
+                hash: file.content,
+                size: file.size,
+                is_current: true,
+            })
+            .collect();
         self.add_old_versions(
             source,
             events,
@@ -374,21 +392,25 @@ impl Writer {
         source: &dyn Source,
         events: (u64, u64),
         is_all: bool,
-        contents: &mut Vec<(ContentHash, u64)>,
+        contents: &mut Vec<Content>,
     ) -> Result<(), Error> {
         let mut seen = HashSet::new();
-        contents.retain(|it| seen.insert(*it));
+        contents.retain(|it| seen.insert((it.hash, it.size)));
         each_event(source, events, |event| {
             if !is_all && self.index.has_event(event.id())? {
                 return Ok(());
             }
             for item in event.read_stored().map(|it| it.body.items).unwrap_or_default() {
                 if let Item::Put(put) = item
-                    && let Some(old) = put.entry.node.content().map(|it| (it, put.entry.node.size()))
-                    && seen.insert(old)
-                    && !self.has_content(old.0, old.1)?
+                    && let Some((hash, size)) = put.entry.node.content().map(|it| (it, put.entry.node.size()))
+                    && seen.insert((hash, size))
+                    && !self.has_content(hash, size)?
                 {
-                    contents.push(old);
+                    contents.push(Content {
+                        hash,
+                        size,
+                        is_current: false,
+                    });
                 }
             }
             Ok(())

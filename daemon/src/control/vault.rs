@@ -175,7 +175,7 @@ impl VaultService for VaultRpcs {
         };
         let (outcome, vault) = self.update(depth).await?;
         let mut faults = outcome.faults;
-        faults.sort_by_key(|fault| fault.lost_chunks == 0);
+        faults.sort_by_key(|fault| (!fault.is_unreported, fault.lost_chunks == 0));
         let damaged = faults.iter().take(MAX_NAMED).map(|fault| v1::DamagedObject {
             path: fault.object.to_string(),
             missing: fault.is_missing,
@@ -185,7 +185,7 @@ impl VaultService for VaultRpcs {
             vault: Some(vault),
             objects: outcome.objects,
             unreadable: outcome.unreadable,
-            damaged_count: faults.len() as u64,
+            damaged_count: faults.iter().filter(|fault| fault.is_unreported).count() as u64,
             damaged: damaged.collect(),
         }))
     }
@@ -225,7 +225,10 @@ pub(super) fn message(report: &VaultReport) -> v1::Vault {
         VaultState::Uploading(done, total) | VaultState::Checking(done, total) => {
             (vault.bytes_done, vault.bytes_total) = (done, total);
         }
-        VaultState::Incomplete(Some(why)) | VaultState::Failed(why) | VaultState::Waiting(why) => {
+        VaultState::Pending(Some(why))
+        | VaultState::Incomplete(Some(why))
+        | VaultState::Failed(why)
+        | VaultState::Waiting(why) => {
             vault.reason = why;
         }
         VaultState::Offline(since) => vault.offline_since = Some(since.into()),
@@ -233,7 +236,7 @@ pub(super) fn message(report: &VaultReport) -> v1::Vault {
     }
     vault.set_state(match report.state {
         VaultState::Complete => v1::VaultState::Complete,
-        VaultState::Pending => v1::VaultState::Pending,
+        VaultState::Pending(_) => v1::VaultState::Pending,
         VaultState::Uploading(..) => v1::VaultState::Uploading,
         VaultState::Checking(..) => v1::VaultState::Checking,
         VaultState::Incomplete(_) => v1::VaultState::Incomplete,

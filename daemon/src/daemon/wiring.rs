@@ -120,15 +120,21 @@ impl<'a> Wiring<'a> {
         let stats = Arc::new(TransferStats::default());
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
         let served_rules = watch::Sender::new(rules.clone());
-        let served = Served {
-            device: own.short(),
-            store: Arc::new(self.store()),
-            rules: served_rules.subscribe(),
-            older: std::sync::Mutex::default(),
+        let provider = |is_backup| {
+            let served = Served {
+                device: own.short(),
+                store: Arc::new(self.store()),
+                rules: served_rules.subscribe(),
+                older: std::sync::Mutex::default(),
+                is_backup,
+            };
+            let provider = Provider::new(folder, Arc::new(served), on_stale.clone(), stats.clone());
+            provider.map(|it| {
+                it.with_in_use(opened.in_use.clone())
+                    .with_checksums(self.checksums.clone())
+            })
         };
-        let provider = Provider::new(folder, Arc::new(served), on_stale, stats.clone())?
-            .with_in_use(opened.in_use.clone())
-            .with_checksums(self.checksums.clone());
+        let (provider, backup_provider) = (provider(false)?, provider(true)?);
         let lenders = self.device.map(|it| it.lenders.clone()).unwrap_or_default();
         let root = RootDir::open(folder).map_err(ScanError::Io)?;
         let lender = lenders.add(root, Arc::new(self.store()));
@@ -149,6 +155,7 @@ impl<'a> Wiring<'a> {
             fetcher,
             lender,
             provider,
+            backup_provider,
             served_rules,
             chunk_reader,
             limits: network.limits.clone(),
@@ -268,7 +275,8 @@ impl<'a> Wiring<'a> {
         let local = Local {
             device,
             store: self.store(),
-            chunks: transfers.chunk_reader.clone(),
+            current: transfers.backup_provider.clone(),
+            old: transfers.provider.clone(),
         };
         let dirs = (&*self.options.folder, &*self.options.state_dir);
         Vault::new(dirs, secret, self.ends.requests.clone(), local)

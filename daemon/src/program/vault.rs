@@ -129,6 +129,19 @@ impl Export {
         if fs::read_dir(&self.dir).is_ok_and(|mut entries| entries.next().is_some()) {
             return Err(format!("{} is not empty; name a new directory", self.dir.display()).into());
         }
+        let target = std::path::absolute(&self.dir)?
+            .ancestors()
+            .find_map(|dir| dir.canonicalize().ok());
+        if target
+            .unwrap_or_default()
+            .starts_with(self.location.canonicalize()?)
+        {
+            return Err(format!(
+                "{} would put decrypted files into the vault; name a directory elsewhere",
+                self.dir.display()
+            )
+            .into());
+        }
         let (archive, events, summary) = self.choose(groups, &self.secret()?)?;
         // A closed pipe must not end the export.
         let _ = writeln!(out, "Exporting {summary}");
@@ -154,6 +167,9 @@ impl Export {
             size(bytes),
             self.dir.display()
         );
+        if let Some(note) = summary.deletions().filter(|_| self.at.is_none()) {
+            let _ = writeln!(out, "{note}");
+        }
         report(&archive, skipped, lacking)
     }
 
@@ -166,12 +182,19 @@ impl Export {
         let (mut input, mut text) = (io::stdin().lock().take(MAX_TYPED), Vec::new());
         if io::stdin().is_terminal() {
             let _hidden = HiddenInput::start(CTRL_C)?;
-            write!(io::stderr(), "Recovery phrase (24 words, not shown): ")?;
+            write!(
+                io::stderr(),
+                "Recovery phrase (24 words, not shown; an empty line ends it): "
+            )?;
             while let buffer @ [.., last] = input.fill_buf()? {
-                let (len, is_end) = (buffer.len(), matches!(*last, b'\n' | CTRL_C));
+                let (len, is_cancelled) = (buffer.len(), *last == CTRL_C);
+                let is_blank = buffer.trim_ascii().is_empty();
                 text.extend_from_slice(buffer);
                 input.consume(len);
-                if is_end {
+                if is_cancelled
+                    || is_blank
+                    || phrase::words(&String::from_utf8_lossy(&text)).count() >= phrase::WORDS
+                {
                     break;
                 }
             }
@@ -206,7 +229,7 @@ impl Export {
         let list = |found: &[Found]| {
             found
                 .iter()
-                .map(|(.., summary)| format!("\n  {summary}"))
+                .map(|(.., summary)| format!("\n  {summary}, with {}", summary.names.join(", ")))
                 .collect::<String>()
         };
         let all = list(&found);
@@ -253,7 +276,7 @@ fn write(
         (lacking, files) = (lacking + 1, files.saturating_sub(is_absent.into()));
     };
     let describe = |failure: &Failure| match failure {
-        Failure::NoContent => "missing or damaged in the vault".to_owned(),
+        Failure::NoContent => "was never backed up, or is damaged in the vault".to_owned(),
         Failure::Write(error) => format!("cannot be written: {error}"),
     };
     for (path, failure) in failures {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::state::{Condition, hopeless};
 use super::{Met, daemon};
 use crate::client::{Channel, Client, Vaults};
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 use crate::output::escape;
 use crate::view::vault;
 
@@ -27,10 +27,10 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
         // Fails before a long scan, unless the vault has just returned.
         upload(&channel, missing).await?;
     }
-    let mut lacked = None;
+    let (mut lacked, mut stall) = (None, Stall::default());
     loop {
         status(&channel).await?;
-        until_recorded(&channel, missing).await?;
+        until_recorded(&channel, missing, &mut stall).await?;
         let vault = upload(&channel, missing).await?;
         let Err(failure) = vault::require_complete(&vault) else {
             let text = format!("The backup in {} is complete", escape(&vault.location));
@@ -46,8 +46,12 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
     }
 }
 
-/// Waits until the local changes made so far are in the ledger.
-async fn until_recorded(channel: &Channel, missing: &RefCell<String>) -> Result<(), Failure> {
+/// Waits until the local changes made so far are in the ledger, or are stuck. The upload then reports those.
+async fn until_recorded(
+    channel: &Channel,
+    missing: &RefCell<String>,
+    stall: &mut Stall,
+) -> Result<(), Failure> {
     let settle = async |until_synced| {
         let request = v1::SettleRequest {
             until_synced,
@@ -62,17 +66,17 @@ async fn until_recorded(channel: &Channel, missing: &RefCell<String>) -> Result<
     // A folder with downloads that cannot proceed never settles.
     let published = async {
         settle(false).await?;
-        let mut stall = Stall::default();
         loop {
             sleep(POLL_INTERVAL).await;
             let progress = progress(channel).await?;
             if progress.state() == FolderState::Scanning {
-                stall = Stall::default();
-            } else if progress.unpublished == 0 {
+                *stall = Stall::default();
+            } else if progress.unpublished == 0 || stall.is_over(progress.unpublished) {
                 return Ok(());
-            } else if stall.is_over(progress.unpublished) {
-                let text = "The backup is incomplete: some local changes cannot be published";
-                return Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text).hint("see: syncctl status"));
+            } else if let reason = get(channel).await?.reason
+                && !reason.is_empty()
+            {
+                missing.replace(reason);
             }
         }
     };

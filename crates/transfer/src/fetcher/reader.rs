@@ -115,12 +115,14 @@ impl Fetcher {
     }
 }
 
-impl ChunkReader {
-    /// Returns a verified chunk if this device has it and would send it to a member. Blocks.
-    pub fn read_local(&self, chunk: ChunkId) -> Option<Vec<u8>> {
-        self.local.read_local(&chunk.data_request())
+impl ChunkId {
+    /// Returns the verified chunk if a provider has it. Blocks.
+    pub fn read_from(self, provider: &Provider) -> Option<Vec<u8>> {
+        provider.read_local(&self.data_request())
     }
+}
 
+impl ChunkReader {
     /// Returns a verified chunk; `None` if neither this device nor any of `members` provides it.
     pub async fn read(&self, chunk: ChunkId, mut members: Vec<DeviceId>) -> Option<Vec<u8>> {
         let _permit = self.reads.acquire().await.ok()?;

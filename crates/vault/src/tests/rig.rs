@@ -15,8 +15,8 @@ use tempfile::TempDir;
 
 use crate::keys::directory_name;
 use crate::{
-    Archive, Cursor, Depth, Error, File, Kind, ObjectId, Outcome, Snapshot, Source, Step, Storage, Writer,
-    lock,
+    Archive, Content, Cursor, Depth, Error, File, Kind, ObjectId, Outcome, Snapshot, Source, Step, Storage,
+    Writer, lock,
 };
 
 /// The secret of the recovery key.
@@ -269,10 +269,10 @@ impl Source for Folder {
         Some(hasher.finish())
     }
 
-    fn chunk(&self, content: ContentHash, _: u64, index: u64) -> Option<Vec<u8>> {
+    fn chunk(&self, content: Content, index: u64) -> Option<Vec<u8>> {
         Some(
             self.contents
-                .get(&content)?
+                .get(&content.hash)?
                 .chunks(CHUNK_SIZE as usize)
                 .nth(index as usize)?
                 .to_vec(),

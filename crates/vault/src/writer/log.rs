@@ -1,8 +1,6 @@
 //! Writes records to log objects.
 
-use p2p_sync_core::ids::ContentHash;
-
-use super::{COPIES, Source, Writer, each_event};
+use super::{COPIES, Content, Source, Writer, each_event};
 use crate::Error;
 use crate::object::Sealer;
 use crate::record::{self, MANIFEST_PAGE, MAX_RECORDS, Record, Signed};
@@ -71,13 +69,16 @@ impl Writer {
     pub(super) fn log_contents(
         &self,
         source: &dyn Source,
-        contents: &[(ContentHash, u64)],
+        contents: &[Content],
         batch: &mut Batch,
     ) -> Result<(), Error> {
         for no in self.index.unlogged_packs()? {
             self.log(source, &Record::Pack(self.index.pack(no)?), batch)?;
         }
-        for &(content, size) in contents {
+        for &Content {
+            hash: content, size, ..
+        } in contents
+        {
             if self.index.chunks_of(content, size)?.is_none()
                 && let Some(manifest) = source.manifest(content).filter(|it| it.size() == size)
                 && self.has_chunks(manifest.chunks())?

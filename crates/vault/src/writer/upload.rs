@@ -4,10 +4,9 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Mutex};
 
 use p2p_sync_core::content::{CHUNK_SIZE, ChunkHash, chunk_len};
-use p2p_sync_core::ids::ContentHash;
 use zstd::bulk::Decompressor;
 
-use super::{Source, Step, Writer};
+use super::{Content, Source, Step, Writer};
 use crate::pack::{Chunk, PackBuilder, TARGET_SIZE};
 use crate::storage::{ObjectId, Storage};
 use crate::{Error, in_parallel, lock};
@@ -15,8 +14,6 @@ use crate::{Error, in_parallel, lock};
 /// A thread takes consecutive chunks up to these limits, so that neighbouring files share a pack.
 const RUN_BYTES: u64 = 4 << 20;
 const RUN_CHUNKS: usize = 256;
-
-type Content = (ContentHash, u64);
 
 /// Collects one thread's chunks in a pack.
 struct Packer<'a, 'w> {
@@ -83,13 +80,13 @@ impl Queue<'_> {
         let (mut run, mut bytes) = (Vec::new(), 0);
         while bytes < RUN_BYTES && run.len() < RUN_CHUNKS {
             if let Some((content, chunk)) = self.chunks.pop_front() {
-                let len = chunk_len(content.1, chunk.index());
+                let len = chunk_len(content.size, chunk.index());
                 self.done = self.done.saturating_add(len);
                 if !writer.has_chunk(&chunk.hash)? && self.taken.insert(chunk.hash) {
                     run.push((content, chunk));
                     bytes += len;
                 }
-            } else if let Some(&(hash, size)) = self.contents.next() {
+            } else if let Some(&content @ Content { hash, size, .. }) = self.contents.next() {
                 let manifest =
                     (size > CHUNK_SIZE).then(|| source.manifest(hash).filter(|it| it.size() == size));
                 let hashes = match &manifest {
@@ -101,7 +98,7 @@ impl Queue<'_> {
                     }
                 };
                 let chunk =
-                    |(index, it): (usize, &ChunkHash)| ((hash, size), Chunk::new(*it, index, hashes.len()));
+                    |(index, it): (usize, &ChunkHash)| (content, Chunk::new(*it, index, hashes.len()));
                 self.chunks.extend(hashes.iter().enumerate().map(chunk));
             } else {
                 break;
@@ -125,7 +122,7 @@ impl Writer {
     pub(super) fn upload(&mut self, source: &dyn Source, contents: &[Content]) -> Result<(), Error> {
         let total = contents
             .iter()
-            .fold(0_u64, |total, (_, size)| total.saturating_add(*size));
+            .fold(0_u64, |total, it| total.saturating_add(it.size));
         let queue = Mutex::new(Queue {
             contents: contents.iter(),
             chunks: VecDeque::new(),
@@ -145,7 +142,7 @@ impl Writer {
                 }
                 source.progress(Step::Uploading, done.min(total), total)?;
                 for (content, chunk) in run {
-                    match source.chunk(content.0, content.1, chunk.index()) {
+                    match source.chunk(content, chunk.index()) {
                         Some(bytes) => packer.add(chunk, &bytes)?,
                         None => lock(&queue).give_up(content, chunk),
                     }

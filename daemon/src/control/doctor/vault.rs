@@ -32,6 +32,7 @@ pub(super) fn check(vault: &VaultReport, warnings: &[v1::Warning], now: SystemTi
     };
     match (&vault.state, vault.missing.0) {
         (VaultState::Offline(since), _) => summary += &format!("; it has been offline for {}", age(*since)),
+        (VaultState::Incomplete(Some(why)), _) => summary += &format!("; {why}"),
         (_, 0) => {}
         (_, count) => summary += &format!("; it lacks {}", counted(count, "file", "files")),
     }

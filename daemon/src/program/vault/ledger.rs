@@ -6,14 +6,14 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::rewind::Timeline;
-use p2p_sync_core::engine::{Backup, EngineConfig, Rebuilder, StateView as _};
+use p2p_sync_core::engine::{Backup, DELETE_GUARD, EngineConfig, Rebuilder, StateView as _};
 use p2p_sync_core::fold::names::{self, Here};
 use p2p_sync_core::ids::GroupId;
-use p2p_sync_core::ledger::{Header, Item, SignedEvent};
+use p2p_sync_core::ledger::{Body, Header, Item, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::clock;
-use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::{escape, number};
 use tempfile::TempDir;
 
 use super::{ExportError, local_time};
@@ -22,6 +22,8 @@ use crate::support::identity;
 
 /// The events of one transaction end with the one that takes them to this size.
 const PAGE_BYTES: usize = 1 << 20;
+const DAY_MS: u64 = 24 * 3_600_000;
+const MAX_NAMES: usize = 3;
 /// A directory that exists only because of its contents.
 const IMPLIED_DIR: Entry = Entry {
     node: Node::Dir,
@@ -36,6 +38,10 @@ pub(super) struct Summary {
     /// The founder's name; `None` if the first event is lost.
     name: Option<String>,
     newest_ms: Option<u64>,
+    /// Some of the folder's top-level names, the most recently changed first.
+    pub(super) names: Vec<String>,
+    /// The size and the start of the last mass deletion on its last day.
+    deleted: Option<(usize, u64)>,
 }
 
 impl Summary {
@@ -48,15 +54,72 @@ impl Summary {
             Item::Genesis(genesis) => Some(escape(genesis.name.as_bytes())),
             _ => None,
         });
-        let newest = events
-            .last()
-            .and_then(|event| Header::from_bytes(&event.header).ok());
+        let newest_first = || {
+            let parse = |it: &SignedEvent| {
+                Some((
+                    Header::from_bytes(&it.header).ok()?.wall_ms,
+                    Body::from_bytes(&it.body).ok()?.items,
+                ))
+            };
+            events.iter().rev().filter_map(parse)
+        };
+        let mut names = Vec::new();
+        for item in newest_first().flat_map(|(_, items)| items) {
+            match item {
+                _ if names.len() == MAX_NAMES => break,
+                Item::Put(put) => names.extend(
+                    put.path
+                        .components()
+                        .next()
+                        .map(escape)
+                        .filter(|top| !names.contains(top)),
+                ),
+                _ => {}
+            }
+        }
+        let newest_ms = newest_first().next().map(|(time, _)| time);
+        let last_day = newest_first().take_while(|(time, _)| Some(time.saturating_add(DAY_MS)) >= newest_ms);
         Self {
             group,
             name,
-            newest_ms: newest.map(|header| header.wall_ms),
+            newest_ms,
+            names,
+            deleted: last_mass_deletion(last_day),
         }
     }
+
+    /// Points out a recent mass deletion, which may be why the user restores.
+    pub(super) fn deletions(&self) -> Option<String> {
+        let (count, start_ms) = self.deleted?;
+        let time = jiff::Timestamp::from_millisecond(start_ms.cast_signed()).ok()?;
+        let time = time
+            .to_zoned_datetime(jiff::tz::TimeZone::system())
+            .strftime("%Y-%m-%d %H:%M:%S");
+        Some(format!(
+            "{} paths were deleted shortly before the last backup. To get them, export with --at '{time}'",
+            number(count as u64)
+        ))
+    }
+}
+
+/// Returns the size and the start of the newest series of deletions that other devices would hold back. A save ends a series.
+fn last_mass_deletion(newest_first: impl Iterator<Item = (u64, Vec<Item>)>) -> Option<(usize, u64)> {
+    let (mut count, mut start_ms) = (0, 0);
+    for (time, items) in newest_first {
+        let deletions = items
+            .iter()
+            .filter(|item| matches!(item, Item::Del { moved_to: None, .. }))
+            .count();
+        if deletions > 0 {
+            (count, start_ms) = (count + deletions, time);
+        } else if items.iter().any(|item| matches!(item, Item::Put(_))) {
+            if count > DELETE_GUARD {
+                break;
+            }
+            count = 0;
+        }
+    }
+    (count > DELETE_GUARD).then_some((count, start_ms))
 }
 
 impl fmt::Display for Summary {

@@ -28,6 +28,9 @@ pub(crate) struct Served {
     pub(crate) store: Arc<SharedStore>,
     pub(crate) rules: watch::Receiver<Arc<Rules>>,
     pub(crate) older: Mutex<OlderSnapshots>,
+    /// Whether it is asked only for current files, by the vault. Those may have changed since they were scanned, and their copies
+    /// are needed even if the folder was never shared.
+    pub(crate) is_backup: bool,
 }
 
 /// The snapshots that may have been taken before the rules changed, and so may be of a database that is ignored now.
@@ -105,7 +108,7 @@ impl ContentIndex for Served {
         places.extend(
             versions
                 .saves()
-                .and_then(|saves| saves.place_of(content, is_shared)),
+                .and_then(|saves| saves.place_of(content, self.is_backup, is_shared)),
         );
         places.extend(find_snapshot(versions.path(), content).filter(|_| self.allows_snapshot(content)));
         places

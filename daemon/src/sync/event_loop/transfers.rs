@@ -33,6 +33,8 @@ pub(crate) struct Transfers {
     pub(crate) fetcher: FetchHandle,
     pub(crate) lender: Arc<Lender>,
     pub(crate) provider: Provider,
+    /// Reads current files for the vault.
+    pub(crate) backup_provider: Provider,
     /// The rules whose paths the provider does not send.
     pub(crate) served_rules: watch::Sender<Arc<Rules>>,
     pub(crate) chunk_reader: Arc<ChunkReader>,

@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use p2p_sync_core::engine::{CommandError, FolderState, Status, VaultInput};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{VaultCommand, Warning};
@@ -56,12 +57,19 @@ pub(super) fn observe(
         ledger: FolderFacts::ledger_of(author_bytes, this.engine.device()),
         needed: status.files_needed,
         halt: halt.map(str::to_owned),
-        unread: service
-            .is_set()
-            .then(|| this.scan_problems.unread(&this.engine))
-            .flatten(),
+        unread: service.is_set().then(|| unrecorded(this)).flatten(),
     });
     service
         .report()
         .map_or_else(Vec::new, |report| vault::warnings(&report, SystemTime::now()))
+}
+
+/// Describes the files of the folder that the ledger lacks, or has only in an earlier version.
+fn unrecorded(this: &EventLoop) -> Option<String> {
+    let unpublished = || match this.unfinished.first() {
+        _ if !this.engine.has_unpublished_files() => None,
+        Some(path) => Some(format!("{} is still being written", escape(path.as_bytes()))),
+        None => Some("some local changes are not published yet".to_owned()),
+    };
+    this.scan_problems.unread(&this.engine).or_else(unpublished)
 }

@@ -12,8 +12,8 @@ const STALE_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum VaultState {
     Complete,
-    /// An upload will start shortly.
-    Pending,
+    /// An upload will start shortly. The text says which files it will lack.
+    Pending(Option<String>),
     /// With the bytes that are done, and their total.
     Uploading(u64, u64),
     Checking(u64, u64),

@@ -17,6 +17,8 @@ use crate::support::sandbox;
 pub(crate) enum LocationError {
     #[error("{} is inside the synced folder {}; choose a directory on another disk", .0.display(), .1.display())]
     InFolder(PathBuf, PathBuf),
+    #[error("{} is inside the synced folder {}; if that is no longer synced, move its .p2p-sync away", .0.display(), .1.display())]
+    InOtherFolder(PathBuf, PathBuf),
     #[error("The service has a private, temporary copy of {0}; choose another directory")]
     Private(String),
     #[error("{} does not exist; is the disk mounted?{}", .0.display(), sandbox::remedy(.0, ErrorKind::PermissionDenied))]
@@ -25,18 +27,24 @@ pub(crate) enum LocationError {
     Io(PathBuf, io::Error),
 }
 
-/// Fails if a location, or the part of it that exists, is in this folder or in another that a daemon syncs.
+/// Returns the directories that contain a location, or the part of it that exists.
+fn real_ancestors(location: &Path) -> Vec<PathBuf> {
+    let real = location.ancestors().find_map(|dir| dir.canonicalize().ok());
+    real.iter()
+        .flat_map(|real| real.ancestors())
+        .map(Path::to_owned)
+        .collect()
+}
+
+/// Fails if a location is in the folder, by whatever path.
 pub(super) fn check_outside(location: &Path, folder: &Path) -> Result<(), LocationError> {
-    let real = location
-        .ancestors()
-        .find_map(|dir| dir.canonicalize().ok())
-        .unwrap_or_default();
     let identity = |dir: &Path| stat_path(dir).ok().map(|it| (it.dev, it.ino));
-    let own = identity(folder);
-    let is_folder =
-        |dir: &&Path| dir.join(OsStr::from_bytes(OWN_DIR)).is_dir() || own.is_some() && identity(dir) == own;
-    match real.ancestors().find(is_folder) {
-        Some(dir) => Err(LocationError::InFolder(location.to_owned(), dir.to_owned())),
+    match identity(folder).and_then(|own| {
+        real_ancestors(location)
+            .into_iter()
+            .find(|dir| identity(dir) == Some(own))
+    }) {
+        Some(dir) => Err(LocationError::InFolder(location.to_owned(), dir)),
         None => Ok(()),
     }
 }
@@ -44,6 +52,11 @@ pub(super) fn check_outside(location: &Path, folder: &Path) -> Result<(), Locati
 /// Returns whether the location is on the folder's file system.
 pub(super) fn prepare(location: &Path, folder: &Path, storage: &Directory) -> Result<bool, LocationError> {
     check_outside(location, folder)?;
+    // This also finds the folders of other daemons, and those that are stopped.
+    let is_folder = |dir: &PathBuf| dir.join(OsStr::from_bytes(OWN_DIR)).is_dir();
+    if let Some(dir) = real_ancestors(location).into_iter().find(is_folder) {
+        return Err(LocationError::InOtherFolder(location.to_owned(), dir));
+    }
     if let Some(dir) = sandbox::private_dir_above(location) {
         return Err(LocationError::Private(dir));
     }

@@ -1,7 +1,7 @@
 //! The folder as the vault's writer reads it: the durable ledger, and the contents that a member could download.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::PoisonError;
 
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::engine::{StateView as _, VaultAccess};
@@ -10,14 +10,14 @@ use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::ledger::{Body, EventKind, Item, Put, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_vault::{Cursor, Error, File, Snapshot, Source, Step};
+use p2p_sync_vault::{Content, Cursor, Error, File, Snapshot, Source, Step};
 use tokio::sync::oneshot;
 
 use super::{Shared, lock};
 use crate::store::StoreView;
 use crate::sync::adapters::SharedStore;
 use crate::sync::api::{LoopRequest, VaultCommand};
-use crate::transfer::{ChunkId, ChunkReader};
+use crate::transfer::{ChunkId, Provider};
 
 /// A page of events ends with the one that takes it to this size.
 const PAGE_BYTES: usize = 1 << 20;
@@ -27,7 +27,9 @@ const PAGE_BYTES: usize = 1 << 20;
 pub(crate) struct Local {
     pub(crate) device: DeviceId,
     pub(crate) store: SharedStore,
-    pub(crate) chunks: Arc<ChunkReader>,
+    /// The providers of current files, and of old versions.
+    pub(crate) current: Provider,
+    pub(crate) old: Provider,
 }
 
 impl Shared {
@@ -133,9 +135,15 @@ impl Source for Folder<'_> {
         self.shared.read(|view| view.manifest(&content)).ok()?
     }
 
-    fn chunk(&self, content: ContentHash, size: u64, index: u64) -> Option<Vec<u8>> {
-        let chunk = ChunkId::new(content, size, index)?;
-        self.shared.with_local(|local| local.chunks.read_local(chunk))?
+    fn chunk(&self, content: Content, index: u64) -> Option<Vec<u8>> {
+        let chunk = ChunkId::new(content.hash, content.size, index)?;
+        self.shared.with_local(|local| {
+            chunk.read_from(if content.is_current {
+                &local.current
+            } else {
+                &local.old
+            })
+        })?
     }
 
     fn progress(&self, step: Step, done: u64, total: u64) -> Result<(), Error> {

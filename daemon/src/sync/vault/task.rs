@@ -55,13 +55,16 @@ impl State {
     fn report(&self, now: &FolderFacts) -> VaultReport {
         let (mut report, then) = lock(&self.last).clone();
         let is_outdated = match &report.state {
-            VaultState::Pending => true,
+            VaultState::Pending(_) => true,
             VaultState::Complete => now.ledger != then.ledger || now.unread.is_some() || now.halt.is_some(),
             VaultState::Incomplete(_) => *now != then,
             _ => false,
         };
         if is_outdated {
-            report.state = now.halt.clone().map_or(VaultState::Pending, VaultState::Waiting);
+            report.state = now
+                .halt
+                .clone()
+                .map_or(VaultState::Pending(now.unread.clone()), VaultState::Waiting);
         }
         report
     }
@@ -75,7 +78,7 @@ impl Task {
     pub(super) fn start(shared: Arc<Shared>, setting: VaultSetting, index: PathBuf) -> Self {
         let report = VaultReport {
             location: location_of(&setting).to_owned(),
-            state: VaultState::Pending,
+            state: VaultState::Pending(None),
             added_at: time(setting.added_ms),
             complete_at: None,
             size: 0,
@@ -206,7 +209,7 @@ impl Worker {
             VaultState::Failed(_) => {
                 waited >= (RETRY_MS << self.failures.saturating_sub(1).min(7)).min(HOUR_MS)
             }
-            VaultState::Pending => {
+            VaultState::Pending(_) => {
                 let is_own = facts.ledger.0 != lock(&self.state.last).1.ledger.0;
                 let jitter = random32().map_or(0, |bytes| bytes[0] % (MAX_TICKS_FOR_AUTHOR + 1));
                 let ticks = countdown.get_or_insert(1 + jitter);
@@ -231,7 +234,7 @@ impl Worker {
             Ok(outcome) if outcome.is_complete() => VaultState::Complete,
             Ok(outcome) => VaultState::Incomplete(outcome.gap.clone()),
             Err(Error::Offline) => VaultState::Offline(time(times.offline.unwrap_or(self.updated_ms))),
-            Err(Error::Cancelled) => VaultState::Pending,
+            Err(Error::Cancelled) => VaultState::Pending(None),
             Err(error) => VaultState::Failed(error_chain(error)),
         };
         match &state {
@@ -278,7 +281,7 @@ impl Worker {
                 )?)
             }
         };
-        // A folder may have been moved or added since. Backing up the vault into itself would never end.
+        // The folder may have been moved since. Backing up the vault into itself would never end.
         location::check_outside(location_of(setting), &shared.folder)
             .map_err(|error| Error::Folder(error.to_string()))?;
         self.storage.clean();

@@ -11,7 +11,7 @@ impl Kept {
     pub fn with_content(&self, content: &ContentHash, limit: usize) -> Vec<RelPath> {
         let mut places = self.with_content_if(content, limit, |_| true);
         let saves = self.saves().filter(|_| places.len() < limit);
-        places.extend(saves.and_then(|saves| saves.place_of(content, |_, _, _| true)));
+        places.extend(saves.and_then(|saves| saves.place_of(content, true, |_, _, _| true)));
         places
     }
 

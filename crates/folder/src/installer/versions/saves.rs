@@ -258,16 +258,19 @@ impl Saves {
         self.table().unkept()
     }
 
-    /// Returns the place of a content's copy. `filter` gets the save's path and size, and whether members must not get it.
+    /// Returns the place of a content's copy. `filter` gets the save's path and size, and whether it must be kept back. With
+    /// `allows_private`, it is not enough for that to have been saved before the folder was shared.
     pub fn place_of(
         &self,
         content: &ContentHash,
+        allows_private: bool,
         filter: impl Fn(&RelPath, u64, bool) -> bool,
     ) -> Option<RelPath> {
         let save = self.table().get(content).cloned()?;
         let name = save.form.name(content)?;
         let exists = || self.dir().is_ok_and(|dir| dir.stat_at(name.as_bytes()).is_ok());
-        (filter(&save.path, save.size, save.reach != Reach::Shared) && exists()).then(|| place(content))?
+        let may_leave = save.reach == Reach::Shared || save.reach == Reach::Private && allows_private;
+        (filter(&save.path, save.size, !may_leave) && exists()).then(|| place(content))?
     }
 
     /// Returns the copies of the saves that are no longer at their path.
