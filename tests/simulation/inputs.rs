@@ -28,7 +28,6 @@ const NEVER_PRODUCED: &str = "
     PurgeInput::Finish PurgeInput::Order PurgeInput::Review
     ScrubInput::Accept ScrubInput::Cancel
     SelectionInput::DropMovedPatterns SelectionInput::Migrate SelectionInput::OptIn SelectionInput::Waive
-    VaultInput::Access VaultInput::Set
 ";
 
 /// The number of seeds of each kind.
@@ -110,6 +109,10 @@ fn the_inputs_that_no_random_schedule_produces_are_listed() {
             roles: true,
             locks: true,
             disks: true,
+            ..Draw::default()
+        },
+        Draw {
+            vault: true,
             ..Draw::default()
         },
     ];

@@ -77,6 +77,7 @@ fn check_kind(flags: &str) {
         twins: flags.contains("--twins"),
         locks: flags.contains("--locks"),
         disks: flags.contains("--disks"),
+        vault: flags.contains("--vault"),
     };
     check_seeds(flags, |seed| draw.plan(seed), |_| {});
 }
@@ -141,4 +142,14 @@ fn seeds_with_roles_hold_all_invariants() {
 #[test]
 fn seeds_with_locks_on_all_kinds_of_disks_hold_all_invariants() {
     check_kind("--disks --locks");
+}
+
+#[test]
+fn seeds_with_a_vault_instead_of_connections_hold_all_invariants() {
+    check_kind("--vault");
+}
+
+#[test]
+fn seeds_with_a_vault_roles_and_restored_databases_hold_all_invariants() {
+    check_kind("--vault --roles --restores");
 }

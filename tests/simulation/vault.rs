@@ -1,19 +1,24 @@
-//! The vault's setting, and who may read a vault.
+//! The vault's setting, who may read a vault, and the import of its events.
 
 use std::collections::BTreeSet;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Command, CommandError, CommandId, VaultAccess, VaultInput, VaultSetting};
+use p2p_sync_core::engine::{
+    Command, CommandError, CommandId, FolderState, MembersCommand, VaultAccess, VaultInput, VaultSetting,
+};
 use p2p_sync_core::ids::GroupId;
 
 use crate::test_group::TestGroup;
 
 impl TestGroup {
     pub(crate) fn set_vault(&mut self, index: usize, location: Option<&[u8]>) {
-        let (id, now, device) = (CommandId(1 << 41), self.now(), &mut self.devices[index]);
-        device
-            .engine
-            .handle(VaultInput::Set { id, location }, now, device.store.durable());
+        let id = CommandId(1 << 41);
+        self.tell_vault(index, VaultInput::Set { id, location });
+    }
+
+    fn tell_vault(&mut self, index: usize, input: VaultInput<'_>) {
+        let (now, device) = (self.now(), &mut self.devices[index]);
+        device.engine.handle(input, now, device.store.durable());
         self.flush(index);
         self.pass(10_000);
     }
@@ -80,4 +85,117 @@ fn a_vault_outlasts_its_group_but_never_receives_another() {
         group
     );
     assert!(peers.access(1, group).is_err());
+}
+
+#[test]
+fn a_lone_device_with_an_old_store_waits_for_its_vault_until_that_is_read_or_removed() {
+    for way_out in ["has the event", "lacks it", "is removed"] {
+        let mut peers = TestGroup::new(1, false);
+        peers.pass(10_000);
+        peers.set_vault(0, Some(b"/usb"));
+        let (group, old) = (
+            peers.devices[0].group().unwrap(),
+            peers.devices[0].store.durable().clone(),
+        );
+        let name = "renamed".to_owned();
+        peers.command(0, Command::Members(MembersCommand::Rename { name }));
+        peers.pass(10_000);
+        let (log, stored) = (
+            peers.devices[0].engine.own_log_size(),
+            peers.devices[0].store.durable().events.values(),
+        );
+        let mut events = Vec::from_iter(stored.map(|it| it.event.clone()));
+        peers.devices[0].store.put_back(old);
+        peers.restart_expecting(0, log);
+        peers.tell_vault(
+            0,
+            VaultInput::Read {
+                group,
+                is_online: false,
+            },
+        );
+        assert_eq!(peers.devices[0].engine.status().own_events_missing, 1);
+        if way_out == "is removed" {
+            peers.set_vault(0, None);
+        } else {
+            events.truncate(if way_out == "lacks it" { 1 } else { 2 });
+            let (events, result) = (&events[..], &mut Ok(9));
+            peers.tell_vault(
+                0,
+                VaultInput::Import {
+                    group,
+                    events,
+                    result,
+                },
+            );
+            assert_eq!(*result, Ok(0));
+            peers.tell_vault(
+                0,
+                VaultInput::Read {
+                    group,
+                    is_online: true,
+                },
+            );
+        }
+        let (status, expected) = (
+            peers.devices[0].engine.status(),
+            1 + u64::from(way_out == "has the event"),
+        );
+        assert_eq!(
+            (status.state, status.own_events_missing, status.events),
+            (FolderState::InSync, 0, expected),
+            "{way_out}"
+        );
+    }
+}
+
+#[test]
+fn an_import_counts_gaps_skips_forgeries_and_is_not_in_sync_until_it_ends() {
+    let mut peers = TestGroup::pair();
+    let group = peers.devices[0].group().unwrap();
+    peers.set_vault(1, Some(b"/usb"));
+    peers.disconnect(0, 1);
+    for name in ["first", "second"].map(str::to_owned) {
+        peers.command(0, Command::Members(MembersCommand::Rename { name }));
+    }
+    peers.pass(10_000);
+    let tables = peers.devices[0].store.durable();
+    let [second, first] = [1, 2].map(|back| {
+        tables.events[&tables.arrival[tables.arrival.len() - back]]
+            .event
+            .clone()
+    });
+    let mut forged = first.clone();
+    forged.signature[0] ^= 1;
+    let before = peers.devices[1].engine.status().events;
+    for (events, waiting, gained, state) in [
+        (vec![forged.clone(), second.clone()], 1, 0, FolderState::Syncing),
+        (vec![forged, first, second], 0, 2, FolderState::Syncing),
+        (vec![], 0, 2, FolderState::InSync),
+    ] {
+        let (events, result) = (&events[..], &mut Ok(9));
+        peers.tell_vault(
+            1,
+            VaultInput::Import {
+                group,
+                events,
+                result,
+            },
+        );
+        let status = peers.devices[1].engine.status();
+        assert_eq!(
+            (result.clone(), status.events - before, status.state),
+            (Ok(waiting), gained, state)
+        );
+    }
+    let (group, events, result) = (GroupId::new([1; 32]), &[][..], &mut Ok(0));
+    peers.tell_vault(
+        1,
+        VaultInput::Import {
+            group,
+            events,
+            result,
+        },
+    );
+    assert!(result.is_err());
 }

@@ -40,6 +40,8 @@ pub struct Plan {
     pub stranger: bool,
     /// Whether files are locked while they are changed, without anybody asking.
     pub automatic_locks: bool,
+    /// Whether members exchange their changes only through a vault.
+    pub vault: bool,
     /// When messages begin to be lost, milliseconds. Devices that admit each other without tickets get some quiet first:
     /// those that found each other's groups too late would stay apart for good.
     pub faults_from_ms: u64,
@@ -404,6 +406,7 @@ impl Plan {
             trust_lan: false,
             stranger: false,
             automatic_locks: false,
+            vault: false,
             faults_from_ms: 0,
             span_ms: MINUTE_MS,
             loss: 0,

@@ -22,6 +22,7 @@ mod selection;
 mod services;
 mod spelling;
 mod user_actions;
+mod vault;
 mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -143,6 +144,7 @@ enum Work {
     Merge(Box<MergePlan>),
     Merged(RelPath, bool),
     Scrub(ScrubJob),
+    Vault,
 }
 
 /// What an observer is shown: an output, before it takes effect.
@@ -201,6 +203,7 @@ pub struct World {
     wakes: BTreeMap<usize, u64>,
     links: Links,
     merges: merging::Merges,
+    vault: vault::Vault,
     /// The ignore patterns that actions have given to each device.
     patterns: BTreeMap<usize, ignoring::Patterns>,
     private_saves: BTreeMap<p2p_sync_core::ids::ContentHash, withholding::PrivateSave>,
@@ -259,6 +262,7 @@ impl World {
             wakes: BTreeMap::new(),
             links: Links::new(&mut rng),
             merges: merging::Merges::default(),
+            vault: vault::Vault::new(plan.seed),
             patterns: BTreeMap::new(),
             private_saves: BTreeMap::new(),
             outside: BTreeMap::new(),

@@ -17,6 +17,7 @@ mod mass_changes;
 mod members;
 mod publish;
 mod upgrade;
+mod vault;
 mod voters;
 
 use crate::engine::context::Context;
@@ -280,7 +281,8 @@ impl Parts {
         let (scrub, deps) = self.folder.split_scrub();
         scrub.settle(deps, cx);
         if self.folder.unpublished.is_first_sync() {
-            self.folder.review_first_sync(self.has_connected_member(), cx);
+            let has_source = self.has_connected_member() || self.peers.has_read_vault();
+            self.folder.review_first_sync(has_source, cx);
         }
         self.peers.announce_in_sync(&self.global, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.global, &self.folder);

@@ -17,6 +17,7 @@ pub(super) mod publishing;
 pub(super) mod receipts;
 mod state;
 mod summaries;
+pub(super) mod vault;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use self::members::ChoiceNo;
 use self::pace::PageSize;
 use self::receipts::Receipt;
 use self::summaries::{Confirmations, Summaries};
+use self::vault::VaultLink;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
@@ -126,6 +128,7 @@ pub(super) struct Peers {
     answers: Answers,
     /// Whether the peers were last told that this device leaves out whole directories.
     told_leaves_out: bool,
+    pub(super) vault: VaultLink,
 }
 
 /// Returns a voter's answer, if there is one.
@@ -179,6 +182,7 @@ impl Peers {
         self.checks = Checks::default();
         self.answers = Answers::default();
         self.summaries = Summaries::default();
+        self.vault = VaultLink::default();
         for peer in self.map.values_mut() {
             peer.pulling = false;
             peer.pushes = 0;

@@ -38,6 +38,8 @@ pub struct Draw {
     pub locks: bool,
     /// Whether devices have all kinds of disks.
     pub disks: bool,
+    /// Whether members share a vault instead of connecting.
+    pub vault: bool,
 }
 
 impl Draw {
@@ -61,6 +63,7 @@ impl Draw {
             trust_lan,
             stranger: !trust_lan && rng.percent(30),
             automatic_locks: false,
+            vault: self.vault,
             faults_from_ms: if trust_lan { 20_000 } else { 0 },
             span_ms,
             loss: if calm { 0 } else { rng.below(15) },

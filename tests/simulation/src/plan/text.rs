@@ -60,6 +60,7 @@ fn switches(plan: &mut Plan) -> BTreeMap<&'static str, &mut bool> {
         ("trust_lan", &mut plan.trust_lan),
         ("stranger", &mut plan.stranger),
         ("automatic_locks", &mut plan.automatic_locks),
+        ("vault", &mut plan.vault),
     ])
 }
 

@@ -52,6 +52,7 @@ impl World {
         self.tell(device, Input::Start { installs })?;
         self.note_rights(device);
         self.note_unfinished(device, recovery.token);
+        self.start_vault(device);
         for other in 0..self.devices.len() {
             self.schedule_connect(device, other);
         }
@@ -78,16 +79,6 @@ impl World {
         self.devices[device].rules = rules.clone();
         self.queue_scan(device, ScanTask::Rules(rules.clone()));
         self.tell(device, Input::IgnoreRules(rules))
-    }
-
-    /// Adds or removes a device's vault. Nothing is uploaded.
-    ///
-    /// # Errors
-    /// What an observer found in the outputs.
-    pub fn set_vault(&mut self, device: usize, location: Option<&[u8]>) -> Result<(), String> {
-        let id = p2p_sync_core::engine::CommandId(1 << 43);
-        self.give(device, p2p_sync_core::engine::VaultInput::Set { id, location });
-        self.drain(device)
     }
 
     /// Has a device's engine handle an input; returns whether it is running. The caller drains the outputs.
@@ -334,6 +325,7 @@ impl World {
             Work::Merge(plan) => self.run_merge(device, &plan),
             Work::Merged(path, is_written) => self.merge_written(device, path, is_written),
             Work::Scrub(job) => self.run_scrub(device, job),
+            Work::Vault => self.vault_step(device),
             Work::LanPeer(other) => self.lan_peer(device, other),
         }
     }

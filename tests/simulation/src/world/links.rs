@@ -145,7 +145,7 @@ impl World {
         let runs = |device: usize| self.devices[device].engine.is_some();
         let dialled = |from: usize, to: usize| self.devices[from].dials.contains(&to);
         let wanted = self.plan.lan || dialled(a, b) || dialled(b, a);
-        let reachable = self.links.hears(a, b) && self.links.hears(b, a);
+        let reachable = self.links.hears(a, b) && self.links.hears(b, a) && !self.share_vault(a, b);
         if !wanted || !runs(a) || !runs(b) || !reachable || self.links.are_connected(a, b) {
             return Ok(());
         }

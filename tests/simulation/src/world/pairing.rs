@@ -50,7 +50,7 @@ impl World {
         Ok(())
     }
 
-    fn is_in_group(&self, device: usize) -> bool {
+    pub(super) fn is_in_group(&self, device: usize) -> bool {
         let status = self.devices[device].status();
         let group = self.devices[INVITER].status().group;
         let removed = status.state == FolderState::Removed;

@@ -213,7 +213,7 @@ impl World {
                 && !self.keeps_private(*peer, &job.content)
         });
         let mut offers = willing.filter_map(|peer| self.devices[peer].disk.bytes_of(&job.content));
-        offers.next()
+        offers.next().or_else(|| self.vault_content(device, &job.content))
     }
 
     /// Tells the local network; each device hears it in its own time, and whoever is new hears of the others.

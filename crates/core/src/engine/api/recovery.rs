@@ -3,18 +3,21 @@
 use crate::engine::context::Context;
 use crate::engine::coordinator::Parts;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{Batch, BatchNo, EngineConfig, Input, Output, Recovered, StateView};
+use crate::engine::io::{
+    Batch, BatchNo, CommandError, EngineConfig, Input, Output, Recovered, RecoverySecret, StateView,
+};
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rebuild::REBUILD;
 use crate::engine::replica::rebuild::backup::Backup;
 use crate::engine::replica::rollback::{OwnLogName, OwnLogSize};
+use crate::engine::replica::vault::VaultSetting;
 use crate::engine::replica::{COMPARE, COMPARE_NOW};
 use crate::engine::{SyncEngine, codec};
 use crate::ledger::SignedEvent;
 use crate::time::Now;
 
-/// Fills an empty store from a [`Backup`] and salvaged events. It never creates an event. Each returned batch must be applied
-/// to the view before the next call.
+/// Fills an empty store from a [`Backup`] and salvaged events. Only a recovery from a vault creates an event. Each returned
+/// batch must be applied to the view before the next call.
 #[derive(Debug)]
 pub struct Rebuilder {
     engine: SyncEngine,
@@ -77,6 +80,32 @@ impl Rebuilder {
             });
         });
         (batch, failed)
+    }
+
+    /// Makes this device an owner with a recovery key, and gives it the vault that the events came from.
+    ///
+    /// # Errors
+    /// [`CommandError::WrongRecovery`] unless the key is valid in the group.
+    #[doc(hidden)] // Internal.
+    pub fn recover(
+        &mut self,
+        secret: [u8; 32],
+        location: &[u8],
+        now: Now,
+        view: &dyn StateView,
+    ) -> Result<Option<Batch>, CommandError> {
+        let mut result = Ok(());
+        let batch = self.step(now, view, |parts, cx| {
+            result = parts.admit_recovered(&RecoverySecret::new(secret), cx);
+            let replica = &mut parts.global.replica;
+            replica.vault = replica.group.as_ref().map(|group| VaultSetting {
+                group: group.id,
+                location: location.into(),
+                added_ms: now.wall_ms,
+            });
+            replica.save_vault(cx);
+        });
+        result.map(|()| batch)
     }
 
     /// Returns whether all events that are known to have existed were salvaged.

@@ -1,4 +1,4 @@
-//! Adds and removes this device's vault (see [`replica::vault`](crate::engine::replica::vault)).
+//! Adds and removes this device's vault (see [`replica::vault`](crate::engine::replica::vault)), and imports its events.
 
 use crate::engine::SyncEngine;
 use crate::engine::context::Context;
@@ -6,7 +6,12 @@ use crate::engine::coordinator::Parts;
 use crate::engine::io::{CommandError, CommandId, Output, Reply, StateView};
 use crate::engine::replica::vault::{VaultAccess, VaultSetting};
 use crate::ids::GroupId;
+use crate::ledger::SignedEvent;
 use crate::time::Now;
+
+const OTHER_GROUP: CommandError = CommandError::Invalid(
+    "The folder is in another group than when its vault was added; repeat: syncctl vault add",
+);
 
 /// Commands and questions about the vault.
 #[derive(Debug)]
@@ -22,6 +27,15 @@ pub enum VaultInput<'a> {
         group: GroupId,
         result: &'a mut Result<VaultAccess, CommandError>,
     },
+    /// Applies a page of the vault's events, sorted by their hybrid clocks; an empty page ends the import. The result counts the
+    /// events that lack an earlier one. Any that the store lacks afterwards may be accepted later, so offer them again.
+    Import {
+        group: GroupId,
+        events: &'a [SignedEvent],
+        result: &'a mut Result<u64, CommandError>,
+    },
+    /// Reports that all readable events of the vault were offered and its contents can be fetched, or that reading it failed.
+    Read { group: GroupId, is_online: bool },
 }
 
 impl VaultInput<'_> {
@@ -34,9 +48,7 @@ impl VaultInput<'_> {
             Self::Access { group, result } => {
                 let Parts { folder, global, .. } = &engine.parts;
                 *result = match folder.state.group_to_change(global) {
-                    Ok(current) if current.id != group => Err(CommandError::Invalid(
-                        "The folder is in another group than when its vault was added; repeat: syncctl vault add DIR",
-                    )),
+                    Ok(current) if current.id != group => Err(OTHER_GROUP),
                     Ok(_) => {
                         (global.replica.vault_access(engine.store(view))).ok_or(CommandError::CatchingUp)
                     }
@@ -46,6 +58,21 @@ impl VaultInput<'_> {
                     Err(error) => Err(error),
                 };
             }
+            Self::Import {
+                group,
+                events,
+                result,
+            } => engine.with(now, view, |parts, cx| {
+                *result = match parts.global.replica.has_vault_of(group) {
+                    true => Ok(parts.import(events, cx)),
+                    false => Err(OTHER_GROUP),
+                };
+            }),
+            Self::Read { group, is_online } => engine.with(now, view, |parts, cx| {
+                if parts.global.replica.has_vault_of(group) {
+                    parts.vault_read(is_online, cx);
+                }
+            }),
         }
     }
 }
@@ -64,5 +91,6 @@ fn set(parts: &mut Parts, location: Option<&[u8]>, cx: &mut Context<'_>) -> Resu
         None => None,
     };
     parts.global.replica.save_vault(cx);
+    parts.vault_changed(cx);
     Ok(Reply::Done)
 }

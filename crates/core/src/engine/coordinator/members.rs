@@ -103,9 +103,21 @@ impl Parts {
         Ok(Reply::Done)
     }
 
+    /// Makes a new device an owner, with the recovery key.
+    pub(in crate::engine) fn admit_recovered(
+        &mut self,
+        secret: &RecoverySecret,
+        cx: &mut Context<'_>,
+    ) -> Result<(), CommandError> {
+        let (key, items) =
+            RecoveryKeys(&self.global.replica).recovery_grant(secret, Some(&self.joining.name))?;
+        self.publish_as(&key, EventKind::Admin, items, Vec::new(), cx);
+        Ok(())
+    }
+
     /// Makes this device an owner, with the recovery key. This also makes a removed device a member again.
     fn use_recovery(&mut self, secret: &RecoverySecret, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let (key, items) = RecoveryKeys(&self.global.replica).recovery_grant(secret)?;
+        let (key, items) = RecoveryKeys(&self.global.replica).recovery_grant(secret, None)?;
         self.publish_as(&key, EventKind::Admin, items, Vec::new(), cx);
         // If the removal is known only from events that other devices sent, nothing in this device's ledger ends it.
         if self.folder.state.phase == Phase::Removed {

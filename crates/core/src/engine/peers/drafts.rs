@@ -11,9 +11,9 @@ use crate::ledger::{EndReason, Item, LockEnd};
 use crate::rel_path::RelPath;
 
 impl Peers {
-    /// Returns whether some peer has no events that this device lacks.
+    /// Returns whether some peer, or the vault, has no events that this device lacks.
     pub(in crate::engine) fn has_compared_heads(&self) -> bool {
-        self.connected().any(|(_, peer)| peer.caught_up)
+        self.has_read_vault() || self.connected().any(|(_, peer)| peer.caught_up)
     }
 
     /// Releases the local changes that have waited long enough; returns whether an event is due.

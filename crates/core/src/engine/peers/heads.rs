@@ -109,13 +109,14 @@ impl Peers {
         }
     }
 
-    /// Returns whether own events, or those of a damaged database, are missing and not all members have been asked.
+    /// Returns whether own events, or those of a damaged database, are missing and a member or the vault has yet to be asked.
     pub(in crate::engine) fn awaits_lost_events(&self, global: &GlobalState) -> bool {
         let everybody = || {
             let mut members = global.replica.group.iter().flat_map(|group| group.members());
             let asked =
                 members.all(|(device, ..)| *device == global.replica.me || self.has_caught_up(device));
-            asked && global.replica.members_count() >= global.replica.expected_log.members
+            let is_vault_read = self.has_read_vault() || !global.replica.has_vault();
+            asked && is_vault_read && global.replica.members_count() >= global.replica.expected_log.members
         };
         (global.replica.own_events_missing() > 0 || global.replica.lacks_former_events()) && !everybody()
     }

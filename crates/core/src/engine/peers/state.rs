@@ -109,7 +109,7 @@ impl Connections for Peers {
     }
 
     fn is_pulling(&self) -> bool {
-        self.map.values().any(|peer| peer.pulling)
+        self.vault.is_importing || self.map.values().any(|peer| peer.pulling)
     }
 
     fn waits_for_members(&self, global: &GlobalState) -> bool {
@@ -119,6 +119,7 @@ impl Connections for Peers {
         }
         let mut members = global.replica.group.iter().flat_map(|group| group.members());
         let has_answered = |device: &DeviceId| *device == global.replica.me || self.has_caught_up(device);
-        self.connect_deadline.is_some() && !members.all(|(device, ..)| has_answered(device))
+        self.connect_deadline.is_some()
+            && (self.is_vault_untried(global) || !members.all(|(device, ..)| has_answered(device)))
     }
 }

@@ -160,10 +160,11 @@ impl RecoveryKeys<'_> {
         Ok(items)
     }
 
-    /// Returns a recovery key, and the items by which it makes this device an owner.
+    /// Returns a recovery key, and the items by which it makes this device an owner. One that never had a role needs a `new_name`.
     pub(in crate::engine) fn recovery_grant(
         &self,
         secret: &RecoverySecret,
+        new_name: Option<&str>,
     ) -> Result<(SigningKey, Vec<Item>), CommandError> {
         let group = self.0.group.as_ref().ok_or(CommandError::NoGroup)?;
         if self.0.own_events_missing() > 0 {
@@ -176,10 +177,9 @@ impl RecoveryKeys<'_> {
         if group.recovery() != Some(id) && !is_replacement {
             return Err(CommandError::WrongRecovery);
         }
-        if !group.has_log_of(&self.0.me) {
-            return Err(CommandError::NotAllowed);
-        }
-        let mut items = vec![owner_grant(self.0.me, group.name_of(&self.0.me))];
+        let name = group.has_log_of(&self.0.me).then(|| group.name_of(&self.0.me));
+        let name = name.or(new_name).ok_or(CommandError::NotAllowed)?;
+        let mut items = vec![owner_grant(self.0.me, name)];
         items.extend(is_replacement.then(|| departure_item(id)));
         Ok((key, items))
     }

@@ -2,8 +2,8 @@
 //!
 //! If an old copy of the store was restored, only the peers have the newest events of this device. A new event would reuse the
 //! number of one of these, and the peers would refuse it and all that follow. So the device publishes nothing, and fetches its
-//! own events from its peers, until its log is as long as the folder's journal requires. Events that no other member has were
-//! never sent, and are given up: their numbers are free.
+//! own events from its peers, until its log is as long as the folder's journal requires. Events that no other member and no vault
+//! has were never sent, and are given up: their numbers are free.
 //!
 //! The copy may be older than the admission of some members. They know this device and connect to it; until as many members are
 //! known as there were, not all of them have been asked.
@@ -40,13 +40,13 @@ impl Replica {
             .map_or(0, |group| group.members().count() as u64)
     }
 
-    /// Returns the number of this device's own events that it lacks; 0 as well if it has always been the only member, since no
-    /// peer could return them.
+    /// Returns the number of this device's own events that it lacks; 0 as well if it has always been the only member and has no
+    /// vault, since nothing could return them.
     pub(in crate::engine) fn own_events_missing(&self) -> u64 {
         let expected = self.expected_log.events.max(self.former_size(self.me.short()));
         let missing = expected.saturating_sub(self.own_seq());
         // This is called at every step, and members are counted one by one.
-        if missing == 0 || self.was_always_alone() {
+        if missing == 0 || (self.was_always_alone() && !self.has_vault()) {
             return 0;
         }
         missing

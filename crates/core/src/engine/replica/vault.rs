@@ -15,7 +15,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::io::StateView;
 use crate::ids::{DeviceId, EventId, GroupId};
 
-const SETTING: &str = "vault";
+pub(super) const SETTING: &str = "vault";
 
 type Stored = (Format<1>, GroupId, Arc<[u8]>, u64);
 
@@ -41,7 +41,7 @@ impl VaultSetting {
         Self::decode(settings.get(SETTING)?)
     }
 
-    fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (_, group, location, added_ms) = codec::decode::<Stored>(bytes).ok()?;
         Some(Self {
             group,
@@ -75,6 +75,10 @@ impl Replica {
     /// Returns whether the current group is uploaded to a vault.
     pub(in crate::engine) fn has_vault(&self) -> bool {
         (self.vault.as_ref().zip(self.group.as_ref())).is_some_and(|(vault, group)| vault.group == group.id)
+    }
+
+    pub(in crate::engine) fn has_vault_of(&self, group: GroupId) -> bool {
+        self.has_vault() && self.vault.as_ref().is_some_and(|vault| vault.group == group)
     }
 
     pub(in crate::engine) fn save_vault(&self, cx: &mut Context<'_>) {

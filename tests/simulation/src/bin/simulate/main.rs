@@ -75,6 +75,9 @@ struct Options {
     /// Give devices all kinds of disks: with coarse times, without modes, that ignore case
     #[arg(long)]
     disks: bool,
+    /// Sync through a vault that delays, drops and rolls back objects; members do not connect
+    #[arg(long)]
+    vault: bool,
     /// Run everyday work instead: directory renames among edits, locks, roles, restarts and offline devices
     #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks"])]
     intent: bool,
@@ -86,7 +89,10 @@ struct Options {
 impl Options {
     fn draw(&self, seed: u64) -> Plan {
         if self.intent {
-            return Plan::intent(seed);
+            return Plan {
+                vault: self.vault,
+                ..Plan::intent(seed)
+            };
         }
         Draw {
             restores: self.restores,
@@ -94,6 +100,7 @@ impl Options {
             twins: self.twins,
             locks: self.locks,
             disks: self.disks,
+            vault: self.vault,
         }
         .plan(seed)
     }

@@ -13,6 +13,7 @@ use crate::engine::codec::Format;
 use crate::engine::io::Write;
 use crate::engine::replica::GROUP;
 use crate::engine::replica::group::Group;
+use crate::engine::replica::vault::{self, VaultSetting};
 use crate::ids::{GroupId, ShortId};
 use crate::ledger::LogState;
 
@@ -91,6 +92,16 @@ impl Backup {
     #[must_use]
     pub const fn group(&self) -> GroupId {
         self.group
+    }
+
+    /// Returns whether the device had a vault for the group, which may have its events.
+    #[must_use]
+    #[doc(hidden)] // Internal.
+    pub fn has_vault(&self) -> bool {
+        let setting = self.settings.get(vault::SETTING);
+        setting
+            .and_then(|bytes| VaultSetting::decode(bytes))
+            .is_some_and(|it| it.group == self.group)
     }
 
     /// Returns the devices that had events.
