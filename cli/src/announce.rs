@@ -20,6 +20,9 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
         command,
         Some(
             Command::Folder { .. }
+                | Command::Vault {
+                    command: Some(VaultCommand::Recover(_))
+                }
                 | Command::Join {
                     directory: Some(_),
                     ..

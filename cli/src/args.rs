@@ -51,7 +51,7 @@ pub(crate) use self::rewind::{CommonArgs, RewindArgs, UndoArgs};
 pub(crate) use self::samba::SambaCommand;
 pub(crate) use self::scrub::ScrubArgs;
 use self::value::{duration, past};
-pub(crate) use self::vault::VaultCommand;
+pub(crate) use self::vault::{RecoverArgs, VaultCommand, VaultPlace};
 pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
 pub(crate) use self::voters::VotersCommand;
 pub(crate) use self::wait::Awaited;
@@ -336,7 +336,7 @@ Examples:
         #[command(subcommand)]
         command: Option<VersionsCommand>,
     },
-    /// Keep an encrypted backup of the folder
+    /// Back up and sync through encrypted storage
     #[command(after_help = vault::HELP)]
     Vault {
         #[command(subcommand)]

@@ -1,5 +1,7 @@
 //! Confirmation prompts for irreversible actions.
 
+use p2p_sync_platform::terminal::HiddenInput;
+
 use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::layout::wrap;
@@ -26,6 +28,32 @@ pub(crate) fn confirm(session: &mut Session<'_>, yes: bool, question: &str) -> R
         "y" | "yes" => Ok(()),
         _ => Err(Failure::new(Exit::No, "NOT_CONFIRMED", "Cancelled; nothing was changed").into()),
     }
+}
+
+/// Prints a question, and reads lines without showing them, until `is_complete` or an empty one.
+pub(crate) fn ask_hidden(
+    session: &mut Session<'_>,
+    question: &str,
+    is_complete: impl Fn(&str) -> bool,
+) -> Result<String, Stop> {
+    const CTRL_C: u8 = 3;
+    let cancelled = || Failure::new(Exit::No, "NOT_CONFIRMED", "Cancelled; nothing was changed");
+    // It fails only without a terminal, which then shows nothing either.
+    let (_hidden, mut text) = (HiddenInput::start(CTRL_C), String::new());
+    let _ = write!(session.err, "{}", wrap(question, session.err_width()));
+    let _ = session.err.flush();
+    while !is_complete(&text) && text.len() < MAX_ANSWER as usize {
+        let line = session.input.reader.fill_buf().map_err(|_| cancelled())?.to_vec();
+        session.input.reader.consume(line.len());
+        if line.contains(&CTRL_C) {
+            return Err(cancelled().into());
+        } else if line.trim_ascii().is_empty() {
+            break;
+        }
+        text += &String::from_utf8_lossy(&line);
+    }
+    let _ = writeln!(session.err);
+    Ok(text)
 }
 
 /// Prints a question and reads a line.

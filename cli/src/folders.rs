@@ -35,14 +35,16 @@ pub(crate) async fn call<T>(
             .await?
             .into_inner())
     };
-    // The daemon puts the remedies on further lines.
-    session.in_time(timeout, answer).await.map_err(|mut failure| {
-        if let Some((first, remedies)) = failure.message.clone().split_once('\n') {
-            failure.message = first.to_owned();
-            failure.hint = Some(remedies.lines().map(prose).collect::<Vec<_>>().join("\n"));
-        }
-        failure
-    })
+    session.in_time(timeout, answer).await.map_err(with_remedies)
+}
+
+/// The daemon puts the remedies on further lines.
+pub(crate) fn with_remedies(mut failure: Failure) -> Failure {
+    if let Some((first, remedies)) = failure.message.clone().split_once('\n') {
+        failure.message = first.to_owned();
+        failure.hint = Some(remedies.lines().map(prose).collect::<Vec<_>>().join("\n"));
+    }
+    failure
 }
 
 pub(crate) fn absolute(session: &Session<'_>, directory: &Path) -> Vec<u8> {

@@ -19,6 +19,7 @@ mod last_copies;
 mod layout;
 mod on_demand;
 mod output;
+mod phrase;
 mod place;
 mod progress;
 mod queries;

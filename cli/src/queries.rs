@@ -104,6 +104,28 @@ pub(crate) async fn voters(session: &Session<'_>) -> Result<v1::ListVotersRespon
     session.call_on(CALL_TIMEOUT, call).await
 }
 
+/// Makes `devices` the voters; with `None`, the group chooses them automatically.
+pub(crate) async fn set_voters(
+    session: &Session<'_>,
+    devices: Option<Vec<String>>,
+    force: bool,
+) -> Result<v1::ListVotersResponse, Failure> {
+    /// What the daemon may take: it asks the new voters, and then those before.
+    const SET_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(35);
+    let automatic = devices.is_none();
+    let request = v1::SetVotersRequest {
+        devices: devices.unwrap_or_default(),
+        force,
+        automatic,
+    };
+    let call = async |channel: Channel| Locks::new(channel).set_voters(request).await;
+    Ok(session
+        .call_on(SET_TIMEOUT, call)
+        .await?
+        .voters
+        .unwrap_or_default())
+}
+
 /// Returns those of these devices that are voters and will not be replaced automatically; none if that is unknown.
 pub(crate) async fn voters_among(session: &Session<'_>, devices: &[v1::Device]) -> Vec<v1::Device> {
     let known = voters(session).await.unwrap_or_default();

@@ -65,6 +65,7 @@ pub(crate) use server::{Router, Served, Target, serve_folders};
 pub use socket::{ControlSocket, SocketError};
 pub(crate) use status::{from_error, with_reason};
 pub(crate) use transfers::pause_end;
+pub(crate) use vault::location_status;
 
 // The paths that earlier releases gave to the types of `sync::api`; see also `compat.rs`.
 #[doc(hidden)]

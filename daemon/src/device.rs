@@ -17,6 +17,7 @@ mod pauses;
 mod plan;
 mod program;
 mod rebinding;
+mod recovery;
 mod registry;
 mod reload;
 mod rpc;

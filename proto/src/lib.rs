@@ -28,6 +28,8 @@ mod rewind;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod socket_path;
 #[cfg_attr(not(internal_docs), doc(hidden))]
+pub mod vault;
+#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod when;
 #[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod words;

@@ -58,6 +58,8 @@ mod tests {
         "Join",
         "JoinByName",
         "Leave",
+        "ListVaultGroups",
+        "RecoverVault",
         "LeaveOut",
         "ListLan",
         "ListLastCopies",

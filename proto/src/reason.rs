@@ -131,7 +131,7 @@ pub const RECOVERY_UNREAD: &str = "RECOVERY_UNREAD";
 pub const NO_VAULT: &str = "NO_VAULT";
 /// The folder already has another vault on this device.
 pub const HAS_VAULT: &str = "HAS_VAULT";
-/// The vault's directory is absent.
+/// The vault's directory is absent, or its server is unreachable.
 pub const VAULT_OFFLINE: &str = "VAULT_OFFLINE";
 /// The vault cannot be read or written.
 pub const VAULT_FAILED: &str = "VAULT_FAILED";

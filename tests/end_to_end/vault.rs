@@ -19,21 +19,21 @@ use crate::folders;
 use crate::roles::wait_role;
 
 /// The exit codes for a refusal, bad usage, damage and a temporary failure.
-const NO: i32 = 1;
-const USAGE: i32 = 64;
-const DATA: i32 = 65;
-const TEMPORARY: i32 = 75;
+pub(crate) const NO: i32 = 1;
+pub(crate) const USAGE: i32 = 64;
+pub(crate) const DATA: i32 = 65;
+pub(crate) const TEMPORARY: i32 = 75;
 
 /// A vault's location, and the exports beside it.
-struct Disk {
-    home: TempDir,
-    location: PathBuf,
-    phrase: String,
+pub(crate) struct Disk {
+    pub(crate) home: TempDir,
+    pub(crate) location: PathBuf,
+    pub(crate) phrase: String,
 }
 
 impl Disk {
     /// Reads the founder's phrase; the vault is not added yet.
-    fn new(founder: &Device) -> Result<Self> {
+    pub(crate) fn new(founder: &Device) -> Result<Self> {
         founder.wait_in_sync()?;
         let home = tempfile::tempdir()?;
         let (location, phrase) = (home.path().join("vault"), founder.take_phrase(None)?);
@@ -44,7 +44,7 @@ impl Disk {
         })
     }
 
-    fn add(&self, device: &Device) -> Result<String> {
+    pub(crate) fn add(&self, device: &Device) -> Result<String> {
         device.ctl_ok(["vault", "add", text(&self.location)])
     }
 
@@ -102,17 +102,17 @@ impl Disk {
     }
 }
 
-fn text(path: &Path) -> &str {
+pub(crate) fn text(path: &Path) -> &str {
     path.to_str().unwrap_or_default()
 }
 
-fn back_up(device: &Device) -> Result<()> {
+pub(crate) fn back_up(device: &Device) -> Result<()> {
     device
         .ctl_ok(["wait", "--for", "vault", "--timeout", "90s"])
         .map(drop)
 }
 
-fn fails(ctl: &Ctl, code: i32, words: &str) -> Result<()> {
+pub(crate) fn fails(ctl: &Ctl, code: i32, words: &str) -> Result<()> {
     ensure!(
         ctl.code == Some(code) && ctl.stderr.contains(words),
         "Expected {code} and {words:?}: {ctl:?}"

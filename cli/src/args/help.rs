@@ -82,8 +82,8 @@ With --for others, another device reads and hashes each file of this one, which
 takes a while in a large folder. --quick relies on its records instead. Either
 way, a file that the connected devices ignore or exclude fails the command.
 
---for vault uploads at once, and fails if a file is not on this device. It waits
-for an offline vault only with --timeout.
+--for vault downloads and uploads at once, and fails if the vault lacks a file.
+It waits for an offline vault only with --timeout.
 
 Examples:
   syncctl wait --for connected --timeout 30s

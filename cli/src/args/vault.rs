@@ -2,35 +2,67 @@
 
 use std::path::PathBuf;
 
-use clap::{Subcommand, ValueHint};
+use clap::{Args, Subcommand, ValueHint};
 
 pub(super) const HELP: &str = "\
-A vault is an encrypted backup of the folder and its history, in a directory on
-a USB disk, a NAS share or a mounted cloud drive. Changes are uploaded in the
-background. Restoring needs only the vault and the recovery phrase:
-  p2p_sync_daemon vault export LOCATION DIR
+A vault is an encrypted backup of the folder and its history, in a directory or
+an S3 bucket. Devices that use the same vault sync through it, even if they are
+never online together. Restoring needs only the vault and the recovery phrase.
 
 Examples:
   syncctl vault add /mnt/usb/backup
   syncctl wait --for vault && umount /mnt/usb
-  syncctl vault status --json | jq -r .vault.complete_at";
+  syncctl vault recover /mnt/usb/backup --path ~/Documents";
+
+/// Where a vault is.
+#[derive(Debug, Args)]
+pub(crate) struct VaultPlace {
+    /// A directory outside all synced folders, or s3://BUCKET/PREFIX
+    #[arg(value_parser = super::value::path(), value_hint = ValueHint::DirPath)]
+    pub(crate) location: PathBuf,
+    /// The bucket's server [default: $AWS_ENDPOINT_URL]
+    #[arg(long, value_name = "URL")]
+    pub(crate) endpoint: Option<String>,
+    /// The bucket's region [default: $AWS_REGION, or from the endpoint]
+    #[arg(long)]
+    pub(crate) region: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RecoverArgs {
+    #[command(flatten)]
+    pub(crate) place: VaultPlace,
+    /// A new or empty directory for the folder
+    #[arg(long, value_name = "DIR", value_parser = super::value::path(), value_hint = ValueHint::DirPath)]
+    pub(crate) path: PathBuf,
+    /// Name of the folder on this device [default: from its path]
+    #[arg(long)]
+    pub(crate) name: Option<String>,
+    /// The start of the group's id, as printed with the phrase
+    #[arg(long, value_name = "ID")]
+    pub(crate) group: Option<String>,
+    /// Make this device the lock voter, because the voters are lost
+    #[arg(long)]
+    pub(crate) force_voters: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
+}
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum VaultCommand {
-    /// Start backing up the folder to a directory
+    /// Start backing up and syncing through a directory or a bucket
     #[command(
         after_help = "Write down the recovery phrase first: `syncctl recovery show`. Several folders
-and devices can use the same directory.
+and devices can use the same location. A bucket's key is read from
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or asked for.
 
-Example:
-  syncctl vault add /mnt/usb/backup"
+Examples:
+  syncctl vault add /mnt/usb/backup
+  syncctl vault add s3://backup/sync --endpoint https://s3.example.com"
     )]
-    Add {
-        /// A directory outside all synced folders, created if its parent exists
-        #[arg(value_name = "DIR", value_parser = super::value::path(), value_hint = ValueHint::DirPath)]
-        directory: PathBuf,
-    },
-    /// Show the vault's state and the last complete backup
+    Add(VaultPlace),
+    /// Show the vault's state, the last complete backup and who uses it
     Status,
     /// Verify the vault and replace damaged objects
     #[command(
@@ -45,6 +77,16 @@ Example:
         #[arg(long)]
         read_data: bool,
     },
-    /// Stop backing up, and keep the vault's files
+    /// Stop using the vault, and keep its files
     Remove,
+    /// Restore a folder from a vault, with this device as an owner
+    #[command(
+        after_help = "Reads the recovery phrase from standard input. Use a phrase on one device only,
+and invite the others from there. To get only the files, without a daemon, use
+`p2p_sync_daemon vault export`.
+
+Example:
+  syncctl vault recover /mnt/usb/backup --path ~/Documents"
+    )]
+    Recover(RecoverArgs),
 }

@@ -65,7 +65,7 @@ pub(crate) async fn run(
             version: VersionJson::of(version),
             location: location(version, &found),
             held_by: holders
-                .filter_map(|it| it.device.clone())
+                .filter_map(|it| it.device.clone().filter(is_member))
                 .map(DeviceJson::from)
                 .collect(),
         }
@@ -75,18 +75,35 @@ pub(crate) async fn run(
         path: JsonPath::new(&path),
         versions: versions.collect(),
         more: page.more,
-        unanswered: found.unanswered.iter().cloned().map(DeviceJson::from).collect(),
+        unanswered: found
+            .unanswered
+            .iter()
+            .filter(|it| is_member(it))
+            .cloned()
+            .map(DeviceJson::from)
+            .collect(),
     };
     session.out.answer(&json, || render(&page, &found, skip))
+}
+
+/// The vault is a holder without an id.
+const fn is_member(holder: &v1::Device) -> bool {
+    !holder.id.is_empty()
 }
 
 /// Returns `None` for a version that has no content.
 fn location(version: &v1::PathVersion, found: &v1::LocateContentsResponse) -> Option<&'static str> {
     let availability = found.of(&version.content).map(v1::ContentLocation::availability);
+    let holders = found.of(&version.content).into_iter().flat_map(|it| &it.holders);
     Some(match (availability, version.at_hand()) {
         (None, v1::AtHand::Unspecified) => return None,
         (Some(v1::Availability::Here), _) | (None, v1::AtHand::Folder | v1::AtHand::Versions) => "here",
-        (Some(v1::Availability::Elsewhere), _) => "elsewhere",
+        (Some(v1::Availability::Elsewhere), _)
+            if holders.filter_map(|it| it.device.as_ref()).any(is_member) =>
+        {
+            "elsewhere"
+        }
+        (Some(v1::Availability::Elsewhere), _) => "vault",
         (Some(v1::Availability::Gone), _) => "gone",
         _ => UNKNOWN,
     })
@@ -128,6 +145,7 @@ fn row(version: &v1::PathVersion, found: &v1::LocateContentsResponse) -> Vec<Str
         },
         size_or_kind(version),
         match found.of(&version.content).filter(|it| !it.holders.is_empty()) {
+            Some(_) if location(version, found) == Some("vault") => "in the vault".to_owned(),
             Some(location) => format!("on {}", location.holder_names()),
             None => location(version, found).unwrap_or("-").to_owned(),
         },

@@ -67,11 +67,14 @@ pub(crate) async fn lock(session: &mut Session<'_>, wanted: LockOptions) -> Resu
         wait: wanted.wait.try_into().ok(),
     };
     let call = async |channel: Channel| Locks::new(channel).acquire_lock(request).await;
-    let lock = session
-        .call_on(LOCK_TIMEOUT + wanted.wait, call)
-        .await?
-        .lock
-        .unwrap_or_default();
+    let mut result = session.call_on(LOCK_TIMEOUT + wanted.wait, call).await;
+    if let Err(failure) = &mut result
+        && failure.reason == p2p_sync_proto::reason::NO_QUORUM
+        && matches!(queries::vault(session).await, Ok(Some(_)))
+    {
+        failure.message += ". A vault cannot grant locks";
+    }
+    let lock = result?.lock.unwrap_or_default();
     if is_nowhere(session, path.path).await {
         session.warn(&format!(
             "{} does not exist; the lock reserves its name\n  hint: if this was a typo: \

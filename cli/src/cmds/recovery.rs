@@ -4,26 +4,25 @@
 //! on a terminal, and the daemon erases it only after the user has typed some of the words back.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
-use std::io::{BufRead as _, Read as _};
 
 use bip39::{Language, Mnemonic};
-use p2p_sync_proto::phrase::{self, WORDS};
+use p2p_sync_proto::phrase::WORDS;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recovery_renewal_service_client::RecoveryRenewalServiceClient;
+use p2p_sync_proto::vault::GROUP_DIGITS;
 use serde::Serialize;
 
 use crate::client::{Channel, Recovery};
 use crate::confirm::ask;
 use crate::exit::{Exit, Failure};
 use crate::output::Stop;
-use crate::{CALL_TIMEOUT, Session};
+use crate::phrase::read_phrase;
+use crate::{CALL_TIMEOUT, Session, queries};
 
 /// Words on a line.
 const PER_LINE: usize = 4;
 /// Words that are asked for.
 const ASKED: usize = 3;
-/// Bytes of typed words that are read; 24 words have at most 215.
-const MAX_TYPED: u64 = 4_096;
 /// Takes what was printed off the screen and out of what can be scrolled back to.
 const CLEAR: &str = "\x1b[H\x1b[2J\x1b[3J";
 
@@ -48,8 +47,14 @@ pub(crate) async fn show(session: &mut Session<'_>) -> Result<(), Stop> {
     };
     let secret = session.call_on(CALL_TIMEOUT, call).await?.secret;
     let words = to_words(&secret)?;
-    session.out.bytes(sheet(&words).as_bytes())?;
-    ask(session, "Write down these words in order, then press Enter: ")?;
+    let group = queries::status(session).await?.group_id;
+    session
+        .out
+        .bytes(format!("{}\nGroup: {group:.GROUP_DIGITS$}\n", sheet(&words)).as_bytes())?;
+    ask(
+        session,
+        "Write down these words in order and the group, then press Enter: ",
+    )?;
     session.out.bytes(CLEAR.as_bytes())?;
     for number in chosen(&RandomState::new()) {
         let typed = ask(session, &format!("Word {}: ", number + 1))?;
@@ -84,7 +89,7 @@ pub(crate) async fn renew(session: &mut Session<'_>) -> Result<(), Stop> {
 }
 
 pub(crate) async fn take(session: &mut Session<'_>) -> Result<(), Stop> {
-    let secret = from_words(&typed(session)?)?;
+    let secret = read_phrase(session)?;
     let request = v1::UseRecoveryRequest {
         secret: secret.to_vec(),
     };
@@ -99,17 +104,6 @@ pub(crate) async fn take(session: &mut Session<'_>) -> Result<(), Stop> {
     })
 }
 
-/// Reads the words: a line on a terminal, all there is elsewhere.
-fn typed(session: &mut Session<'_>) -> Result<String, Stop> {
-    if session.input.is_terminal {
-        return ask(session, "Recovery phrase (24 words): ");
-    }
-    let mut text = String::new();
-    let mut reader = (&mut *session.input.reader).take(MAX_TYPED);
-    while reader.read_line(&mut text).map_err(|e| bad(&e.to_string()))? > 0 {}
-    Ok(text)
-}
-
 /// Returns the words of a secret.
 fn to_words(secret: &[u8]) -> Result<Vec<&'static str>, Failure> {
     let words = Mnemonic::from_entropy_in(Language::English, secret).ok();
@@ -122,16 +116,6 @@ fn to_words(secret: &[u8]) -> Result<Vec<&'static str>, Failure> {
         "BAD_SECRET",
         "The daemon sent an invalid recovery key",
     ))
-}
-
-/// Reads the words of a secret.
-fn from_words(text: &str) -> Result<[u8; 32], Failure> {
-    phrase::read(text).map_err(|why| bad(&why))
-}
-
-fn bad(why: &str) -> Failure {
-    let text = format!("Invalid recovery phrase: {why}");
-    Failure::new(Exit::Data, "BAD_WORDS", text).hint("enter all 24 words in order: syncctl recovery use")
 }
 
 /// Returns the words with their numbers.
@@ -168,6 +152,7 @@ fn chosen(random: &RandomState) -> Vec<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::phrase::from_words;
 
     #[test]
     fn the_words_are_those_of_bip_39() {

@@ -1,37 +1,78 @@
-//! `syncctl vault`: manages this device's encrypted backup of the folder.
+//! `syncctl vault`: manages this device's vault for the folder.
+
+mod recover;
 
 use std::io::{self, Write as _};
-use std::path::Path;
 use std::time::Duration;
 
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::vault::{bucket_from_env, is_bucket};
 use p2p_sync_proto::{reason, v1};
 use serde_json::json;
 
-use crate::args::VaultCommand;
+use crate::args::{VaultCommand, VaultPlace};
 use crate::client::Vaults;
+use crate::confirm::{ask, ask_hidden};
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, counted, escape, size, table};
 use crate::progress::{Block, is_visible, show_vault};
 use crate::view::vault;
-use crate::{Session, folders, queries};
+use crate::{Session, folders, queries, when};
 
-/// The default time limit of a change; a disk may have to spin up.
-const TIMEOUT: Duration = Duration::from_secs(60);
-/// The default time limit of a check, which may read the whole vault.
+/// The default time limit of a change; a disk may have to spin up, or a server time out.
+const TIMEOUT: Duration = Duration::from_secs(180);
+/// The default time limit of a check or a recovery, which may read the whole vault.
 const CHECK_TIMEOUT: Duration = Duration::from_hours(30 * 24);
 
 pub(crate) async fn run(session: &mut Session<'_>, command: VaultCommand) -> Result<(), Stop> {
     match command {
-        VaultCommand::Add { directory } => add(session, &directory).await,
+        VaultCommand::Add(place) => add(session, place).await,
+        VaultCommand::Recover(args) => recover::run(session, args).await,
         VaultCommand::Status => status(session).await,
         VaultCommand::Check { read_data } => check(session, read_data).await,
         VaultCommand::Remove => remove(session).await,
     }
 }
 
-async fn add(session: &mut Session<'_>, directory: &Path) -> Result<(), Stop> {
-    let location = folders::absolute(session, directory);
-    let request = v1::AddVaultRequest { location };
+/// Returns the location, and a bucket's access key from the environment or the terminal; never from the command line, which other
+/// users can see.
+fn locate(session: &mut Session<'_>, place: VaultPlace) -> Result<(Vec<u8>, Option<v1::BucketAccess>), Stop> {
+    let location = place.location.as_os_str().as_bytes();
+    let usage =
+        |text| Failure::new(Exit::Usage, reason::BAD_PATH, text).hint("see: syncctl vault add --help");
+    if !is_bucket(location) {
+        return match place.endpoint.is_some()
+            || place.region.is_some()
+            || location.windows(3).any(|it| it == b"://")
+        {
+            true => Err(usage(
+                "A bucket is written as s3://BUCKET/PREFIX; a directory has no endpoint or region",
+            )
+            .into()),
+            false => Ok((folders::absolute(session, &place.location), None)),
+        };
+    }
+    let mut access = bucket_from_env(place.endpoint, place.region);
+    if access.endpoint.is_empty() {
+        return Err(usage("Name the bucket's server with --endpoint URL").into());
+    }
+    if access.access_key_id.is_empty() || access.secret_access_key.is_empty() {
+        if !session.input.is_terminal {
+            return Err(
+                usage("Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or run this on a terminal").into(),
+            );
+        }
+        access.access_key_id = ask(session, "Access key id: ")?;
+        access.secret_access_key = ask_hidden(session, "Secret access key (not shown): ", |text| {
+            !text.is_empty()
+        })?;
+    }
+    Ok((location.to_vec(), Some(access)))
+}
+
+async fn add(session: &mut Session<'_>, place: VaultPlace) -> Result<(), Stop> {
+    let (location, bucket) = locate(session, place)?;
+    let request = v1::AddVaultRequest { location, bucket };
     let call = async |channel| Vaults::new(channel).add_vault(request).await;
     let added = session.call_on(TIMEOUT, call).await;
     let added = added.map_err(|failure| match failure.reason.as_str() {
@@ -54,7 +95,7 @@ async fn add(session: &mut Session<'_>, directory: &Path) -> Result<(), Stop> {
             .collect();
         format!(
             "Added a vault in {}\nThe recovery phrase created on {} opens it; make sure that it is written down\n\
-             Uploading in the background; to wait: syncctl wait --for vault",
+             Syncing with it in the background; to wait: syncctl wait --for vault",
             escape(&vault.location),
             creators.join(" or ")
         )
@@ -69,11 +110,19 @@ async fn status(session: &mut Session<'_>) -> Result<(), Stop> {
     let vault = queries::vault(session).await?.ok_or_else(Failure::no_vault)?;
     let json = json!({ "schema": "p2psync.vault-status/1", "vault": vault::to_json(&vault) });
     let stale = if vault.stale { " (overdue)" } else { "" };
-    let mut rows = vec![
-        ("Location", escape(&vault.location)),
-        ("State", vault::state(&vault)),
-        ("Last complete", vault::last_complete(&vault) + stale),
-    ];
+    let mut rows = vec![("Location", escape(&vault.location))];
+    rows.extend((!vault.endpoint.is_empty()).then(|| ("Endpoint", escape(vault.endpoint.as_bytes()))));
+    rows.push(("State", vault::state(&vault)));
+    rows.push(("Last complete", vault::last_complete(&vault) + stale));
+    rows.extend(vault.read_at.map(|time| ("Last read", when::local(time))));
+    let writers = vault.writers.iter().map(vault::writer);
+    rows.extend(
+        ["Also used by"]
+            .into_iter()
+            .chain(std::iter::repeat(""))
+            .zip(writers),
+    );
+    rows.extend(vault::unapplied(&vault).map(|text| ("Not applied", text)));
     // The size is unknown until the daemon has seen the vault.
     rows.extend((vault.size > 0).then(|| ("Size", size(vault.size))));
     if vault.damaged_count > 0 {
@@ -176,7 +225,7 @@ fn require_intact(report: &v1::CheckVaultResponse) -> Result<(), Failure> {
         false => "the vault is repaired",
     };
     let text = format!("{objects} damaged or missing; {outcome}");
-    Err(Failure::new(Exit::No, "VAULT_DAMAGED", text).hint("check the vault's disk"))
+    Err(Failure::new(Exit::No, "VAULT_DAMAGED", text).hint("check the vault's storage"))
 }
 
 async fn remove(session: &mut Session<'_>) -> Result<(), Stop> {
@@ -184,9 +233,6 @@ async fn remove(session: &mut Session<'_>) -> Result<(), Stop> {
     let location = session.call_on(TIMEOUT, call).await?.location;
     let json = json!({ "schema": "p2psync.vault-remove/1", "location": JsonPath::new(&location) });
     session.out.answer(&json, || {
-        format!(
-            "Stopped backing up; the vault's files stay in {}",
-            escape(&location)
-        )
+        format!("Stopped using the vault; its files stay in {}", escape(&location))
     })
 }

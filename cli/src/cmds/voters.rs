@@ -1,19 +1,13 @@
 //! `syncctl voters`.
 
-use std::time::Duration;
-
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::args::VotersCommand;
-use crate::client::{Channel, Locks};
 use crate::output::{Stop, table};
 use crate::view::lock::voter_state;
 use crate::view::{DeviceJson, device_text};
 use crate::{Session, queries};
-
-/// What the daemon may take: it asks the new voters, and then those before.
-const SET_TIMEOUT: Duration = Duration::from_secs(35);
 
 #[derive(Debug, Serialize)]
 struct VotersJson {
@@ -47,18 +41,13 @@ pub(crate) async fn run(session: &mut Session<'_>, command: VotersCommand) -> Re
     }
 }
 
-/// Makes `devices` the voters; with `None`, the group chooses them automatically.
 async fn set(session: &mut Session<'_>, devices: Option<Vec<String>>, force: bool) -> Result<(), Stop> {
-    let automatic = devices.is_none();
-    let request = v1::SetVotersRequest {
-        devices: devices.unwrap_or_default(),
-        force,
-        automatic,
+    let how = if devices.is_none() {
+        " (chosen automatically)"
+    } else {
+        ""
     };
-    let how = if automatic { " (chosen automatically)" } else { "" };
-    let call = async |channel: Channel| Locks::new(channel).set_voters(request).await;
-    let done = session.call_on(SET_TIMEOUT, call).await?;
-    let voters = done.voters.unwrap_or_default();
+    let voters = queries::set_voters(session, devices, force).await?;
     let named = voters.voters.iter().filter_map(|voter| voter.device.as_ref());
     let names: Vec<String> = named.map(device_text).collect();
     let text = format!("Locks are now granted by {}{how}", names.join(", "));

@@ -1,6 +1,6 @@
 //! A vault as text and JSON.
 
-use p2p_sync_proto::v1::{Vault, VaultState};
+use p2p_sync_proto::v1::{Vault, VaultState, VaultWriter};
 use serde_json::{Value, json};
 
 use crate::exit::{Exit, Failure};
@@ -46,10 +46,33 @@ pub(crate) fn last_complete(vault: &Vault) -> String {
 /// Returns the line in `syncctl status`. The reason of a failure is among the problems there.
 pub(crate) fn summary(vault: &Vault) -> String {
     let (location, last) = (escape(&vault.location), last_complete(vault));
-    match vault.state() {
+    let read = vault.read_at.zip(vault.writers.first());
+    let read = read.map(|(time, latest)| format!("; read {}: {}", when::local(time), writer(latest)));
+    let state = match vault.state() {
         VaultState::Complete => format!("{location}, complete as of {last}"),
         VaultState::Failed => format!("{location}, failed; last complete: {last}"),
         _ => format!("{location}, {}; last complete: {last}", state(vault)),
+    };
+    state + &read.unwrap_or_default()
+}
+
+pub(crate) fn writer(writer: &VaultWriter) -> String {
+    let time = when::local(writer.uploaded_at.unwrap_or_default());
+    format!("{} last uploaded {time}", escape(writer.name.as_bytes()))
+}
+
+/// Describes what the vault has and this device cannot apply.
+pub(crate) fn unapplied(vault: &Vault) -> Option<String> {
+    match (vault.locked_count, vault.waiting_count) {
+        (0, 0) => None,
+        (0, events) => Some(format!(
+            "{} for earlier ones",
+            counted(events, "event waits", "events wait")
+        )),
+        (objects, _) => Some(format!(
+            "{} a key that this device lacks",
+            counted(objects, "object needs", "objects need")
+        )),
     }
 }
 
@@ -79,8 +102,15 @@ pub(crate) fn require_complete(vault: &Vault) -> Result<(), Failure> {
 
 pub(crate) fn to_json(vault: &Vault) -> Value {
     let time = |time: Option<prost_types::Timestamp>| time.map(|time| time.to_string());
+    let writer =
+        |it: &VaultWriter| json!({ "id": it.id, "name": it.name, "uploaded_at": time(it.uploaded_at) });
     json!({
         "location": JsonPath::new(&vault.location),
+        "endpoint": Some(&vault.endpoint).filter(|endpoint| !endpoint.is_empty()),
+        "read_at": time(vault.read_at),
+        "writers": vault.writers.iter().map(writer).collect::<Vec<_>>(),
+        "waiting_count": vault.waiting_count,
+        "locked_count": vault.locked_count,
         "state": state_name(vault.state()),
         "reason": Some(&vault.reason).filter(|reason| !reason.is_empty()),
         "added_at": time(vault.added_at),

@@ -134,6 +134,9 @@ pub trait Queries {
     /// Returns the state of this device's vault for the folder, if it has one.
     fn vault(&self) -> Option<v1::Vault>;
 
+    /// Returns the service that adds and removes it.
+    fn vaults(&self) -> &dyn v1::vault_service_server::VaultService;
+
     /// Returns the devices that have asked to join.
     fn joining_devices(&self) -> Vec<DeviceId>;
 

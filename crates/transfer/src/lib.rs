@@ -28,6 +28,8 @@ mod pool;
 mod prepare;
 mod provider;
 mod under_way;
+#[doc(hidden)] // Internal.
+pub mod vault;
 mod wire;
 
 #[cfg(test)]

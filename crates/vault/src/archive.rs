@@ -1,51 +1,27 @@
-//! Reads a vault with nothing but a secret key. It trusts no writer: contents are verified here, and events by the caller.
+//! Opens a vault with nothing but a secret key. It trusts no writer: contents are verified here, and events by the caller.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::{Arc, Mutex};
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use p2p_sync_core::ids::{ContentHash, GroupId};
+use p2p_sync_core::ids::{DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::{Header as EventHeader, SignedEvent};
-use zstd::bulk::Decompressor;
 
 use crate::index::Index;
-use crate::keys::{self, DataKey, KeyId};
+use crate::keys::{self, DataKey};
 use crate::object::{self, Cipher, Header};
-use crate::pack::{Chunk, PackInfo};
+use crate::pack::PackInfo;
+use crate::reader::{Reader, Unusable};
 use crate::record::{self, Record};
 use crate::storage::{Kind, ObjectId, Storage};
-use crate::{Error, Invalid, lock};
-
-/// Why an object could not be used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unusable {
-    /// It is missing, oversized, unreadable or fails verification.
-    Damaged,
-    /// The secret key does not open it.
-    NoKey,
-    /// It needs a later release.
-    Newer,
-}
-
-impl From<Invalid> for Unusable {
-    fn from(_: Invalid) -> Self {
-        Self::Damaged
-    }
-}
+use crate::{Error, lock};
 
 /// One group's vault, opened for reading.
+#[derive(Debug)]
 pub struct Archive {
-    storage: Arc<dyn Storage>,
-    group: GroupId,
-    keys: HashMap<KeyId, DataKey>,
-    index: Mutex<Index>,
-    unusable: Mutex<BTreeMap<ObjectId, Unusable>>,
-}
-
-impl std::fmt::Debug for Archive {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Archive({:?})", self.group)
-    }
+    pub(crate) reader: Reader,
+    /// The removals that the writers of its keys knew.
+    removals: BTreeSet<EventId>,
 }
 
 impl Archive {
@@ -59,64 +35,74 @@ impl Archive {
         name: &str,
         secret: &[u8; 32],
     ) -> Result<Result<(Self, Vec<SignedEvent>), usize>, Error> {
-        let [logs, key_objects, packs] = Kind::LISTING_ORDER.map(|kind| storage.list(kind));
+        let (logs, key_objects) = (storage.list(Kind::Log)?, storage.list(Kind::Key)?);
         let mut archive = Self {
-            storage,
-            group: GroupId::new([0; 32]),
-            keys: HashMap::new(),
-            index: Mutex::new(Index::in_memory()?),
-            unusable: Mutex::default(),
+            reader: Reader::new(storage, GroupId::new([0; 32]), Index::in_memory()?),
+            removals: BTreeSet::new(),
         };
         let secret = SigningKey::from_bytes(secret);
-        for (id, size) in key_objects? {
+        for (id, size) in key_objects {
             // The log objects show whether a key is needed.
-            let read = archive
-                .fetch(id, size)?
-                .and_then(|(bytes, header)| archive.add_keys(&bytes, header, name, &secret));
-            archive.note(id, read);
+            let read = match archive.fetch(id, size)? {
+                Ok((bytes, header)) => archive.add_keys(&bytes, header, name, &secret)?,
+                Err(why) => Err(why),
+            };
+            archive.reader.note(id, read);
         }
-        if archive.keys.is_empty() {
-            return Ok(Err(lock(&archive.unusable).len()));
+        if lock(&archive.reader.index).keys()?.is_empty() {
+            return Ok(Err(lock(&archive.reader.unusable).len()));
         }
-        let events = archive.read_logs(&logs?)?;
-        archive.read_undescribed(&packs?)?;
+        let events = archive.read_logs(&logs)?;
+        archive.read_undescribed()?;
         Ok(Ok((archive, events)))
     }
 
     /// Returns the group.
     #[must_use]
     pub const fn group(&self) -> GroupId {
-        self.group
+        self.reader.group
     }
 
     /// Returns the objects that could not be used so far, except those that a writer has replaced.
     #[must_use]
     pub fn unusable(&self) -> Vec<(ObjectId, Unusable)> {
-        let (index, mut all) = (lock(&self.index), Vec::from_iter(lock(&self.unusable).clone()));
-        all.retain(|(id, _)| !index.is_replaced(id.name).unwrap_or(false));
+        let mut all = Vec::from_iter(lock(&self.reader.unusable).clone());
+        all.retain(|(id, _)| !lock(&self.reader.index).is_replaced(id.name).unwrap_or(false));
         all
     }
 
-    fn note<T>(&self, id: ObjectId, read: Result<T, Unusable>) -> Option<T> {
-        read.map_err(|why| lock(&self.unusable).insert(id, why)).ok()
+    /// Stores a key object that lets a new device, which has this secret key, read everything that the archive can.
+    ///
+    /// # Errors
+    /// If the storage fails.
+    pub fn admit(&self, storage: &dyn Storage, secret: &[u8; 32], now_ms: u64) -> Result<(), Error> {
+        let (signer, group) = (SigningKey::from_bytes(secret), self.group());
+        let (key, readers) = (
+            DataKey(crate::random()?),
+            [DeviceId::new(signer.verifying_key().to_bytes())].into(),
+        );
+        let record = Record::Keys {
+            removals: Vec::from_iter(self.removals.clone()),
+            keys: lock(&self.reader.index).keys()?,
+        };
+        let bytes = keys::seal((&key, group), &readers, &record.sign(&signer, group, now_ms))?;
+        storage.put(ObjectId::of(Kind::Key, &bytes), &bytes)
     }
 
     /// An object that does not match its name is reported, and still tried: its parts are authenticated one by one.
     fn fetch(&self, id: ObjectId, size: u64) -> Result<Result<(Vec<u8>, Header), Unusable>, Error> {
-        let bytes = object::fetch(&*self.storage, id, size)?.unwrap_or_default();
+        let bytes = object::fetch(&*self.reader.storage, id, size)?.unwrap_or_default();
         let is_intact = ObjectId::of(id.kind, &bytes) == id;
         let header = match Header::read(&bytes, id.kind) {
-            Ok(Some(header)) if is_intact || id.kind == Kind::Key || self.cipher(header).is_ok() => header,
+            Ok(Some(header)) if is_intact || id.kind == Kind::Key || self.reader.cipher(header)?.is_ok() => {
+                header
+            }
             Ok(None) if is_intact => return Ok(Err(Unusable::Newer)),
             _ => return Ok(Err(Unusable::Damaged)),
         };
-        self.note(id, is_intact.then_some(()).ok_or(Unusable::Damaged));
+        self.reader
+            .note(id, is_intact.then_some(()).ok_or(Unusable::Damaged));
         Ok(Ok((bytes, header)))
-    }
-
-    fn cipher(&self, header: Header) -> Result<Cipher, Unusable> {
-        let key = self.keys.get(&header.key_id()).ok_or(Unusable::NoKey)?;
-        Ok(Cipher::new(key, self.group, header))
     }
 
     fn add_keys(
@@ -125,40 +111,62 @@ impl Archive {
         header: Header,
         name: &str,
         secret: &SigningKey,
-    ) -> Result<(), Unusable> {
-        if !self.keys.contains_key(&header.key_id()) {
-            let Some((key, group)) = keys::unwrap(object, header, secret)? else {
-                return Ok(());
-            };
-            if keys::directory_name(group) != name {
-                return Err(Unusable::Damaged);
-            }
-            self.group = group;
-            self.keys.insert(key.id(), key);
-        }
-        let (_, older) = keys::open_body(object, &self.cipher(header)?, self.group)?;
-        self.keys.extend(older.into_iter().map(|key| (key.id(), key)));
-        Ok(())
+    ) -> Result<Result<(), Unusable>, Error> {
+        let index = lock(&self.reader.index);
+        let key = match index.key(header.key_id())? {
+            Some((key, _)) => key,
+            None => match keys::unwrap(object, header, secret) {
+                Ok(None) => return Ok(Ok(())),
+                Ok(Some((key, group))) if keys::directory_name(group) == name => {
+                    self.reader.group = group;
+                    key
+                }
+                _ => return Ok(Err(Unusable::Damaged)),
+            },
+        };
+        index.add_key(&key, true)?;
+        let group = self.reader.group;
+        let Ok((removals, older, _)) = keys::open_body(object, &Cipher::new(&key, group, header), group)
+        else {
+            return Ok(Err(Unusable::Damaged));
+        };
+        self.removals.extend(removals);
+        older
+            .iter()
+            .try_for_each(|key| index.add_key(key, true).map(drop))
+            .map(Ok)
     }
 
     fn read_logs(&self, logs: &[(ObjectId, u64)]) -> Result<Vec<SignedEvent>, Error> {
-        let (index, mut seen, mut events) = (lock(&self.index), HashSet::new(), Vec::new());
+        let (reader, mut seen, mut events) = (&self.reader, HashSet::new(), Vec::new());
         for &(id, size) in logs {
-            let payload = self
-                .fetch(id, size)?
-                .and_then(|(bytes, header)| Ok(self.cipher(header)?.payload(&bytes)?));
+            let payload = match self.fetch(id, size)? {
+                Ok((bytes, header)) => reader.cipher(header)?.and_then(|it| Ok(it.payload(&bytes)?)),
+                Err(why) => Err(why),
+            };
             let records = payload.and_then(|payload| Ok(record::decode_payload(&payload)?));
-            for signed in self.note(id, records).unwrap_or_default() {
+            for signed in reader.note(id, records).unwrap_or_default() {
                 if seen.contains(&signed.id()) {
                     continue;
                 }
-                match self.note(id, signed.open(self.group).map_err(Unusable::from)) {
+                let index = lock(&reader.index);
+                match reader.note(id, signed.open(reader.group).map_err(Unusable::from)) {
                     Some(Record::Events(some)) => events.extend(some),
                     Some(record) => index.together(|| index.add_record(&record, signed.writer, true))?,
                     None => break,
                 }
                 seen.insert(signed.id());
             }
+        }
+        if !lock(&reader.unusable).is_empty() {
+            // A writer may have deleted merged objects meanwhile. Those that replace them were in the first listing.
+            let listed: HashSet<_> = reader
+                .storage
+                .list(Kind::Log)?
+                .into_iter()
+                .map(|(id, _)| id)
+                .collect();
+            lock(&reader.unusable).retain(|id, _| id.kind != Kind::Log || listed.contains(id));
         }
         // The hybrid clock respects causality. Equal headers may come with different bodies, of which one is genuine.
         events.sort_by_cached_key(|event| {
@@ -172,57 +180,22 @@ impl Archive {
     }
 
     /// Reads the lists in the packs whose records are lost or were never written. Nothing is known to need the unreadable ones.
-    fn read_undescribed(&self, packs: &[(ObjectId, u64)]) -> Result<(), Error> {
-        let index = lock(&self.index);
-        for &(id, size) in packs {
-            if index.descriptions(id.name)?.is_empty()
-                && let Some(bytes) = object::fetch(&*self.storage, id, size)?
+    fn read_undescribed(&self) -> Result<(), Error> {
+        let Reader { storage, index, .. } = &self.reader;
+        for (id, size) in storage.list(Kind::Pack)? {
+            let is_described = !lock(index).descriptions(id.name)?.is_empty();
+            if !is_described
+                && let Some(bytes) = object::fetch(&**storage, id, size)?
                 && let Ok(Some(header)) = Header::read(&bytes, Kind::Pack)
-                && let Ok(cipher) = self.cipher(header)
+                && let Ok(cipher) = self.reader.cipher(header)?
                 && let Ok(pack) = cipher
                     .payload(&bytes)
                     .and_then(|it| PackInfo::new(id.name, size as u32, header, it))
             {
+                let index = lock(index);
                 index.together(|| index.add_pack(&pack))?;
             }
         }
         Ok(())
-    }
-
-    /// Passes the verified chunks of a content to `sink`, in order. Returns `false` if one is missing or damaged.
-    pub(crate) fn read(
-        &self,
-        (content, size): (ContentHash, u64),
-        context: &mut Decompressor<'_>,
-        mut sink: impl FnMut(&[u8]) -> Result<(), Error>,
-    ) -> Result<bool, Error> {
-        let Some(hashes) = lock(&self.index).chunks_of(content, size)? else {
-            return Ok(false);
-        };
-        for (index, hash) in hashes.iter().enumerate() {
-            match self.read_chunk(Chunk::new(*hash, index, hashes.len()), context)? {
-                Some(bytes)
-                    if bytes.len() as u64 == p2p_sync_core::content::chunk_len(size, index as u64) =>
-                {
-                    sink(&bytes)?;
-                }
-                _ => return Ok(false),
-            }
-        }
-        Ok(true)
-    }
-
-    fn read_chunk(&self, chunk: Chunk, context: &mut Decompressor<'_>) -> Result<Option<Vec<u8>>, Error> {
-        let locations = lock(&self.index).locations(&chunk.hash)?;
-        for location in locations {
-            let (id, offset) = (Kind::Pack.named(location.pack), location.offset.into());
-            let sealed = self.storage.get(id, offset, location.len as usize)?;
-            let read = (self.cipher(location.header))
-                .and_then(|cipher| Ok(chunk.open(&cipher, offset, &mut sealed.ok_or(Invalid)?, context)?));
-            if let Some(bytes) = self.note(id, read) {
-                return Ok(Some(bytes));
-            }
-        }
-        Ok(None)
     }
 }

@@ -8,17 +8,22 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use p2p_sync_core::content::chunk_count;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::{FileExt as _, OwnedFd};
 use p2p_sync_platform::fs::{self, AtFlags, Mode, OFlags};
-use zstd::bulk::Decompressor;
 
+use crate::reader::ContentRef;
 use crate::{Archive, Error, in_parallel, lock};
 
 /// The entries that a thread takes at once. They are neighbours, so the threads rarely wait for the same directory.
-const RUN: usize = 32;
+const RUN: usize = 128;
+/// The files of a run that have at most this size are read together, which saves requests.
+const SMALL: u64 = 128 << 10;
+/// The chunks of a large file that are read together.
+const WINDOW: usize = 4;
 
 /// Why an entry was not written.
 #[derive(Debug)]
@@ -67,10 +72,18 @@ impl<'a> Extraction<'a> {
         }
         let next = AtomicUsize::new(0);
         in_parallel(tree.len().div_ceil(RUN) as u64, || {
-            let context = &mut Decompressor::default();
             while let Some(rest @ [_, ..]) = tree.get(next.fetch_add(RUN, Ordering::Relaxed)..) {
-                for (path, entry) in rest.iter().take(RUN) {
-                    let failure = self.write(path, entry, context)?;
+                let run = &rest[..rest.len().min(RUN)];
+                let small = |entry: &Entry| {
+                    entry
+                        .node
+                        .content()
+                        .zip(Some(entry.node.size()).filter(|it| (1..=SMALL).contains(it)))
+                };
+                let chunks = Vec::from_iter(run.iter().filter_map(|(_, entry)| Some((small(entry)?, 0))));
+                let mut read = self.archive.reader.read(&chunks)?.into_iter();
+                for (path, entry) in run {
+                    let failure = self.write(path, entry, small(entry).and_then(|_| read.next()))?;
                     lock(&failures).extend(failure.map(|failure| (path, failure)));
                 }
             }
@@ -84,14 +97,15 @@ impl<'a> Extraction<'a> {
     /// # Errors
     /// If the vault's storage fails.
     pub fn write_file(&self, path: &RelPath, entry: &Entry) -> Result<Option<Failure>, Error> {
-        self.write(path, entry, &mut Decompressor::default())
+        self.write(path, entry, None)
     }
 
+    /// `whole` is the result of reading the file's only chunk, if that was done already.
     fn write(
         &self,
         path: &RelPath,
         entry: &Entry,
-        context: &mut Decompressor<'_>,
+        whole: Option<Option<Vec<u8>>>,
     ) -> Result<Option<Failure>, Error> {
         let Node::File { content, size } = entry.node else {
             return Ok(None);
@@ -101,28 +115,43 @@ impl<'a> Extraction<'a> {
             Ok(file) => File::from(file),
             Err(error) => return Ok(Some(Failure::Write(error.into()))),
         };
-        let (mut offset, mut refusal) = (0, None);
-        let read = self.archive.read((content, size), context, |bytes| {
-            // Zeros stay a hole; the last chunk sets the file's length.
-            if offset + bytes.len() as u64 == size || bytes.iter().any(|byte| *byte != 0) {
-                refusal = file.write_all_at(bytes, offset).err();
-            }
-            offset += bytes.len() as u64;
-            self.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-            if refusal.is_some() {
-                Err(Error::Cancelled)
-            } else {
-                Ok(())
-            }
-        });
-        let failure = match (read, refusal) {
-            (Ok(true), _) => return Ok(set_metadata(&file, entry).err().map(Failure::Write)),
-            (_, Some(error)) => Ok(Some(Failure::Write(error))),
-            (read, None) => read.map(|_| Some(Failure::NoContent)),
+        let failure = match self.fill(&file, (content, size), whole) {
+            Ok(None) => return Ok(set_metadata(&file, entry).err().map(Failure::Write)),
+            failure => failure,
         };
         fs::remove(&self.root, path.as_bytes(), AtFlags::empty())
             .map_err(|error| Error::io(format!("remove the incomplete file {path}"), error))?;
         failure
+    }
+
+    fn fill(
+        &self,
+        file: &File,
+        content: ContentRef,
+        mut whole: Option<Option<Vec<u8>>>,
+    ) -> Result<Option<Failure>, Error> {
+        let (size, mut offset) = (content.1, 0);
+        let count = if size == 0 { 0 } else { chunk_count(size) };
+        for first in (0..count).step_by(WINDOW) {
+            let window = Vec::from_iter((first..count).take(WINDOW).map(|index| (content, index)));
+            for bytes in whole
+                .take()
+                .map_or_else(|| self.archive.reader.read(&window), |it| Ok(vec![it]))?
+            {
+                let Some(bytes) = bytes else {
+                    return Ok(Some(Failure::NoContent));
+                };
+                // Zeros stay a hole; the last chunk sets the file's length.
+                if (offset + bytes.len() as u64 == size || bytes.iter().any(|byte| *byte != 0))
+                    && let Err(error) = file.write_all_at(&bytes, offset)
+                {
+                    return Ok(Some(Failure::Write(error)));
+                }
+                offset += bytes.len() as u64;
+                self.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            }
+        }
+        Ok(None)
     }
 
     /// Writes the links, sets the modes and dates of the directories, and makes everything durable. Returns what failed.

@@ -1,5 +1,6 @@
 //! What a vault is known to hold, in SQLite. It follows from the vault's objects, so losing it only costs time.
 
+mod inbox;
 mod objects;
 
 use std::collections::BTreeMap;
@@ -11,21 +12,22 @@ use p2p_sync_platform::ext::OpenOptionsExt as _;
 use rusqlite::types::FromSql;
 use rusqlite::{Connection, Params, Row, ToSql};
 
-pub(crate) use self::objects::State;
+pub(crate) use self::objects::{State, Witness};
 use crate::Error;
 use crate::keys::{DataKey, KeyId};
 use crate::object::Header;
 use crate::pack::PackInfo;
-use crate::record::Record;
+use crate::record::{Record, Signed};
 use crate::storage::Name;
 
 /// A pack `is_logged` if a current writer has described it, and `is_verified` if this device has written or read its chunks. A
-/// key object that this device wrote has the digest of its `keyring`.
+/// key object that this device wrote has the digest of its `keyring`. A key `is_accepted` if this device may pass it on. An object
+/// was first `seen` at that time. `events` need no upload; the `inbox` has those that the ledger lacks.
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS objects (kind, name, size, state, is_missing, is_unreported, keyring,
+    CREATE TABLE IF NOT EXISTS objects (kind, name, size, state, is_missing, is_unreported, keyring, seen,
         PRIMARY KEY (kind, name)) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS keys (id PRIMARY KEY, secret) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS keys (id PRIMARY KEY, secret, is_accepted) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS copies (record, object, PRIMARY KEY (record, object)) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS replaced (name PRIMARY KEY) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS events (id PRIMARY KEY) WITHOUT ROWID;
@@ -34,6 +36,9 @@ const SCHEMA: &str = "
         UNIQUE (name, digest));
     CREATE TABLE IF NOT EXISTS entries (pack INTEGER PRIMARY KEY, bytes);
     CREATE TABLE IF NOT EXISTS chunks (hash, pack, offset, len, PRIMARY KEY (hash, pack, offset)) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS inbox (place UNIQUE, id, header, signature, body);
+    CREATE TABLE IF NOT EXISTS writers (id PRIMARY KEY, time) WITHOUT ROWID;
+    CREATE INDEX IF NOT EXISTS records ON copies (object);
     CREATE INDEX IF NOT EXISTS own_keys ON objects (keyring) WHERE keyring IS NOT NULL;
 ";
 
@@ -42,7 +47,7 @@ pub(crate) type PackNo = i64;
 
 /// A stored copy of a chunk.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Location {
+pub(crate) struct Place {
     pub(crate) pack: Name,
     pub(crate) header: Header,
     pub(crate) offset: u32,
@@ -149,20 +154,46 @@ impl Index {
         self.run(sql, (name, value)).map(drop)
     }
 
-    /// Returns whether the key is new.
-    pub(crate) fn add_key(&self, key: &DataKey) -> Result<bool, Error> {
-        Ok(self.run("INSERT OR IGNORE INTO keys VALUES (?1, ?2)", (key.id(), key.0))? > 0)
+    /// Returns whether the key is new, or newly accepted.
+    pub(crate) fn add_key(&self, key: &DataKey, is_accepted: bool) -> Result<bool, Error> {
+        let sql = "INSERT INTO keys VALUES (?1, ?2, ?3) ON CONFLICT DO UPDATE SET is_accepted = 1 WHERE ?3 > is_accepted";
+        Ok(self.run(sql, (key.id(), key.0, is_accepted))? > 0)
     }
 
-    pub(crate) fn key(&self, id: KeyId) -> Result<Option<DataKey>, Error> {
+    /// Returns a key, and whether it is accepted.
+    pub(crate) fn key(&self, id: KeyId) -> Result<Option<(DataKey, bool)>, Error> {
+        let sql = "SELECT secret, is_accepted FROM keys WHERE id = ?1";
         Ok(self
-            .first("SELECT secret FROM keys WHERE id = ?1", [id])?
-            .map(DataKey))
+            .rows(sql, [id], |row| Ok((DataKey(row.get(0)?), row.get(1)?)))?
+            .pop())
     }
 
+    /// Returns the accepted keys.
     pub(crate) fn keys(&self) -> Result<Vec<DataKey>, Error> {
-        self.rows("SELECT secret FROM keys ORDER BY id", [], |row| {
-            row.get(0).map(DataKey)
+        self.rows(
+            "SELECT secret FROM keys WHERE is_accepted ORDER BY id",
+            [],
+            |row| row.get(0).map(DataKey),
+        )
+    }
+
+    /// Records the time of a verified record, unless that is in the future.
+    pub(crate) fn add_writer(&self, signed: &Signed, now_ms: u64) -> Result<(), Error> {
+        let sql = "INSERT INTO writers VALUES (?1, ?2) ON CONFLICT DO UPDATE SET time = ?2 WHERE ?2 > time";
+        self.run(
+            sql,
+            (
+                signed.writer.as_bytes(),
+                signed.time_ms().min(now_ms).cast_signed(),
+            ),
+        )
+        .map(drop)
+    }
+
+    /// Returns each writer with the time of its newest record, the latest first.
+    pub(crate) fn writers(&self) -> Result<Vec<(DeviceId, u64)>, Error> {
+        self.rows("SELECT id, time FROM writers ORDER BY time DESC", [], |row| {
+            Ok((DeviceId::new(row.get(0)?), row.get::<_, i64>(1)?.cast_unsigned()))
         })
     }
 
@@ -280,12 +311,12 @@ impl Index {
     }
 
     /// Returns all known copies of a chunk; those in replaced packs come last.
-    pub(crate) fn locations(&self, hash: &ChunkHash) -> Result<Vec<Location>, Error> {
+    pub(crate) fn places(&self, hash: &ChunkHash) -> Result<Vec<Place>, Error> {
         let sql = "SELECT name, header, offset, len FROM chunks JOIN packs ON no = pack WHERE hash = ?1
             ORDER BY name IN replaced";
         self.rows(sql, [hash], |row| {
             let (pack, header, offset, len) = row.try_into()?;
-            Ok(Location {
+            Ok(Place {
                 pack,
                 header: Header(header),
                 offset,

@@ -95,15 +95,18 @@ pub(crate) fn unwrap(
     }))
 }
 
-/// Returns the removals and the older keys in a key object's body.
+/// Returns the removals and the older keys in a key object's body, and their record.
 pub(crate) fn open_body(
     object: &[u8],
     cipher: &Cipher,
     group: GroupId,
-) -> Result<(Vec<EventId>, Vec<DataKey>), Invalid> {
-    let records = record::decode_payload(&cipher.payload(object)?)?;
-    match records.first().ok_or(Invalid)?.open(group)? {
-        Record::Keys { removals, keys } => Ok((removals, keys)),
+) -> Result<(Vec<EventId>, Vec<DataKey>, Signed), Invalid> {
+    let signed = record::decode_payload(&cipher.payload(object)?)?
+        .into_iter()
+        .next()
+        .ok_or(Invalid)?;
+    match signed.open(group)? {
+        Record::Keys { removals, keys } => Ok((removals, keys, signed)),
         _ => Err(Invalid),
     }
 }

@@ -1,7 +1,8 @@
 //! Vaults: a folder's events and contents as ciphertext on untrusted storage.
 //!
 //! `docs/internals/vault-format.md` specifies the objects, and `docs/internals/vault.md` the rules for writing them. A [`Writer`]
-//! keeps a vault up to date; an [`Archive`] reads one with nothing but a secret key. Everything here blocks. The crate is internal
+//! exchanges events with a vault and keeps it up to date, and its [`Reader`] reads the contents. An [`Archive`] opens a vault with
+//! nothing but a secret key. Everything here blocks. The crate is internal
 //! to the daemon and may change in any release.
 
 mod archive;
@@ -15,6 +16,7 @@ mod index;
 mod keys;
 mod object;
 mod pack;
+mod reader;
 mod record;
 mod storage;
 #[cfg(test)]
@@ -24,17 +26,22 @@ mod writer;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use archive::{Archive, Unusable};
+pub use archive::Archive;
 pub use extract::{Extraction, Failure};
+pub use reader::{Reader, Unusable};
 pub use storage::directory::Directory;
+pub use storage::s3::{Address, Bucket, Connection, Credentials, Shaper};
+pub use storage::site::{Location, Site};
 pub use storage::{Kind, ObjectId, Storage};
-pub use writer::{Content, Cursor, Depth, Fault, File, Outcome, Snapshot, Source, Step, Times, Writer};
+pub use writer::{
+    Content, Cursor, Depth, Fault, File, Outcome, Reading, Snapshot, Source, Step, Times, Writer,
+};
 
 /// Why an operation on a vault ended. Nothing that was stored before is affected.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The storage is absent, as an unplugged disk is.
+    /// The storage is absent, as an unplugged disk is, or its server cannot be reached.
     #[error("The vault is offline")]
     Offline,
     /// The storage refused, or is full.
@@ -45,6 +52,9 @@ pub enum Error {
         /// The system's error.
         source: io::Error,
     },
+    /// The server of a bucket refused, or keeps failing, for this reason.
+    #[error("{0}")]
+    Bucket(String),
     /// The local index failed.
     #[error("Cannot use the vault's index")]
     Index(#[from] rusqlite::Error),

@@ -12,7 +12,7 @@ const VERSION: u8 = 1;
 pub(crate) const HEADER_LEN: usize = 54;
 pub(crate) const TAG_LEN: usize = 16;
 const FOOTER_LEN: usize = 4 + TAG_LEN;
-const MAX_OBJECT: u64 = 32 << 20;
+pub(crate) const MAX_OBJECT: u64 = 32 << 20;
 const MAX_PAYLOAD: usize = 16 << 20;
 pub(crate) const COMPRESSION_LEVEL: i32 = 3;
 

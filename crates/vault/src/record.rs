@@ -166,6 +166,12 @@ impl Signed {
             .into()
     }
 
+    /// Returns the writer's time, for display.
+    pub(crate) fn time_ms(&self) -> u64 {
+        let d = &mut Decoder::new(&self.record);
+        d.array().and_then(|_| d.u64()).and_then(|_| d.u64()).unwrap_or(0)
+    }
+
     pub(crate) fn open(&self, group: GroupId) -> Result<Record, Invalid> {
         let message = [SIGN_CONTEXT, group.as_bytes(), &self.record].concat();
         VerifyingKey::from_bytes(self.writer.as_bytes())

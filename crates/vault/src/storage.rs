@@ -1,6 +1,8 @@
 //! The interface to a vault's storage.
 
 pub(crate) mod directory;
+pub(crate) mod s3;
+pub(crate) mod site;
 
 use std::fmt;
 
@@ -47,6 +49,12 @@ pub struct ObjectId {
 }
 
 impl ObjectId {
+    /// Returns the object of a kind that has this path below the group's directory.
+    fn parse(kind: Kind, path: &str) -> Option<Self> {
+        let name = HEXLOWER.decode(path.rsplit('/').next()?.as_bytes()).ok()?;
+        Some(kind.named(name.try_into().ok()?)).filter(|id| id.to_string() == path)
+    }
+
     pub(crate) fn of(kind: Kind, bytes: &[u8]) -> Self {
         kind.named(*blake3::hash(bytes).as_bytes())
     }
@@ -75,12 +83,25 @@ pub trait Storage: Send + Sync {
     /// Returns a range of an object; `None` if the object is absent, too short, or on an unreadable part of the medium.
     ///
     /// # Errors
-    /// [`Error::Offline`] or [`Error::Io`].
+    /// [`Error::Offline`], [`Error::Io`] or [`Error::Bucket`], here and below.
     fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error>;
 
     /// Stores an object. It appears whole or not at all, and is durable when this returns.
-    ///
-    /// # Errors
-    /// [`Error::Offline`] or [`Error::Io`].
     fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error>;
+
+    /// Removes an object, which may be absent. Returns `false` if the storage forbids that. A crash may bring the object back.
+    fn delete(&self, id: ObjectId) -> Result<bool, Error>;
+
+    /// Returns whether the storage is present; `None` if finding out would cost a request.
+    fn is_present(&self) -> Option<bool> {
+        None
+    }
+
+    /// Removes what this writer left behind when it was interrupted.
+    fn clean(&self) {}
+}
+
+/// Returns whether a name can be that of a group's directory.
+fn is_group_name(name: &str) -> bool {
+    name.len() == 32 && HEXLOWER.decode(name.as_bytes()).is_ok()
 }

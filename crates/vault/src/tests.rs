@@ -2,8 +2,13 @@
 
 mod damage;
 mod members;
+mod memory;
+mod merging;
 mod rig;
+mod s3;
+mod s3_server;
 mod storage;
+mod syncing;
 
 use std::collections::BTreeMap;
 

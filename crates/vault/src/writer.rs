@@ -1,14 +1,16 @@
-//! Brings a vault up to date with a folder (docs/internals/vault.md).
+//! Reads a vault, and brings it up to date with a folder (docs/internals/vault.md).
 //!
-//! **An update only adds objects, each after those that it depends on.** Contents precede their events, so an interrupted update
+//! **An update stores each object after those that it depends on.** Contents precede their events, so an interrupted update
 //! leaves the previous tree whole. **Everything is sealed under a key that this device generated after the last removal it knows.**
 
+mod import;
 mod log;
+mod merge;
 mod survey;
 mod upload;
 
 use std::collections::{BTreeSet, HashSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
@@ -18,17 +20,18 @@ use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::{Item, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 
+pub use self::import::Reading;
 use self::log::Batch;
-use crate::Error;
 use crate::index::{Index, PackNo};
 use crate::keys::{self, DataKey};
 use crate::record::{MAX_LIST, Record};
 use crate::storage::{Kind, ObjectId, Storage};
+use crate::{Error, Reader};
 
 /// Key objects and records are stored this often.
 const COPIES: u32 = 2;
 /// The version of the index's tables.
-const INDEX_FORMAT: u8 = 1;
+const INDEX_FORMAT: u8 = 2;
 
 /// The folder that is backed up. All reads may be repeated.
 pub trait Source: Sync {
@@ -41,6 +44,13 @@ pub trait Source: Sync {
     fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error>;
     /// Returns a page of the durable events that arrived after a number, each with its own; empty at the end.
     fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error>;
+    /// Returns the last durable event, and whether the ledger still has an earlier one under the same number.
+    fn position(&self, earlier: Option<Cursor>) -> Result<(Option<Cursor>, bool), Error>;
+    /// Returns whether an event is durable in the ledger.
+    fn has_event(&self, id: EventId) -> Result<bool, Error>;
+    /// Offers a page of unverified events, and returns how many lack an earlier one. The accepted ones are durable afterwards. An
+    /// empty page ends the import.
+    fn import(&self, events: &[SignedEvent]) -> Result<u64, Error>;
     /// Returns the manifest of a content of several chunks, if this device has it.
     fn manifest(&self, content: ContentHash) -> Option<Manifest>;
     /// Returns a verified chunk; `None` if this device lacks it or keeps it back.
@@ -135,6 +145,8 @@ pub struct Outcome {
     pub size: u64,
     /// The objects that this device cannot open.
     pub unreadable: u64,
+    /// Whether merged objects remain, which an update deletes after an hour.
+    pub has_merged: bool,
 }
 
 impl Outcome {
@@ -160,6 +172,7 @@ pub struct Times {
 pub struct Writer {
     storage: Arc<dyn Storage>,
     index: Index,
+    index_path: PathBuf,
     group: GroupId,
     signer: SigningKey,
     /// The packs whose chunks need no upload.
@@ -199,6 +212,7 @@ impl Writer {
         Ok(Self {
             storage,
             index: Index::open(index, &identity)?,
+            index_path: index.to_owned(),
             group,
             signer,
             usable: HashSet::new(),
@@ -206,6 +220,18 @@ impl Writer {
             missing: Vec::new(),
             now_ms: 0,
         })
+    }
+
+    /// Returns a reader of the contents that this writer knows of, now and later.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn reader(&self) -> Result<Reader, Error> {
+        Ok(Reader::new(
+            self.storage.clone(),
+            self.group,
+            Index::connect(&self.index_path)?,
+        ))
     }
 
     /// Returns [`Times::complete`] from an index, without the check that opening a writer takes.
@@ -234,21 +260,25 @@ impl Writer {
         self.index.set_reported()
     }
 
-    /// Verifies the vault, repairs it, and uploads what it lacks. If nothing has changed, it writes nothing there.
+    /// Repairs the vault after a reading, and uploads what it lacks. If nothing has changed, it writes nothing there.
     ///
     /// # Errors
     /// Any [`Error`]. The next update continues where this one ended.
-    pub fn update(&mut self, source: &dyn Source, depth: Depth, now_ms: u64) -> Result<Outcome, Error> {
-        self.now_ms = now_ms;
-        let result = self.try_update(source, depth);
+    pub fn update(&mut self, source: &dyn Source, reading: &Reading) -> Result<Outcome, Error> {
+        let result = self.try_update(source, reading.depth);
+        if result.as_ref().is_ok_and(Outcome::is_complete) {
+            self.index.set("complete", self.now_ms.cast_signed())?;
+        }
+        self.finish(result)
+    }
+
+    fn finish<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
         self.index.release_memory();
-        let now = now_ms.cast_signed();
-        match &result {
-            Err(Error::Offline) => self
-                .index
-                .set("offline", self.times().offline.map_or(now, u64::cast_signed))?,
-            Ok(outcome) if outcome.is_complete() => self.index.set("complete", now)?,
-            _ => {}
+        if matches!(result, Err(Error::Offline)) {
+            self.index.set(
+                "offline",
+                self.times().offline.unwrap_or(self.now_ms).cast_signed(),
+            )?;
         }
         if result.is_err() {
             self.cursor = None;
@@ -257,9 +287,12 @@ impl Writer {
     }
 
     fn try_update(&mut self, source: &dyn Source, depth: Depth) -> Result<Outcome, Error> {
-        self.survey(source, depth)?;
-        let faults = self.index.new_faults()?;
+        self.storage.clean();
         self.key(source)?;
+        let faults = self.index.new_faults()?;
+        for object in &faults {
+            tracing::warn!(%object, "An object in the vault is damaged or missing");
+        }
         self.restore_copies(source)?;
         self.salvage(source, &faults)?;
         let since = self.cursor.filter(|_| faults.is_empty());
@@ -270,6 +303,7 @@ impl Writer {
             gap,
         } = source.snapshot(since, &self.missing)?;
         let events = (since, cursor.0);
+        self.note_position(source)?;
         self.drop_stored(&mut files)?;
         let mut contents: Vec<_> = files
             .iter()
@@ -306,6 +340,7 @@ impl Writer {
         self.missing = files.into_iter().map(|file| file.path).collect();
         self.missing.dedup();
         self.cursor = Some(cursor);
+        let has_merged = self.merge(source, depth)?;
         let [objects, size, unreadable] = self.index.totals()?;
         Ok(Outcome {
             missing: self.missing.clone(),
@@ -314,6 +349,7 @@ impl Writer {
             objects,
             size,
             unreadable,
+            has_merged,
         })
     }
 
@@ -334,7 +370,7 @@ impl Writer {
             (Some::<[u8; 32]>(own), Some(key)) if own == epoch => DataKey(key),
             _ => self.index.together(|| {
                 let key = DataKey(crate::random()?);
-                self.index.add_key(&key)?;
+                self.index.add_key(&key, true)?;
                 self.index.set("epoch", epoch)?;
                 self.index.set("key", key.0)?;
                 Ok(key)
@@ -352,7 +388,8 @@ impl Writer {
                 let bytes = keys::seal((&key, self.group), &readers, &record)?;
                 let id = ObjectId::of(Kind::Key, &bytes);
                 self.storage.put(id, &bytes)?;
-                self.index.add_object(id, bytes.len(), Some(keyring))?;
+                self.index
+                    .add_object(id, bytes.len(), Some(keyring), self.now_ms)?;
             }
         }
         Ok(key)

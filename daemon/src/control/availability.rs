@@ -1,5 +1,6 @@
 //! The RPCs that say which devices store old versions.
 
+use p2p_sync_core::engine::PeerStatus;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
@@ -14,6 +15,7 @@ use super::status::{bad_argument, from_error, with_message};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::FilesCommand;
 use crate::sync::api::history::{Content, Location, Pick};
+use crate::transfer::vault::VAULT;
 
 /// The most last copies that are named; their paths fit one response.
 const MAX_LAST_COPIES: usize = 500;
@@ -37,7 +39,7 @@ impl AvailabilityService for Rpcs {
         let found = found.await?;
         Ok(Response::new(v1::LocateContentsResponse {
             locations: found.contents.into_iter().map(location).collect(),
-            unanswered: found.unanswered.iter().map(peer_device).collect(),
+            unanswered: found.unanswered.iter().map(holder).collect(),
         }))
     }
 
@@ -64,6 +66,16 @@ impl AvailabilityService for Rpcs {
     }
 }
 
+fn holder(member: &PeerStatus) -> v1::Device {
+    match member.device {
+        VAULT => v1::Device {
+            name: member.name.clone(),
+            ..v1::Device::default()
+        },
+        _ => peer_device(member),
+    }
+}
+
 fn location(((hash, _), location): (Content, Location)) -> v1::ContentLocation {
     let (availability, holders) = match location {
         Location::Here => (v1::Availability::Here, Vec::new()),
@@ -72,7 +84,7 @@ fn location(((hash, _), location): (Content, Location)) -> v1::ContentLocation {
         Location::Unknown => (v1::Availability::Unknown, Vec::new()),
     };
     let holders = holders.into_iter().map(|(member, is_paused)| v1::ContentHolder {
-        device: Some(peer_device(&member)),
+        device: Some(holder(&member)),
         is_paused,
     });
     v1::ContentLocation {

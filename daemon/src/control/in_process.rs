@@ -76,6 +76,10 @@ impl Queries for Rpcs {
         self.health_report().vault.as_ref().map(vault::message)
     }
 
+    fn vaults(&self) -> &dyn v1::vault_service_server::VaultService {
+        &self.vaults
+    }
+
     fn joining_devices(&self) -> Vec<DeviceId> {
         let requests = &self.client.status().engine.join_requests;
         requests.iter().map(|request| request.device).collect()

@@ -37,6 +37,7 @@ use super::merges::MergeClient;
 use super::samba::SambaRpcs;
 use super::service::Rpcs;
 use super::undo::UndoRpcs;
+use super::vault::VaultRpcs;
 use super::versions::VersionsClient;
 use super::waiting::WaitRpcs;
 use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
@@ -175,14 +176,13 @@ impl ControlService {
 
     /// Returns the services for a device's socket. They run on the current runtime, and their streams end with `stopping`.
     pub(crate) fn into_served(self, stopping: latest::Receiver<bool>) -> Served {
-        let vault = self.vault.clone().zip(self.health.clone());
         let samba = SambaRpcs {
             client: self.client.clone(),
             samba: self.samba.clone(),
             stopping: stopping.clone(),
         };
         let rpcs = self.into_rpcs(stopping);
-        let (routes, names) = registry::services(&rpcs, samba, vault);
+        let (routes, names) = registry::services(&rpcs, samba);
         let (reporter, health) = tonic_health::server::health_reporter();
         let is_failed = rpcs.client.status().failure.is_some();
         // No other task has the reporter yet, so this does not wait.
@@ -211,6 +211,10 @@ impl ControlService {
             versions: VersionsClient {
                 client: client.clone(),
                 versions: self.versions,
+            },
+            vaults: VaultRpcs {
+                client: client.clone(),
+                running: self.vault.zip(self.health.clone()),
             },
             health: self.health,
             client,

@@ -1,14 +1,11 @@
 //! The RPCs of the vault.
 
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use p2p_sync_folder::error_chain;
-use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::vault_service_server::VaultService;
 use p2p_sync_proto::{reason, v1};
-use p2p_sync_vault::{Depth, Error, Outcome};
+use p2p_sync_vault::{Depth, Error, Location, Outcome};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
@@ -17,12 +14,12 @@ use super::status::{from_error, invalid, refused};
 use crate::sync::api::waiting::WaitCommand;
 use crate::sync::api::{ControlError, LoopRequest, VaultCommand};
 use crate::sync::health::{Health, VaultReport, VaultState};
-use crate::sync::vault::Vault;
+use crate::sync::vault::{LocationError, Place, Vault};
 
 /// The damaged objects that a response names.
 const MAX_NAMED: usize = 100;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct VaultRpcs {
     pub(super) client: LoopClient,
     /// `None` if the service runs without a daemon.
@@ -41,8 +38,7 @@ impl VaultRpcs {
         self.vault()?.report().ok_or_else(no_vault)
     }
 
-    async fn set(&self, location: Option<&Path>) -> Result<(), Status> {
-        let location = location.map(|path| path.as_os_str().as_bytes().to_vec());
+    async fn set(&self, location: Option<Vec<u8>>) -> Result<(), Status> {
         self.client
             .ask_loop(|reply| LoopRequest::Vault(VaultCommand::Set(location, reply)))
             .await?;
@@ -67,8 +63,8 @@ impl VaultRpcs {
         Ok(())
     }
 
-    /// Returns the outcome of an update, and the state that it left, whatever has changed since.
-    async fn update(&self, depth: Depth) -> Result<(Outcome, v1::Vault), Status> {
+    /// Returns the outcome of an update, the state that it left whatever has changed since, and the number of imported events.
+    async fn update(&self, depth: Depth) -> Result<(Outcome, v1::Vault, u64), Status> {
         self.client.refresh().await;
         // The task reads only the durable ledger.
         self.client
@@ -76,15 +72,15 @@ impl VaultRpcs {
             .await?;
         let result = self.vault()?.update(depth).ok_or_else(no_vault)?.await;
         let mut report = self.report()?;
-        let outcome = result
+        let (outcome, imported) = result
             .unwrap_or(Err(Error::Cancelled))
             .map_err(|error| match error {
                 Error::Offline => {
-                    let message = format!(
-                        "The vault is offline: its files are not in {}",
-                        report.location.display()
-                    );
-                    refused(reason::VAULT_OFFLINE, message)
+                    let why = match &report.location {
+                        Location::Directory(path) => format!("its files are not in {}", path.display()),
+                        Location::Bucket(address) => format!("{} cannot be reached", address.endpoint()),
+                    };
+                    refused(reason::VAULT_OFFLINE, format!("The vault is offline: {why}"))
                 }
                 Error::Cancelled => from_error(&ControlError::Stopping),
                 error => refused(reason::VAULT_FAILED, error_chain(&error)),
@@ -94,7 +90,7 @@ impl VaultRpcs {
             false => VaultState::Incomplete(outcome.gap.clone()),
         };
         self.client.refresh().await;
-        Ok((outcome, message(&report)))
+        Ok((outcome, message(&report), imported))
     }
 }
 
@@ -105,15 +101,13 @@ impl VaultService for VaultRpcs {
         request: Request<v1::AddVaultRequest>,
     ) -> Result<Response<v1::AddVaultResponse>, Status> {
         require_own_user(&request, "add a vault")?;
-        let location: PathBuf = Path::new(OsStr::from_bytes(&request.get_ref().location))
-            .components()
-            .collect();
-        if !location.is_absolute() {
-            return Err(invalid(reason::BAD_PATH, "The path of a vault must be absolute"));
-        }
+        let v1::AddVaultRequest { location, bucket } = request.into_inner();
+        let place = Place::parse(&location, bucket.unwrap_or_default().fields())
+            .map_err(|error| location_status(&error))?;
+        let location = place.location();
         let vault = self.vault()?.clone();
         if let Some(other) = vault.report().filter(|it| it.location != location) {
-            let message = format!("This folder already has a vault in {}", other.location.display());
+            let message = format!("This folder already has a vault in {}", other.location);
             return Err(refused(reason::HAS_VAULT, message));
         }
         self.client.refresh().await;
@@ -132,11 +126,10 @@ impl VaultService for VaultRpcs {
             .and_then(|it| Ok(it?));
         let access = access.map_err(|error| from_error(&error))?;
         self.check_phrase()?;
-        let path = location.clone();
-        let prepared = tokio::task::spawn_blocking(move || vault.prepare(&path, group)).await;
+        let prepared = tokio::task::spawn_blocking(move || vault.prepare(&place, group)).await;
         let prepared = prepared.map_err(|_| from_error(&ControlError::Stopping))?;
-        let same_disk = prepared.map_err(|error| invalid(reason::BAD_PATH, error.to_string()))?;
-        self.set(Some(&location)).await?;
+        let same_disk = prepared.map_err(|error| location_status(&error))?;
+        self.set(Some(location.encode())).await?;
         Ok(Response::new(v1::AddVaultResponse {
             vault: Some(message(&self.report()?)),
             phrase_creators: access
@@ -160,8 +153,11 @@ impl VaultService for VaultRpcs {
         &self,
         _: Request<v1::UploadVaultRequest>,
     ) -> Result<Response<v1::UploadVaultResponse>, Status> {
-        let (_, vault) = self.update(Depth::Listing).await?;
-        Ok(Response::new(v1::UploadVaultResponse { vault: Some(vault) }))
+        let (_, vault, imported) = self.update(Depth::Listing).await?;
+        Ok(Response::new(v1::UploadVaultResponse {
+            vault: Some(vault),
+            imported,
+        }))
     }
 
     async fn check_vault(
@@ -173,7 +169,7 @@ impl VaultService for VaultRpcs {
         } else {
             Depth::Log
         };
-        let (outcome, vault) = self.update(depth).await?;
+        let (outcome, vault, _) = self.update(depth).await?;
         let mut faults = outcome.faults;
         faults.sort_by_key(|fault| (!fault.is_unreported, fault.lost_chunks == 0));
         let damaged = faults.iter().take(MAX_NAMED).map(|fault| v1::DamagedObject {
@@ -200,13 +196,34 @@ impl VaultService for VaultRpcs {
     }
 }
 
+pub(crate) fn location_status(error: &LocationError) -> Status {
+    match error {
+        LocationError::Storage(error) => refused(reason::VAULT_FAILED, error_chain(error)),
+        error => invalid(reason::BAD_PATH, error.to_string()),
+    }
+}
+
 fn no_vault() -> Status {
     refused(reason::NO_VAULT, "This folder has no vault on this device")
 }
 
 pub(super) fn message(report: &VaultReport) -> v1::Vault {
+    let (location, endpoint) = match &report.location {
+        Location::Bucket(address) => (address.to_string().into_bytes(), address.endpoint().to_owned()),
+        directory => (directory.encode(), String::new()),
+    };
+    let writers = report.writers.iter().map(|(id, name, time)| v1::VaultWriter {
+        id: id.to_hex(),
+        name: name.clone(),
+        uploaded_at: Some((*time).into()),
+    });
     let mut vault = v1::Vault {
-        location: report.location.as_os_str().as_bytes().to_vec(),
+        location,
+        endpoint,
+        read_at: report.read_at.map(Into::into),
+        writers: writers.collect(),
+        waiting_count: report.waiting,
+        locked_count: report.locked,
         added_at: Some(report.added_at.into()),
         complete_at: report.complete_at.map(Into::into),
         stale: report.is_stale(SystemTime::now()),

@@ -22,7 +22,7 @@ const CHECK_AT_START_BYTES: u64 = 8 << 20;
 /// [`Daemon::start`](super::Daemon::start); it blocks.
 ///
 /// # Errors
-/// [`DaemonError::Unrecoverable`] if events are lost and no member has them; any other if the rebuild fails.
+/// [`DaemonError::Unrecoverable`] if events are lost and no member or vault may have them; any other if the rebuild fails.
 pub(crate) fn repair(options: &Options, is_suspect: bool) -> Result<(), DaemonError> {
     let path = options.state_dir.join(STORE);
     let backup = read_backup(&path);
@@ -91,6 +91,7 @@ fn rebuild(options: &Options, path: &Path) -> Result<bool, DaemonError> {
         automatic_locks: false,
         keeps_modes: options.modes == Modes::Full,
     };
+    let has_vault = backup.has_vault();
     let mut rebuilder = Rebuilder::new(config, backup);
     let new = salvage.create_replacement()?;
     let view = new.view()?;
@@ -100,10 +101,11 @@ fn rebuild(options: &Options, path: &Path) -> Result<bool, DaemonError> {
         None => Ok(()),
     };
     salvage.events(|events| write(view.together(|view| rebuilder.add(events, clock::now(), view))))?;
-    if !has_peers && !rebuilder.is_complete() {
+    let has_source = has_peers || (has_vault && !rebuilder.is_complete());
+    if !has_source && !rebuilder.is_complete() {
         return Ok(false);
     }
-    write(rebuilder.finish(has_peers, clock::now(), &view))?;
+    write(rebuilder.finish(has_source, clock::now(), &view))?;
     drop(view);
     salvage.replace_with(new)?;
     Ok(true)

@@ -24,6 +24,7 @@ use crate::config::{DEFAULT_OWN_SAVES, DEFAULT_SCRUB_INTERVAL};
 use crate::store::{StoreError, StoreWriter};
 use crate::support::worker::{self, Worker};
 use crate::sync::adapters::serving::Served;
+use crate::sync::adapters::vault::{VaultContents, shaper};
 use crate::sync::adapters::{SharedStore, SwarmStreams};
 use crate::sync::documents::Documents;
 use crate::sync::event_loop::changing::Changing;
@@ -139,12 +140,17 @@ impl<'a> Wiring<'a> {
         let root = RootDir::open(folder).map_err(ScanError::Io)?;
         let lender = lenders.add(root, Arc::new(self.store()));
         let (opener, limits) = (network.opener.clone(), network.limits.clone());
+        let vault = Arc::<VaultContents>::default();
         let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
         let (fetch_task, fetcher) = Fetcher::new(
             folder,
             opened.reserve.clone(),
             Arc::new(self.store().with_lender(lender.clone())),
-            Arc::new(SwarmStreams { opener, limits }),
+            Arc::new(SwarmStreams {
+                opener,
+                limits,
+                vault: vault.clone(),
+            }),
             fetch_sender,
             stats.clone(),
             FetchTiming::default(),
@@ -156,6 +162,7 @@ impl<'a> Wiring<'a> {
             lender,
             provider,
             backup_provider,
+            vault,
             served_rules,
             chunk_reader,
             limits: network.limits.clone(),
@@ -279,7 +286,8 @@ impl<'a> Wiring<'a> {
             old: transfers.provider.clone(),
         };
         let dirs = (&*self.options.folder, &*self.options.state_dir);
-        Vault::new(dirs, secret, self.ends.requests.clone(), local)
+        let access = (transfers.vault.clone(), shaper(transfers.limits.limiter.clone()));
+        Vault::new(dirs, secret, self.ends.requests.clone(), local, access)
     }
 
     /// Sorts the handles into those that the event loop calls and those that shutdown waits for.

@@ -131,6 +131,15 @@ impl Device {
         if !patterns.is_empty() {
             block_in_place(|| initial_rules::write(&plan, &patterns))?;
         }
+        self.start_added(plan, rebind).await
+    }
+
+    /// Starts a planned folder, and lists it in the registry. Also returns whether it continues an earlier state.
+    pub(super) async fn start_added(
+        self: &Arc<Self>,
+        plan: Plan,
+        rebind: bool,
+    ) -> Result<(Arc<Folder>, bool), FolderError> {
         let (entry, is_resumed) = (plan.entry(), states::id_of_state(plan.state_dir()).is_some());
         // Another daemon or an earlier release may have stopped syncing it.
         block_in_place(|| plan::mark_unsynced(plan.state_dir()))?;
@@ -158,7 +167,7 @@ impl Device {
     }
 
     /// Returns the plan, and whether its state belongs to another directory so far.
-    fn plan_addition(&self, addition: Addition) -> Result<(Plan, bool), FolderError> {
+    pub(super) fn plan_addition(&self, addition: Addition) -> Result<(Plan, bool), FolderError> {
         let (settings, folders) = (locked(&self.settings).clone(), self.folders());
         let path = resolve(&addition.path)?;
         let others: Vec<&Plan> = folders.iter().map(|folder| &folder.plan).collect();

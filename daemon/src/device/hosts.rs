@@ -29,7 +29,7 @@ type Secret = [u8; 32];
 pub(super) struct Hosts {
     /// The device's own host.
     main: Mutex<HostConfig>,
-    secret: Secret,
+    pub(super) secret: Secret,
     /// The public key of `secret`.
     pub(super) id: DeviceId,
     /// The configured listen addresses.

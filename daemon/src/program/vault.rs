@@ -5,27 +5,27 @@ mod ledger;
 use std::fs::{self, DirBuilder};
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, SystemTime};
 
 use clap::{Args, Parser, Subcommand};
 use jiff::tz::TimeZone;
-use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
-use p2p_sync_platform::ext::DirBuilderExt as _;
+use p2p_sync_platform::ext::{DirBuilderExt as _, OsStrExt as _};
 use p2p_sync_platform::terminal::HiddenInput;
-use p2p_sync_proto::words::{counted, escape, size};
-use p2p_sync_proto::{phrase, when};
-use p2p_sync_vault::{Archive, Directory, Extraction, Failure, Unusable};
+use p2p_sync_proto::words::{counted, escape, number, size};
+use p2p_sync_proto::{phrase, vault, when};
+use p2p_sync_vault::{Archive, Extraction, Failure, Unusable};
 
-use self::ledger::{Ledger, Summary};
+use self::ledger::Ledger;
 use crate::store::StoreError;
 use crate::support::identity;
 use crate::support::logging::print_error;
+use crate::sync::vault::archive::{Found, OpenError, Summary, open_all};
+use crate::sync::vault::{LocationError, Place};
 
 /// The bytes of a phrase that are read; 24 words have at most 215.
 const MAX_TYPED: u64 = 4096;
@@ -45,6 +45,7 @@ enum Command {
     /// Write the files in a vault into a new directory
     #[command(
         after_help = "Reads the recovery phrase from standard input, and changes nothing in the vault.
+A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.
 Exits with 65 after listing anything that is missing or damaged; all other files are still written.
 
 Examples:
@@ -56,7 +57,7 @@ Examples:
 
 #[derive(Debug, Args)]
 struct Export {
-    /// The vault's directory, as given to syncctl vault add
+    /// The vault's directory, or s3://BUCKET/PREFIX
     location: PathBuf,
     /// A new or empty directory
     dir: PathBuf,
@@ -69,6 +70,12 @@ struct Export {
     /// Use the device key in this state directory instead of the phrase
     #[arg(long, value_name = "DIR")]
     key_from: Option<PathBuf>,
+    /// The bucket's server [default: $AWS_ENDPOINT_URL]
+    #[arg(long, value_name = "URL")]
+    endpoint: Option<String>,
+    /// The bucket's region [default: $AWS_REGION, or from the endpoint]
+    #[arg(long)]
+    region: Option<String>,
 }
 
 /// Why an export failed or is incomplete.
@@ -100,12 +107,12 @@ macro_rules! with_causes {
 }
 with_causes!(
     io::Error,
+    LocationError,
+    OpenError,
     StoreError,
     identity::IdentityError,
     p2p_sync_vault::Error
 );
-
-type Found = (Archive, Vec<SignedEvent>, Summary);
 
 impl VaultCommand {
     /// Runs the command.
@@ -120,11 +127,16 @@ impl VaultCommand {
 
 impl Export {
     fn run(&self, out: &mut dyn Write) -> Result<(), ExportError> {
-        let location = self.location.display();
-        let groups = Directory::find_all(&self.location)
-            .map_err(|error| format!("Cannot read {location}: {error}"))?;
-        if groups.is_empty() {
-            return Err(format!("There is no vault in {location}").into());
+        let location = match vault::is_bucket(self.location.as_os_str().as_bytes()) {
+            true => self.location.clone(),
+            false => std::path::absolute(&self.location)?,
+        };
+        let access = vault::bucket_from_env(self.endpoint.clone(), self.region.clone());
+        let place = Place::parse(location.as_os_str().as_bytes(), access.fields())?;
+        let site = place.site(None)?;
+        // Before the phrase is typed.
+        if site.find_all()?.is_empty() {
+            return Err(OpenError::Empty.into());
         }
         if fs::read_dir(&self.dir).is_ok_and(|mut entries| entries.next().is_some()) {
             return Err(format!("{} is not empty; name a new directory", self.dir.display()).into());
@@ -132,9 +144,8 @@ impl Export {
         let target = std::path::absolute(&self.dir)?
             .ancestors()
             .find_map(|dir| dir.canonicalize().ok());
-        if target
-            .unwrap_or_default()
-            .starts_with(self.location.canonicalize()?)
+        if let Place::Directory(vault) = &place
+            && target.unwrap_or_default().starts_with(vault.canonicalize()?)
         {
             return Err(format!(
                 "{} would put decrypted files into the vault; name a directory elsewhere",
@@ -142,9 +153,14 @@ impl Export {
             )
             .into());
         }
-        let (archive, events, summary) = self.choose(groups, &self.secret()?)?;
+        let key = if self.key_from.is_some() { "key" } else { "phrase" };
+        let Found {
+            archive,
+            events,
+            summary,
+        } = self.choose(open_all(&site, &self.secret()?, key)?, key)?;
         // A closed pipe must not end the export.
-        let _ = writeln!(out, "Exporting {summary}");
+        let _ = writeln!(out, "Exporting {}", describe(&summary));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.dir);
         created.map_err(|error| format!("Cannot create {}: {error}", self.dir.display()))?;
         let mut ledger = Ledger::rebuild(archive.group(), events, &self.dir)?;
@@ -167,8 +183,13 @@ impl Export {
             size(bytes),
             self.dir.display()
         );
-        if let Some(note) = summary.deletions().filter(|_| self.at.is_none()) {
-            let _ = writeln!(out, "{note}");
+        if let Some((count, start)) = summary.deleted.filter(|_| self.at.is_none()) {
+            let _ = writeln!(
+                out,
+                "{} paths were deleted shortly before the last backup. To get them, export with --at '{}'",
+                number(count),
+                format_time(start.try_into().ok(), "%Y-%m-%d %H:%M:%S")
+            );
         }
         report(&archive, skipped, lacking)
     }
@@ -209,43 +230,19 @@ impl Export {
             .map_err(|why| format!("Invalid recovery phrase: {why}"))?)
     }
 
-    /// Opens the only group that the key opens. Anybody who knows the public key can add another, so it never picks one of several.
-    fn choose(&self, groups: Vec<(String, Directory)>, secret: &[u8; 32]) -> Result<Found, ExportError> {
-        let (mut found, mut notes) = (Vec::<Found>::new(), String::new());
-        for (name, storage) in groups {
-            match Archive::open(Arc::new(storage), &name, secret) {
-                Ok(Ok((archive, events))) => {
-                    let summary = Summary::of(archive.group(), &events);
-                    found.push((archive, events, summary));
-                }
-                Ok(Err(0)) => {}
-                Ok(Err(damaged)) => {
-                    let objects = counted(damaged as u64, "damaged key object", "damaged key objects");
-                    notes += &format!("\n{name} has {objects}");
-                }
-                Err(error) => notes += &format!("\n{}", error_chain(&error)),
-            }
-        }
-        let list = |found: &[Found]| {
-            found
-                .iter()
-                .map(|(.., summary)| format!("\n  {summary}, with {}", summary.names.join(", ")))
-                .collect::<String>()
-        };
-        let all = list(&found);
+    /// Anybody who knows the public key can add a group that it opens, so this never picks one of several.
+    fn choose(&self, mut found: Vec<Found>, key: &str) -> Result<Found, ExportError> {
+        let all: String = found
+            .iter()
+            .map(|it| format!("\n  {}", describe(&it.summary)))
+            .collect();
         let wanted = self.group.as_deref().unwrap_or_default().to_ascii_lowercase();
-        found.retain(|(archive, ..)| archive.group().to_hex().starts_with(&wanted));
-        let (key, location) = (
-            if self.key_from.is_some() { "key" } else { "phrase" },
-            self.location.display(),
-        );
+        found.retain(|it| it.summary.id.starts_with(&wanted));
         match <[Found; 1]>::try_from(found) {
             Ok([only]) => Ok(only),
-            Err(_) if all.is_empty() => Err(format!(
-                "This {key} opens no vault in {location}. A vault does not know a phrase that was created after its last backup{notes}"
-            )
-            .into()),
-            Err(_) => Err(format!("Choose one of the folders that this {key} opens with --group ID:{all}").into()),
+            Err(_) => {
+                Err(format!("Choose one of the folders that this {key} opens with --group ID:{all}").into())
+            }
         }
     }
 }
@@ -377,9 +374,20 @@ fn read_time(text: &str) -> Result<SystemTime, &'static str> {
         .ok_or("expected a time such as '2026-11-22 17:00' or 'yesterday 17:00'")
 }
 
+fn describe(group: &Summary) -> String {
+    let changed = group
+        .changed_at
+        .map(|time| format_time(time.try_into().ok(), "%Y-%m-%d %H:%M"));
+    vault::describe(&group.id, &group.founder, changed, &group.names)
+}
+
 fn local_time(ms: i64) -> String {
-    let time = jiff::Timestamp::from_millisecond(ms).unwrap_or_default();
-    time.to_zoned_datetime(TimeZone::system())
-        .strftime("%Y-%m-%d %H:%M")
+    format_time(jiff::Timestamp::from_millisecond(ms).ok(), "%Y-%m-%d %H:%M")
+}
+
+fn format_time(time: Option<jiff::Timestamp>, format: &str) -> String {
+    time.unwrap_or_default()
+        .to_zoned_datetime(TimeZone::system())
+        .strftime(format)
         .to_string()
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod lending;
 pub(crate) mod serving;
+pub(crate) mod vault;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,9 +25,11 @@ use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
 
 use self::lending::Lender;
+use self::vault::VaultContents;
 use crate::network::{self, Ends, Fused, StreamOpener};
 use crate::store::{StoreView, StoreWriter};
 use crate::transfer::bandwidth::{Both, Limited, Limiter, is_near};
+use crate::transfer::vault::{VAULT, connect};
 use crate::transfer::{BoxStream, ContentIndex, OpenError, StreamSource};
 use crate::watcher::FileWatcher;
 
@@ -236,11 +239,12 @@ impl DirWatch for FileWatcher {
     }
 }
 
-/// Opens content streams over the swarm, and puts the limits around them.
+/// Opens content streams over the swarm, and puts the limits around them. It also opens those to the vault.
 #[derive(Debug)]
 pub(crate) struct SwarmStreams {
     pub(crate) opener: StreamOpener,
     pub(crate) limits: StreamLimits,
+    pub(crate) vault: Arc<VaultContents>,
 }
 
 impl SwarmStreams {
@@ -258,6 +262,9 @@ impl SwarmStreams {
 
 impl StreamSource for SwarmStreams {
     fn open(&self, device: DeviceId) -> BoxFuture<'_, Result<BoxStream, OpenError>> {
+        if device == VAULT {
+            return Box::pin(async { Ok(connect(self.vault.clone())) });
+        }
         Box::pin(
             self.opener
                 .open(device)

@@ -1,27 +1,32 @@
-//! Keeps the folder's vault up to date in the background (docs/internals/vault.md).
+//! Syncs the folder with its vault in the background (docs/internals/vault.md).
 //!
 //! The durable setting decides whether a task runs. The task has a thread of its own, which nobody waits for: storage on a
 //! network can block for ever.
 
+pub(crate) mod archive;
+pub(crate) mod credentials;
 mod location;
 mod source;
 mod task;
+mod worker;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::VaultSetting;
-use p2p_sync_core::ids::GroupId;
+use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_proto::words::{counted, span};
-use p2p_sync_vault::{Depth, Directory, Error, Outcome};
+use p2p_sync_vault::{Depth, Shaper};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
-pub(crate) use self::location::LocationError;
+pub(crate) use self::location::{LocationError, Place};
 pub(crate) use self::source::Local;
-use self::task::Task;
+use self::task::{Task, Updated};
 use crate::store::StoreView;
+use crate::sync::adapters::vault::VaultContents;
 use crate::sync::api::{LoopRequest, Warning, warning};
 use crate::sync::health::{VaultReport, VaultState};
 
@@ -39,6 +44,10 @@ pub(crate) struct FolderFacts {
     pub(crate) halt: Option<String>,
     /// Which files the ledger may lack.
     pub(crate) unread: Option<String>,
+    /// Whether the vault may be read without a request; that need not wait for a scan.
+    pub(crate) may_read: bool,
+    /// The names of the other members.
+    pub(crate) members: BTreeMap<DeviceId, String>,
 }
 
 /// A cloneable handle to the vault service of one run of a folder.
@@ -50,7 +59,10 @@ pub(crate) struct Vault {
 
 struct Shared {
     folder: PathBuf,
+    state_dir: PathBuf,
     index_dir: PathBuf,
+    contents: Arc<VaultContents>,
+    shaper: Shaper,
     secret: [u8; 32],
     requests: mpsc::WeakSender<LoopRequest>,
     /// `None` once the folder has stopped, so that a blocked task does not keep its store open.
@@ -70,9 +82,13 @@ impl Vault {
         secret: [u8; 32],
         requests: mpsc::WeakSender<LoopRequest>,
         local: Local,
+        (contents, shaper): (Arc<VaultContents>, Shaper),
     ) -> Self {
         let shared = Shared {
             folder: folder.to_owned(),
+            state_dir: state_dir.to_owned(),
+            contents,
+            shaper,
             index_dir: state_dir.join(INDEX_DIR),
             secret,
             requests,
@@ -86,13 +102,9 @@ impl Vault {
             shared: Arc::new(shared),
             task: Arc::default(),
         };
-        vault.switch(
-            vault
-                .shared
-                .read(|view| VaultSetting::stored(view))
-                .ok()
-                .flatten(),
-        );
+        if let Ok(setting) = vault.shared.read(|view| VaultSetting::stored(view)) {
+            vault.switch(setting);
+        }
         vault
     }
 
@@ -105,10 +117,13 @@ impl Vault {
         }
     }
 
-    /// Also deletes the indexes of former vaults, which hold keys.
+    /// Also deletes the indexes of former vaults, which hold keys, and their credentials.
     fn switch(&self, setting: Option<VaultSetting>) {
         let mut task = lock(&self.task);
         *task = None;
+        if setting.is_none() {
+            credentials::delete(&self.shared.state_dir);
+        }
         let name = setting.as_ref().map(|it| format!("{}.sqlite", it.added_ms));
         for entry in std::fs::read_dir(&self.shared.index_dir)
             .into_iter()
@@ -147,7 +162,12 @@ impl Vault {
     }
 
     pub(crate) fn observe(&self, facts: FolderFacts) {
-        *lock(&self.shared.facts) = facts;
+        let state = |it: &FolderFacts| (it.may_read, it.halt.is_none());
+        let now = state(&facts);
+        let before = state(&std::mem::replace(&mut lock(&self.shared.facts), facts));
+        if let Some(task) = lock(&self.task).as_ref().filter(|_| now != before) {
+            task.wake();
+        }
     }
 
     pub(crate) fn report(&self) -> Option<VaultReport> {
@@ -156,17 +176,14 @@ impl Vault {
     }
 
     /// Starts an update; `None` without a vault. A check also clears the warning about damage, and ends with its caller.
-    pub(crate) fn update(&self, depth: Depth) -> Option<oneshot::Receiver<Result<Outcome, Error>>> {
+    pub(crate) fn update(&self, depth: Depth) -> Option<oneshot::Receiver<Updated>> {
         Some(lock(&self.task).as_ref()?.request(depth))
     }
 
-    /// Checks a location, and creates the group's directory there. Returns whether it is on the folder's file system. Blocks.
-    pub(crate) fn prepare(&self, location: &Path, group: GroupId) -> Result<bool, LocationError> {
-        location::prepare(
-            location,
-            &self.shared.folder,
-            &Directory::new(location, group, &self.shared.secret),
-        )
+    /// Checks a place, and prepares it for the group. Returns whether it is on the folder's file system. Blocks.
+    pub(crate) fn prepare(&self, place: &Place, group: GroupId) -> Result<bool, LocationError> {
+        let is_same_disk = place.prepare(&self.shared.folder, group, &self.shared.secret)?;
+        credentials::store(&self.shared.state_dir, place).map(|()| is_same_disk)
     }
 }
 
@@ -174,10 +191,7 @@ impl Vault {
 pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let VaultState::Failed(why) = &report.state {
-        warnings.push(warning!(
-            VAULT_FAILED,
-            "The backup to the vault has stopped. {why}"
-        ));
+        warnings.push(warning!(VAULT_FAILED, "Cannot update the vault. {why}"));
     }
     if report.is_stale(now) {
         let age = now.duration_since(report.complete_at.unwrap_or(report.added_at));
@@ -185,6 +199,17 @@ pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
         warnings.push(warning!(
             VAULT_STALE,
             "No complete backup to the vault for {age}; see: syncctl vault status"
+        ));
+    }
+    let unreadable = match (report.locked, report.waiting) {
+        (0, 0) => None,
+        (0, _) => Some("earlier changes are missing there"),
+        _ => Some("their writer has removed this device, does not know it yet, or runs a later release"),
+    };
+    if let Some(why) = unreadable {
+        warnings.push(warning!(
+            VAULT_UNREADABLE,
+            "The vault has changes that this device cannot apply: {why}"
         ));
     }
     if report.damaged > 0 {
@@ -214,15 +239,8 @@ mod tests {
     #[test]
     fn a_week_without_a_complete_backup_is_a_warning_but_being_offline_is_not() {
         let day = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 3600);
-        let mut report = VaultReport {
-            location: PathBuf::new(),
-            state: VaultState::Offline(day(1)),
-            added_at: day(1),
-            complete_at: None,
-            size: 0,
-            missing: (0, Vec::new()),
-            damaged: 0,
-        };
+        let mut report = VaultReport::new(p2p_sync_vault::Location::decode(b"/usb"), day(1));
+        report.state = VaultState::Offline(day(1));
         let codes =
             |report: &VaultReport, now| Vec::from_iter(warnings(report, day(now)).iter().map(|it| it.code));
         assert_eq!(

@@ -282,6 +282,9 @@ codes! {
     /// The [vault](vault.md) has not held every current file for a week. Connect its disk, or see which files it lacks with
     /// `syncctl vault status`.
     VAULT_STALE: PROBLEM.notify(),
+    /// The [vault](vault.md#syncing) has changes that this device cannot apply, so its files may be out of date. Run
+    /// `syncctl wait --for vault` on another member. If the warning stays, check there whether this device was removed.
+    VAULT_UNREADABLE: PROBLEM,
     /// This lock voter lost its state, and [recovers](internals/self-healing.md#voter-recovery) by itself. Connect the members
     /// that `status` names.
     VOTER_RECOVERING: PROBLEM,

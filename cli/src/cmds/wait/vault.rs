@@ -1,4 +1,4 @@
-//! `syncctl wait --for vault`: uploads at once, and succeeds if the vault then holds every current file.
+//! `syncctl wait --for vault`: applies the vault's changes and uploads at once, and succeeds if it then holds every current file.
 //!
 //! Nothing polls on the way to a complete backup of a folder that is in sync.
 
@@ -15,10 +15,12 @@ use super::state::{Condition, hopeless};
 use super::{Met, daemon};
 use crate::client::{Channel, Client, Vaults};
 use crate::exit::Failure;
-use crate::output::escape;
+use crate::output::{counted, escape};
 use crate::view::vault;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Downloads are polled more often, because every wait that imports anything ends with them.
+const DOWNLOAD_INTERVAL: Duration = Duration::from_millis(100);
 /// How long downloads or unpublished changes may make no progress before the wait gives up on them.
 const STALLED: Duration = Duration::from_secs(15);
 
@@ -27,13 +29,29 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
         // Fails before a long scan, unless the vault has just returned.
         upload(&channel, missing).await?;
     }
-    let (mut lacked, mut stall) = (None, Stall::default());
+    let (mut lacked, mut stall, mut is_first) = (None, Stall::default(), true);
     loop {
         status(&channel).await?;
         until_recorded(&channel, missing, &mut stall).await?;
-        let vault = upload(&channel, missing).await?;
+        let v1::UploadVaultResponse { vault, imported } = upload(&channel, missing).await?;
+        let has_changed = until_downloaded(&channel, missing).await? || imported > 0;
+        // Applying changes may have caused new ones, such as a merge. Those that others go on making are not waited for.
+        if std::mem::take(&mut is_first) && has_changed {
+            continue;
+        }
+        let vault = vault.unwrap_or_default();
         let Err(failure) = vault::require_complete(&vault) else {
-            let text = format!("The backup in {} is complete", escape(&vault.location));
+            let mut text = format!("The backup in {} is complete", escape(&vault.location));
+            text.extend(
+                vault::unapplied(&vault)
+                    .map(|why| format!(", but not all of its changes were applied: {why}")),
+            );
+            if let needed @ 1.. = status(&channel).await?.folder.unwrap_or_default().files_needed {
+                text += &format!(
+                    "; {} not synced yet, see: syncctl status",
+                    counted(needed, "path is", "paths are")
+                );
+            }
             return Ok(Met { text, verified: None });
         };
         // Only a repeated result is final: a download may have ended during the upload.
@@ -42,7 +60,7 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
             return Err(failure);
         }
         lacked = lacks;
-        until_downloaded(&channel, missing).await?;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -86,21 +104,21 @@ async fn until_recorded(
     }
 }
 
-/// Waits while the folder is starting, scanning or downloading.
-async fn until_downloaded(channel: &Channel, missing: &RefCell<String>) -> Result<(), Failure> {
-    missing.replace("files are still being scanned or downloaded".to_owned());
-    let mut stall = Stall::default();
+/// Waits while the folder is starting, scanning or downloading. Returns whether it was.
+async fn until_downloaded(channel: &Channel, missing: &RefCell<String>) -> Result<bool, Failure> {
+    let (mut stall, mut has_waited) = (Stall::default(), false);
     loop {
-        sleep(POLL_INTERVAL).await;
-        let is_connected = status(channel).await?.peers.is_some_and(|it| it.connected > 0);
-        let progress = progress(channel).await?;
-        let amount = progress.folder.unwrap_or_default();
-        match progress.state() {
+        let folder = status(channel).await?.folder.unwrap_or_default();
+        let amount = progress(channel).await?.folder.unwrap_or_default();
+        let is_needed = folder.files_needed > folder.stuck_total;
+        match folder.state() {
             FolderState::Starting | FolderState::Scanning => {}
-            FolderState::Syncing if is_connected && !stall.is_over(amount.files_done + amount.bytes_done) => {
-            }
-            _ => return Ok(()),
+            FolderState::Syncing if is_needed && !stall.is_over(amount.files_done + amount.bytes_done) => {}
+            _ => return Ok(has_waited),
         }
+        missing.replace("files are still being scanned or downloaded".to_owned());
+        has_waited = true;
+        sleep(DOWNLOAD_INTERVAL).await;
     }
 }
 
@@ -115,10 +133,10 @@ impl Stall {
     }
 }
 
-async fn upload(channel: &Channel, missing: &RefCell<String>) -> Result<v1::Vault, Failure> {
+async fn upload(channel: &Channel, missing: &RefCell<String>) -> Result<v1::UploadVaultResponse, Failure> {
     let mut client = Vaults::new(channel.clone());
     tokio::select! {
-        response = client.upload_vault(v1::UploadVaultRequest {}) => Ok(response?.into_inner().vault.unwrap_or_default()),
+        response = client.upload_vault(v1::UploadVaultRequest {}) => Ok(response?.into_inner()),
         never = follow(channel, missing) => match never {},
     }
 }

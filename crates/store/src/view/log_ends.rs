@@ -51,6 +51,17 @@ impl StoreView {
         })
     }
 
+    /// Returns whether an event is stored.
+    #[doc(hidden)] // Internal.
+    pub fn has_event(&self, id: EventId) -> bool {
+        self.read("an event's id", |c| {
+            let found = super::optional(c, "SELECT 1 FROM events WHERE id = ?1", [id.as_bytes()], |_| {
+                Ok(())
+            })?;
+            Ok(found.is_some())
+        })
+    }
+
     /// Returns the id of the event with an arrival number.
     #[doc(hidden)] // Internal.
     pub fn id_at(&self, arrival: u64) -> Option<EventId> {

@@ -16,6 +16,7 @@ use super::super::wire::{Answer, HEADER_LEN, HELLO, PREAMBLE, REQUEST_LEN, WireE
 use super::super::{BoxStream, OpenError};
 use super::store::{Ask, Batch, Bytes, Outcome};
 use super::{Inbox, Shared};
+use crate::vault::stall_limit;
 
 /// Requests written at once.
 const MAX_WRITE: usize = 256;
@@ -254,7 +255,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
 
     /// Fills `out`, and reports how much is left after each partial read. Silence is a stall only while the peer owes an answer.
     async fn fill(&mut self, mut out: &mut [u8], report: impl Fn(usize)) -> Result<(), CloseReason> {
-        let limit = self.shared.timing.stall;
+        let limit = stall_limit(self.device, self.shared.timing.stall);
         while !out.is_empty() {
             match tokio::time::timeout(limit, self.inner.step(out)).await {
                 Ok(count) => out = &mut out[count?..],

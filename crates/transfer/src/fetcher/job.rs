@@ -21,6 +21,7 @@ use super::lane::Lane;
 use super::store::{Ask, Outcome};
 use super::swarm::{Rank, Swarm};
 use super::{FetchEvent, Fetcher, Inbox, Shared};
+use crate::vault::VAULT;
 
 /// Bytes after which the bitmap of a content under way is saved.
 const SAVE_BYTES: u64 = 64 << 20;
@@ -243,7 +244,11 @@ impl Fetcher {
             }
             Found::Part(part, have) => {
                 self.shared.stats.note_coming(content, job.size, have.count());
-                match job.sources.iter().find(|source| !self.banned.contains(source)) {
+                match job
+                    .sources
+                    .iter()
+                    .find(|it| !self.banned.contains(it) && **it != VAULT)
+                {
                     Some(device) if !job.bases.is_empty() => {
                         let completion = Completion {
                             device: *device,
@@ -281,7 +286,7 @@ impl Fetcher {
         if let Some(job) = self.jobs.get_mut(&content) {
             let is_long = have.chunks() - have.count() >= SHARED_FROM;
             let members = job.named.iter().copied();
-            let members = members.filter(|device| is_long && job.origin != Some(*device));
+            let members = members.filter(|device| is_long && job.origin != Some(*device) && *device != VAULT);
             let members: Vec<DeviceId> = members.collect();
             let rank = Rank::among(&self.device, &members);
             let swarm = Swarm::new(rank, self.interval, Instant::now());

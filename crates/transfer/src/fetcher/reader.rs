@@ -18,6 +18,7 @@ use super::conn::{self, CloseReason};
 use super::{Fetcher, Shared};
 use crate::Provider;
 use crate::compression::{ACCEPT, AnswerReader, CONTENT_OFFER};
+use crate::vault::stall_limit;
 use crate::wire::{Answer, HEADER_LEN, MAX_CHUNKS, PAGE_CHUNKS, Request, Want, WireError};
 
 /// Chunks that are read at once; more wait. This bounds memory and the queue of each stream.
@@ -246,6 +247,7 @@ async fn exchange(
 ) -> Result<(), CloseReason> {
     let (reader, mut writer) = in_time(conn::open(shared, device)).await?.split();
     let mut reader = AnswerReader::new(reader, Arc::clone(&shared.stats));
+    let stall = stall_limit(device, STALL);
     let (mut bytes, mut is_negotiated) = (CONTENT_OFFER.encode().to_vec(), false);
     loop {
         let sent = pending.len();
@@ -266,7 +268,7 @@ async fn exchange(
         }
         let mut header = [0; HEADER_LEN];
         if !std::mem::replace(&mut is_negotiated, true) {
-            fill(&mut reader, &mut header).await?;
+            fill(&mut reader, &mut header, stall).await?;
             if header == ACCEPT {
                 reader.expect_blocks();
             } else if CONTENT_OFFER.read_header(&header)? != Answer::NotFound {
@@ -276,11 +278,11 @@ async fn exchange(
         let Some(&(request, _)) = pending.front() else {
             continue;
         };
-        fill(&mut reader, &mut header).await?;
+        fill(&mut reader, &mut header, stall).await?;
         let answer = request.read_header(&header)?;
         let mut payload = (answer != Answer::NotFound).then(|| vec![0; request.payload_len()]);
         if let Some(payload) = payload.as_mut().filter(|_| answer != Answer::Zero) {
-            fill(&mut reader, payload).await?;
+            fill(&mut reader, payload, stall).await?;
         }
         if let Some((_, reply)) = pending.pop_front() {
             let _ = reply.send(payload);
@@ -291,9 +293,12 @@ async fn exchange(
 async fn fill(
     reader: &mut AnswerReader<impl AsyncRead + Unpin>,
     mut out: &mut [u8],
+    stall: Duration,
 ) -> Result<(), CloseReason> {
     while !out.is_empty() {
-        let count = in_time(reader.step(out)).await?;
+        let count = timeout(stall, reader.step(out))
+            .await
+            .map_err(|_| CloseReason::Stalled)??;
         out = &mut out[count..];
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use p2p_sync_core::content::ChunkHash;
 use rusqlite::Row;
 
 use super::{Index, PackNo};
@@ -18,12 +19,20 @@ pub(crate) enum State {
     /// It needs a key that this device lacks, or a later release.
     Locked = 2,
     Damaged = 3,
+    /// It was read with a key that is not accepted, so nothing relies on it or copies it.
+    Provisional = 4,
 }
 
 /// The descriptions of the packs that are present, sound and readable.
 const INTACT: &str = "FROM packs p JOIN objects o ON o.kind = 2 AND o.name = p.name
-    WHERE NOT is_missing AND state = 1 AND p.size = o.size AND p.name NOT IN replaced AND key IN (SELECT id FROM keys)";
+    WHERE NOT is_missing AND state = 1 AND p.size = o.size AND p.name NOT IN replaced AND key IN (SELECT id FROM keys WHERE is_accepted)";
+/// The packs that a trusted record describes, but no listing has shown.
+const UNSEEN: &str =
+    "FROM packs p WHERE is_logged AND NOT EXISTS (SELECT 1 FROM objects WHERE kind = 2 AND name = p.name)";
 const FAULTY: &str = "(is_missing OR state = 3)";
+
+/// A sound log object that has a copy of a record: its name, its size, and when it was first seen.
+pub(crate) type Witness = (Name, u64, u64);
 
 fn object_id(row: &Row<'_>) -> rusqlite::Result<ObjectId> {
     let number: u8 = row.get(0)?;
@@ -36,14 +45,21 @@ fn sized(row: &Row<'_>) -> rusqlite::Result<(ObjectId, u64)> {
 }
 
 impl Index {
-    /// Records a listing. Returns whether an object that was present has vanished or changed its size.
-    pub(crate) fn take_listing(&self, listing: &[(ObjectId, u64)]) -> Result<bool, Error> {
-        let present = self.rows(
-            "SELECT kind, name, size FROM objects WHERE NOT is_missing",
-            [],
-            sized,
-        )?;
-        let mut present: HashMap<_, _> = present.into_iter().collect();
+    /// Returns the objects of a kind in the last listing, with those that this device has stored since.
+    pub(crate) fn present(&self, kind: Kind) -> Result<HashMap<ObjectId, u64>, Error> {
+        let sql = "SELECT kind, name, size FROM objects WHERE kind = ?1 AND NOT is_missing";
+        Ok(self.rows(sql, [kind as u8], sized)?.into_iter().collect())
+    }
+
+    /// Records a listing. Returns whether an object has changed its size, or is lost. A log object that has vanished may have been
+    /// merged, and waits for [`Self::judge_vanished`].
+    pub(crate) fn take_listing(
+        &self,
+        kind: Kind,
+        listing: &[(ObjectId, u64)],
+        now_ms: u64,
+    ) -> Result<bool, Error> {
+        let mut present = self.present(kind)?;
         let mut has_lost = false;
         for (id, size) in listing {
             let known = present.remove(id);
@@ -52,22 +68,97 @@ impl Index {
             }
             has_lost |= known.is_some();
             // A damaged pack that returns with the same size is still damaged.
-            let sql = "INSERT INTO objects VALUES (?1, ?2, ?3, ?4, 0, 0, NULL) ON CONFLICT DO UPDATE
+            let sql = "INSERT INTO objects VALUES (?1, ?2, ?3, ?4, 0, 0, NULL, ?5) ON CONFLICT DO UPDATE
                 SET is_missing = 0, state = iif(kind = 2 AND size = ?3, state, ?4), size = ?3";
             let state = if id.kind == Kind::Pack {
                 State::Sound
             } else {
                 State::Unread
             };
-            self.run(sql, (id.kind as u8, id.name, size.cast_signed(), state as u8))?;
+            self.run(
+                sql,
+                (
+                    id.kind as u8,
+                    id.name,
+                    size.cast_signed(),
+                    state as u8,
+                    now_ms.cast_signed(),
+                ),
+            )?;
         }
         for id in present.keys() {
             self.run(
-                "UPDATE objects SET is_missing = 1 WHERE kind = ?1 AND name = ?2",
+                "UPDATE objects SET is_missing = iif(kind = 1, 2, 1) WHERE kind = ?1 AND name = ?2",
                 (id.kind as u8, id.name),
             )?;
         }
-        Ok(has_lost || !present.is_empty())
+        Ok(has_lost || (kind != Kind::Log && !present.is_empty()))
+    }
+
+    pub(crate) fn has_vanished(&self) -> Result<bool, Error> {
+        Ok(self
+            .first::<i64>("SELECT 1 FROM objects WHERE is_missing = 2 LIMIT 1", [])?
+            .is_some())
+    }
+
+    /// Forgets the vanished log objects whose records all have two other copies. Returns whether there are others, which are lost.
+    pub(crate) fn judge_vanished(&self) -> Result<bool, Error> {
+        let lost = self.run(
+            "UPDATE objects SET is_missing = 1 WHERE is_missing = 2 AND EXISTS (SELECT 1 FROM copies own WHERE own.object = objects.name
+                AND 2 > (SELECT count(*) FROM copies other JOIN objects o ON o.kind = 1 AND o.name = other.object
+                    WHERE other.record = own.record AND NOT o.is_missing AND o.state IN (1, 4)))",
+            [],
+        )?;
+        let merged = self.column("SELECT name FROM objects WHERE is_missing = 2", [])?;
+        merged.into_iter().try_for_each(|name| self.forget_object(name))?;
+        Ok(lost > 0)
+    }
+
+    /// Forgets a log object that is no longer needed.
+    pub(crate) fn forget_object(&self, name: Name) -> Result<(), Error> {
+        self.run("DELETE FROM copies WHERE object = ?1", [name])?;
+        self.run("DELETE FROM objects WHERE kind = 1 AND name = ?1", [name])
+            .map(drop)
+    }
+
+    /// Returns the sound log objects below a size.
+    pub(crate) fn logs_below(&self, size: u32) -> Result<Vec<(ObjectId, u64)>, Error> {
+        let sql = "SELECT kind, name, size FROM objects WHERE kind = 1 AND state = 1 AND NOT is_missing AND size < ?1";
+        self.rows(sql, [size], sized)
+    }
+
+    /// Returns, for each record of a log object, its copies in sound objects that are greater by size and name.
+    pub(crate) fn greater_copies(&self, (id, size): (ObjectId, u64)) -> Result<Vec<Vec<Witness>>, Error> {
+        let sql = "SELECT name, size, seen FROM copies JOIN objects ON kind = 1 AND name = object
+            WHERE record = ?1 AND state = 1 AND NOT is_missing AND (size, name) > (?2, ?3)";
+        let witnesses = |record: [u8; 32]| {
+            self.rows(sql, (record, size.cast_signed(), id.name), |row| {
+                let (name, size, seen): (_, i64, i64) = row.try_into()?;
+                Ok((name, size.cast_unsigned(), seen.cast_unsigned()))
+            })
+        };
+        let records = self.column("SELECT record FROM copies WHERE object = ?1", [id.name])?;
+        records.into_iter().map(witnesses).collect()
+    }
+
+    /// Returns whether a chunk is in a listed pack that this device can open.
+    pub(crate) fn is_listed(&self, hash: &ChunkHash) -> Result<bool, Error> {
+        let sql =
+            "SELECT 1 FROM chunks JOIN packs p ON no = pack JOIN objects o ON o.kind = 2 AND o.name = p.name
+            WHERE hash = ?1 AND NOT is_missing AND key IN (SELECT id FROM keys) LIMIT 1";
+        Ok(self.first::<i64>(sql, [hash])?.is_some())
+    }
+
+    /// Returns the number of log objects that lack their key.
+    pub(crate) fn count_locked_logs(&self) -> Result<u64, Error> {
+        let sql = "SELECT count(*) FROM objects WHERE kind = 1 AND state = 2 AND NOT is_missing";
+        Ok(self.first::<u32>(sql, [])?.unwrap_or(0).into())
+    }
+
+    pub(crate) fn awaits_packs(&self) -> Result<bool, Error> {
+        Ok(self
+            .first::<i64>(&format!("SELECT 1 {UNSEEN} LIMIT 1"), [])?
+            .is_some())
     }
 
     /// Records an object that this device has stored.
@@ -76,10 +167,11 @@ impl Index {
         id: ObjectId,
         size: usize,
         keyring: Option<[u8; 32]>,
+        now_ms: u64,
     ) -> Result<(), Error> {
-        let row = (id.kind as u8, id.name, size as i64, keyring);
+        let row = (id.kind as u8, id.name, size as i64, keyring, now_ms.cast_signed());
         self.run(
-            "INSERT OR REPLACE INTO objects VALUES (?1, ?2, ?3, 1, 0, 0, ?4)",
+            "INSERT OR REPLACE INTO objects VALUES (?1, ?2, ?3, 1, 0, 0, ?4, ?5)",
             row,
         )
         .map(drop)
@@ -93,14 +185,23 @@ impl Index {
     /// Forgets what the log said, so that all key and log objects are read again.
     pub(crate) fn forget_log(&self) -> Result<(), Error> {
         Ok(self.0.execute_batch(
-            "DELETE FROM copies; DELETE FROM replaced; DELETE FROM events; DELETE FROM manifests;
+            "DELETE FROM copies; DELETE FROM replaced; DELETE FROM events; DELETE FROM manifests; DELETE FROM inbox;
              UPDATE packs SET is_logged = 0; UPDATE objects SET state = 0 WHERE kind != 2",
         )?)
     }
 
-    /// Has the objects read again that a new key may open.
+    /// Has the objects read again that a new key may open, or make trustworthy.
     pub(crate) fn retry_locked(&self) -> Result<(), Error> {
-        self.run("UPDATE objects SET state = 0 WHERE state = 2", [])
+        self.run(
+            "UPDATE objects SET state = iif(kind = 2, 1, 0) WHERE state IN (2, 4)",
+            [],
+        )
+        .map(drop)
+    }
+
+    /// Has the key objects read again whose removals this device did not know.
+    pub(crate) fn retry_provisional_keys(&self) -> Result<(), Error> {
+        self.run("UPDATE objects SET state = 0 WHERE kind = 0 AND state = 4", [])
             .map(drop)
     }
 
@@ -109,11 +210,14 @@ impl Index {
         self.rows(sql, [kind as u8], sized)
     }
 
-    /// Compares the trusted descriptions of packs with the listing.
-    pub(crate) fn compare_packs(&self) -> Result<(), Error> {
+    /// Compares the trusted descriptions of packs with the listing. A cloud drive may deliver a pack after its record, so only a
+    /// verification takes one that was never listed for lost.
+    pub(crate) fn compare_packs(&self, is_verification: bool) -> Result<(), Error> {
+        let sql =
+            format!("INSERT OR IGNORE INTO objects SELECT 2, name, size, 1, 1, 0, NULL, 0 {UNSEEN} AND ?1");
+        self.run(&sql, [is_verification])?;
         Ok(self.0.execute_batch(
-            "INSERT OR IGNORE INTO objects SELECT 2, name, size, 1, 1, 0, NULL FROM packs WHERE is_logged;
-             DELETE FROM objects WHERE kind = 2 AND is_missing
+            "DELETE FROM objects WHERE kind = 2 AND is_missing
                 AND name NOT IN (SELECT name FROM packs WHERE is_logged OR is_verified);
              UPDATE objects SET state = 3 WHERE kind = 2 AND state != 3 AND NOT is_missing AND EXISTS
                 (SELECT 1 FROM packs p WHERE p.name = objects.name AND (is_logged OR is_verified) AND p.size != objects.size)",
@@ -159,7 +263,7 @@ impl Index {
 
     /// Returns the log objects that have the only copy of a record.
     pub(crate) fn only_copies(&self) -> Result<Vec<(ObjectId, u64)>, Error> {
-        let sql = "SELECT kind, name, size FROM objects WHERE kind = 1
+        let sql = "SELECT kind, name, size FROM objects WHERE kind = 1 AND state = 1
             AND name IN (SELECT min(object) FROM copies GROUP BY record HAVING count(*) = 1)";
         self.rows(sql, [], sized)
     }

@@ -11,7 +11,7 @@ use p2p_sync_core::ids::GroupId;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
 
-use super::{Kind, Name, ObjectId, Storage};
+use super::{Kind, Name, ObjectId, Storage, is_group_name};
 use crate::Error;
 use crate::keys::directory_name;
 
@@ -41,7 +41,7 @@ impl Directory {
     ///
     /// # Errors
     /// If the location cannot be listed.
-    pub fn find_all(location: &Path) -> io::Result<Vec<(String, Self)>> {
+    pub(super) fn find_all(location: &Path) -> io::Result<Vec<(String, Self)>> {
         let mut paths = vec![location.canonicalize()?];
         for entry in fs::read_dir(location)? {
             paths.push(entry?.path());
@@ -49,7 +49,7 @@ impl Directory {
         paths.sort();
         let group = |root: PathBuf| {
             let name = root.file_name()?.to_str()?.to_owned();
-            let is_group = name.len() == 32 && HEXLOWER.decode(name.as_bytes()).is_ok() && root.is_dir();
+            let is_group = is_group_name(&name) && root.is_dir();
             let tag = String::new();
             is_group.then_some((name, Self { root, tag }))
         };
@@ -68,25 +68,10 @@ impl Directory {
     }
 
     /// Returns whether the group's directory is present.
-    #[must_use]
-    pub fn is_online(&self) -> bool {
+    fn is_online(&self) -> bool {
         match fs::metadata(&self.root) {
             Ok(meta) => meta.is_dir(),
             Err(error) => error.kind() == ErrorKind::PermissionDenied,
-        }
-    }
-
-    /// Removes the temporary files that this writer left when it was interrupted.
-    pub fn clean(&self) {
-        for entry in fs::read_dir(self.root.join(TEMPORARY))
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
-            if entry.file_name().to_string_lossy().starts_with(&self.tag) {
-                // The next call tries again.
-                let _ = fs::remove_file(entry.path());
-            }
         }
     }
 
@@ -189,6 +174,32 @@ impl Storage for Directory {
     fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
         self.write(id, bytes)
             .map_err(|error| self.failure("write to", error))
+    }
+
+    fn delete(&self, id: ObjectId) -> Result<bool, Error> {
+        match fs::remove_file(self.root.join(id.to_string())) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::NotFound && self.is_online() => Ok(true),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(false),
+            Err(error) => Err(self.failure("delete from", error)),
+        }
+    }
+
+    fn is_present(&self) -> Option<bool> {
+        Some(self.is_online())
+    }
+
+    fn clean(&self) {
+        for entry in fs::read_dir(self.root.join(TEMPORARY))
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            if entry.file_name().to_string_lossy().starts_with(&self.tag) {
+                // The next call tries again.
+                let _ = fs::remove_file(entry.path());
+            }
+        }
     }
 }
 

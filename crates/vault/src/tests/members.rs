@@ -20,7 +20,7 @@ fn key_of(rig: &Rig, number: u8) -> DataKey {
     rig.storage.objects().into_iter().find_map(unwrap).unwrap().0
 }
 
-fn plant(rig: &Rig, number: u8, records: &[Record]) {
+pub(super) fn plant(rig: &Rig, number: u8, records: &[Record]) {
     let (signer, group) = (SigningKey::from_bytes(&[number; 32]), rig.folder.group);
     let signed = Vec::from_iter(records.iter().map(|it| it.sign(&signer, group, 0)));
     let sealer = Sealer::new(Kind::Log, &key_of(rig, number), group, 0).unwrap();
@@ -42,12 +42,28 @@ fn a_removed_member_opens_no_later_object_even_through_a_device_that_lags() {
     rig.folder.save([("new", &new)]);
     rig.update();
     let later = rig.storage.ids(Kind::Log).len() - logs;
-    assert_eq!(lagging.update().unreadable, later as u64 + 2);
+    // It reads the newer objects, but cannot apply the removal in them.
+    lagging
+        .folder
+        .change_members(|access| access.members.extend([device(4)]));
+    assert_eq!(
+        (
+            lagging.read(Depth::Listing).unwrap().waiting,
+            lagging.update().unreadable
+        ),
+        (2, 0)
+    );
     assert_eq!(rig.export(&[3; 32]), (before, later));
     assert!(!rig.has(&[3; 32], &new) && rig.has(&[2; 32], &new));
-    lagging.folder = rig.folder.clone();
-    assert_eq!(lagging.update().unreadable, 0);
-    assert!(!rig.has(&[3; 32], &new));
+    assert!(rig.has(&[4; 32], &noise(1, 100)) && !rig.has(&[4; 32], &new));
+    let packs = rig.storage.ids(Kind::Pack);
+    lagging.folder.imports = true;
+    assert!(lagging.update().is_complete() && rig.storage.ids(Kind::Pack) == packs);
+    assert_eq!(
+        (lagging.download(), rig.export(&[3; 32]).0.len()),
+        (rig.folder.files(), 1)
+    );
+    assert!(rig.has(&[4; 32], &new) && !rig.has(&[3; 32], &new));
 }
 
 #[test]

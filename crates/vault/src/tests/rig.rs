@@ -1,5 +1,6 @@
 //! A folder and a storage in memory, with a writer between them.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex};
 
@@ -13,9 +14,10 @@ use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Entry, Node};
 use tempfile::TempDir;
 
+pub(super) use super::memory::Memory;
 use crate::keys::directory_name;
 use crate::{
-    Archive, Content, Cursor, Depth, Error, File, Kind, ObjectId, Outcome, Snapshot, Source, Step, Storage,
+    Archive, Content, Cursor, Depth, Error, File, Kind, Outcome, Reader, Reading, Snapshot, Source, Step,
     Writer, lock,
 };
 
@@ -38,104 +40,6 @@ pub(super) fn noise(seed: u8, len: usize) -> Vec<u8> {
     bytes
 }
 
-#[derive(Default)]
-pub(super) struct Memory {
-    objects: Mutex<BTreeMap<ObjectId, Vec<u8>>>,
-    /// The writes that still succeed, and whether the first that fails stores its object.
-    allowance: Mutex<Option<(usize, bool)>>,
-    is_offline: Mutex<bool>,
-}
-
-impl Memory {
-    pub(super) fn objects(&self) -> BTreeMap<ObjectId, Vec<u8>> {
-        lock(&self.objects).clone()
-    }
-
-    pub(super) fn ids(&self, kind: Kind) -> Vec<ObjectId> {
-        lock(&self.objects)
-            .keys()
-            .copied()
-            .filter(|id| id.kind == kind)
-            .collect()
-    }
-
-    pub(super) fn count(&self) -> usize {
-        lock(&self.objects).len()
-    }
-
-    pub(super) fn size(&self, kind: Kind) -> usize {
-        self.list(kind)
-            .unwrap()
-            .iter()
-            .map(|(_, size)| *size as usize)
-            .sum()
-    }
-
-    pub(super) fn plant(&self, kind: Kind, bytes: Vec<u8>) -> ObjectId {
-        let id = ObjectId::of(kind, &bytes);
-        self.replace(id, Some(bytes));
-        id
-    }
-
-    pub(super) fn replace(&self, id: ObjectId, bytes: Option<Vec<u8>>) -> Option<Vec<u8>> {
-        match bytes {
-            Some(bytes) => lock(&self.objects).insert(id, bytes),
-            None => lock(&self.objects).remove(&id),
-        }
-    }
-
-    pub(super) fn flip(&self, id: ObjectId, at: usize) {
-        lock(&self.objects).get_mut(&id).unwrap()[at] ^= 4;
-    }
-
-    pub(super) fn fail_after(&self, allowance: Option<(usize, bool)>) {
-        *lock(&self.allowance) = allowance;
-    }
-
-    pub(super) fn set_offline(&self, is_offline: bool) {
-        *lock(&self.is_offline) = is_offline;
-    }
-}
-
-impl Storage for Memory {
-    fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
-        let objects = lock(&self.objects);
-        let all = objects
-            .iter()
-            .filter(|(id, _)| id.kind == kind)
-            .map(|(id, bytes)| (*id, bytes.len() as u64));
-        (!*lock(&self.is_offline))
-            .then(|| all.collect())
-            .ok_or(Error::Offline)
-    }
-
-    fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error> {
-        assert!(len <= 32 << 20, "an oversized object must not be read");
-        let range = offset as usize..offset as usize + len;
-        Ok(lock(&self.objects)
-            .get(&id)
-            .and_then(|bytes| Some(bytes.get(range)?.to_vec())))
-    }
-
-    fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
-        let (result, is_stored) = match &mut *lock(&self.allowance) {
-            Some((0, is_stored)) => (Err(Error::Offline), std::mem::take(is_stored)),
-            Some((left, _)) => {
-                *left -= 1;
-                (Ok(()), true)
-            }
-            None => (Ok(()), true),
-        };
-        if is_stored {
-            assert!(
-                self.replace(id, Some(bytes.to_vec())).is_none(),
-                "an object never changes"
-            );
-        }
-        result
-    }
-}
-
 /// One author's log, in which the last Put of a path wins.
 #[derive(Clone)]
 pub(super) struct Folder {
@@ -144,7 +48,12 @@ pub(super) struct Folder {
     events: Vec<SignedEvent>,
     files: Files,
     contents: HashMap<ContentHash, Vec<u8>>,
+    /// Whether it imports events; otherwise they all seem to lack an earlier one.
+    pub(super) imports: bool,
 }
+
+/// A folder during one reading or update.
+struct Running<'a>(Mutex<&'a mut Folder>);
 
 impl Folder {
     pub(super) fn new() -> Self {
@@ -158,12 +67,14 @@ impl Folder {
             events,
             files,
             contents,
+            imports: false,
         };
-        folder.group = folder.publish(Vec::new()).as_group();
+        folder.group = folder.publish(Vec::new(), 0).as_group();
         folder
     }
 
-    fn publish(&mut self, items: Vec<Item>) -> EventId {
+    /// The event also removes the device with this number, unless that is 0.
+    fn publish(&mut self, items: Vec<Item>, removed: u8) -> EventId {
         let seq = self.events.len() as u64;
         let header = Header {
             author: device(1),
@@ -177,10 +88,27 @@ impl Folder {
             body_len: 0,
             body_root: [0; 32],
         };
-        let body = Body { seed: [0; 16], items };
+        let body = Body {
+            seed: [removed; 16],
+            items,
+        };
         let (event, id) = SignedEvent::sign(&SigningKey::from_bytes(&[1; 32]), &self.group, header, &body);
-        self.events.push(event);
+        self.apply(event);
         id
+    }
+
+    fn apply(&mut self, event: SignedEvent) {
+        if let number @ 1.. = event.read_stored().unwrap().body.seed[0] {
+            self.access.members.remove(&device(number));
+            self.access.writers.remove(&device(number));
+            self.access.removals.insert(event.id());
+            self.access.admin_events.insert(event.id());
+        }
+        self.events.push(event);
+    }
+
+    pub(super) fn events(&self) -> &[SignedEvent] {
+        &self.events
     }
 
     pub(super) fn save<'a>(&mut self, files: impl IntoIterator<Item = (&'a str, &'a Vec<u8>)>) {
@@ -204,7 +132,7 @@ impl Folder {
                 moved_from: None,
             }));
         }
-        self.publish(items);
+        self.publish(items, 0);
     }
 
     pub(super) fn files(&self) -> Files {
@@ -224,29 +152,25 @@ impl Folder {
     }
 
     pub(super) fn remove(&mut self, number: u8) {
-        let event = self.publish(Vec::new());
-        self.access.members.remove(&device(number));
-        self.access.writers.remove(&device(number));
-        self.access.removals.insert(event);
-        self.access.admin_events.insert(event);
+        self.publish(Vec::new(), number);
     }
 }
 
-impl Source for Folder {
+impl Source for Running<'_> {
     fn access(&self) -> Result<VaultAccess, Error> {
-        Ok(self.access.clone())
+        Ok(lock(&self.0).access.clone())
     }
 
     fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error> {
+        let (cursor, events) = (self.position(None)?.0.unwrap(), lock(&self.0).events.clone());
         let since = since.map_or(0, |(arrival, _)| arrival);
-        let changed = tree(&self.events[since as usize..]);
-        let mut files = tree(&self.events);
+        let changed = tree(&events[since as usize..]);
+        let mut files = tree(&events);
         files.retain(|path, _| changed.contains_key(path) || also.contains(path));
         let files = files
             .into_iter()
             .map(|(path, (content, size))| File { path, content, size })
             .collect();
-        let cursor = (self.events.len() as u64, self.events.last().unwrap().id());
         Ok(Snapshot {
             cursor,
             since,
@@ -257,21 +181,52 @@ impl Source for Folder {
 
     fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error> {
         Ok((1..)
-            .zip(self.events.iter().cloned())
+            .zip(lock(&self.0).events.iter().cloned())
             .skip(after as usize)
             .take(2)
             .collect())
     }
 
+    fn position(&self, earlier: Option<Cursor>) -> Result<(Option<Cursor>, bool), Error> {
+        let events = &lock(&self.0).events;
+        let at = |number: u64| Some((number, events.get(number as usize - 1)?.id()));
+        Ok((
+            at(events.len() as u64),
+            earlier.is_some_and(|it| at(it.0) == earlier),
+        ))
+    }
+
+    fn has_event(&self, id: EventId) -> Result<bool, Error> {
+        Ok(lock(&self.0).events.iter().any(|event| event.id() == id))
+    }
+
+    fn import(&self, events: &[SignedEvent]) -> Result<u64, Error> {
+        let (mut folder, mut waiting) = (lock(&self.0), 0);
+        for event in events.iter().filter(|event| event.read_stored().is_ok()) {
+            match Header::from_bytes(&event.header)
+                .unwrap()
+                .seq
+                .cmp(&(folder.events.len() as u64))
+            {
+                Ordering::Equal if folder.imports => folder.apply(event.clone()),
+                Ordering::Less => {}
+                _ => waiting += 1,
+            }
+        }
+        Ok(waiting)
+    }
+
     fn manifest(&self, content: ContentHash) -> Option<Manifest> {
         let mut hasher = ManifestHasher::new();
-        hasher.update(self.contents.get(&content)?);
+        hasher.update(lock(&self.0).contents.get(&content)?);
         Some(hasher.finish())
     }
 
     fn chunk(&self, content: Content, index: u64) -> Option<Vec<u8>> {
+        let folder = lock(&self.0);
         Some(
-            self.contents
+            folder
+                .contents
                 .get(&content.hash)?
                 .chunks(CHUNK_SIZE as usize)
                 .nth(index as usize)?
@@ -302,7 +257,7 @@ pub(super) struct Rig {
     pub(super) writer: Writer,
     number: u8,
     state: TempDir,
-    now_ms: u64,
+    pub(super) now_ms: u64,
 }
 
 impl Rig {
@@ -340,16 +295,28 @@ impl Rig {
         self.writer = Writer::open(self.storage.clone(), keys, (&index, b"")).unwrap();
     }
 
-    pub(super) fn try_update(&mut self, depth: Depth) -> Result<Outcome, Error> {
+    pub(super) fn read(&mut self, depth: Depth) -> Result<Reading, Error> {
         self.now_ms += 1;
-        self.writer.update(&self.folder, depth, self.now_ms)
+        self.writer
+            .read(&Running(Mutex::new(&mut self.folder)), depth, self.now_ms)
+    }
+
+    pub(super) fn try_update(&mut self, depth: Depth) -> Result<Outcome, Error> {
+        let reading = self.read(depth)?;
+        self.writer
+            .update(&Running(Mutex::new(&mut self.folder)), &reading)
+    }
+
+    /// Returns the files of this device's ledger that it can download.
+    pub(super) fn download(&self) -> Files {
+        files_in(&self.writer.reader().unwrap(), &self.folder.events)
     }
 
     pub(super) fn update(&mut self) -> Outcome {
         self.try_update(Depth::Listing).unwrap()
     }
 
-    fn open(&self, secret: &[u8; 32]) -> Option<(Archive, Vec<SignedEvent>)> {
+    pub(super) fn open(&self, secret: &[u8; 32]) -> Option<(Archive, Vec<SignedEvent>)> {
         Archive::open(self.storage.clone(), &directory_name(self.folder.group), secret)
             .unwrap()
             .ok()
@@ -360,15 +327,13 @@ impl Rig {
         let Some((archive, events)) = self.open(secret) else {
             return (Files::new(), usize::MAX);
         };
-        let file = |(path, content): (RelPath, _)| Some((path.to_string(), read(&archive, content)?));
-        let files = tree(&events).into_iter().filter_map(file).collect();
-        (files, archive.unusable().len())
+        (files_in(&archive.reader, &events), archive.unusable().len())
     }
 
     pub(super) fn has(&self, secret: &[u8; 32], bytes: &[u8]) -> bool {
         let content = (ContentHash::of(bytes), bytes.len() as u64);
         self.open(secret)
-            .and_then(|(archive, _)| read(&archive, content))
+            .and_then(|(archive, _)| read(&archive.reader, content))
             .as_deref()
             == Some(bytes)
     }
@@ -387,14 +352,13 @@ impl Rig {
     }
 }
 
-fn read(archive: &Archive, content: (ContentHash, u64)) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let sink = |chunk: &[u8]| {
-        bytes.extend(chunk);
-        Ok(())
-    };
-    archive
-        .read(content, &mut Default::default(), sink)
-        .unwrap()
-        .then_some(bytes)
+fn files_in(reader: &Reader, events: &[SignedEvent]) -> Files {
+    let file = |(path, content): (RelPath, _)| Some((path.to_string(), read(reader, content)?));
+    tree(events).into_iter().filter_map(file).collect()
+}
+
+fn read(reader: &Reader, content: (ContentHash, u64)) -> Option<Vec<u8>> {
+    let chunks = Vec::from_iter((0..content.1.div_ceil(CHUNK_SIZE)).map(|index| (content, index)));
+    let read: Option<Vec<_>> = reader.read(&chunks).unwrap().into_iter().collect();
+    Some(read?.concat())
 }

@@ -4,24 +4,56 @@ use std::fs;
 
 use p2p_sync_core::ids::GroupId;
 
-use super::rig::Memory;
+use super::rig::{Memory, noise};
 use crate::keys::directory_name;
 use crate::{Directory, Error, Kind, ObjectId, Storage};
 
-fn conforms(storage: &dyn Storage) {
+/// The storage must be empty.
+pub(super) fn conforms(storage: &dyn Storage) {
     for kind in Kind::LISTING_ORDER {
         let id = ObjectId::of(kind, b"object");
         assert_eq!(
             (storage.list(kind).unwrap(), storage.get(id, 0, 1).unwrap()),
             (vec![], None)
         );
-        storage.put(id, b"object").unwrap();
-        assert_eq!(storage.list(kind).unwrap(), [(id, 6)]);
+        for _ in 0..2 {
+            storage.put(id, b"object").unwrap();
+            assert_eq!(storage.list(kind).unwrap(), [(id, 6)]);
+        }
+        let ranges = [(0, 6), (2, 4), (2, 0), (2, 5), (6, 1), (7, 1)];
+        let expected = [Some("object"), Some("ject"), Some(""), None, None, None];
         assert_eq!(
-            [4, 5].map(|len| storage.get(id, 2, len).unwrap()),
-            [Some(b"ject".to_vec()), None]
+            ranges.map(|(offset, len)| storage.get(id, offset, len).unwrap()),
+            expected.map(|it| it.map(Vec::from))
         );
+        for _ in 0..2 {
+            assert!(storage.delete(id).unwrap());
+            assert_eq!(
+                (storage.list(kind).unwrap(), storage.get(id, 0, 1).unwrap()),
+                (vec![], None)
+            );
+        }
     }
+    let large = noise(1, 17 << 20);
+    let id = ObjectId::of(Kind::Pack, &large);
+    storage.put(id, &large).unwrap();
+    assert!(storage.get(id, 5, large.len() - 5).unwrap().unwrap() == large[5..]);
+    // More than one page of an S3 listing.
+    let mut all =
+        Vec::from_iter((0..1001_u32).map(|n| (ObjectId::of(Kind::Key, &n.to_be_bytes()), n.to_be_bytes())));
+    std::thread::scope(|scope| {
+        for some in all.chunks(251) {
+            scope.spawn(move || {
+                for (id, bytes) in some {
+                    storage.put(*id, bytes).unwrap();
+                }
+            });
+        }
+    });
+    let mut listed = storage.list(Kind::Key).unwrap();
+    listed.sort();
+    all.sort();
+    assert!(listed.into_iter().eq(all.iter().map(|(id, _)| (*id, 4))));
 }
 
 #[test]
@@ -59,5 +91,5 @@ fn a_directory_conforms_ignores_other_files_and_never_fills_an_empty_mount_point
         fs::write(root.join(name), "").unwrap();
     }
     storage.clean();
-    assert!(storage.list(Kind::Log).unwrap().len() == 1 && root.join("tmp/of-another-writer").exists());
+    assert!(storage.list(Kind::Log).unwrap().is_empty() && root.join("tmp/of-another-writer").exists());
 }

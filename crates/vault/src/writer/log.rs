@@ -28,10 +28,17 @@ impl Batch {
 
 impl Writer {
     pub(super) fn log(&self, source: &dyn Source, record: &Record, batch: &mut Batch) -> Result<(), Error> {
-        batch
-            .records
-            .push(record.sign(&self.signer, self.group, self.now_ms));
-        batch.size += batch.records.last().map_or(0, |signed| signed.record.len());
+        self.log_signed(source, record.sign(&self.signer, self.group, self.now_ms), batch)
+    }
+
+    pub(super) fn log_signed(
+        &self,
+        source: &dyn Source,
+        signed: Signed,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
+        batch.size += signed.record.len();
+        batch.records.push(signed);
         match batch.size >= TARGET_SIZE || batch.records.len() == MAX_RECORDS {
             true => self.flush(source, batch),
             false => Ok(()),
@@ -51,7 +58,7 @@ impl Writer {
             let id = ObjectId::of(Kind::Log, &bytes);
             self.storage.put(id, &bytes)?;
             self.index.together(|| {
-                self.index.add_object(id, bytes.len(), None)?;
+                self.index.add_object(id, bytes.len(), None, self.now_ms)?;
                 for (signed, record) in records.iter().zip(&opened) {
                     self.index.add_copy(signed.id(), id.name)?;
                     // Another writer's record is a copy of one that the index has.
@@ -132,7 +139,7 @@ impl Writer {
         for (id, size) in self.index.only_copies()? {
             let mut batch = Batch::new(COPIES - 1);
             // If it was damaged meanwhile, the next verification finds that.
-            for signed in self.read_log(id, size)?.unwrap_or_default() {
+            for signed in self.read_log(id, size)?.unwrap_or_default().0 {
                 if self.index.count_copies(signed.id())? == 1 && signed.open(self.group).is_ok() {
                     batch.records.push(signed);
                 }

@@ -2,13 +2,12 @@
 
 use p2p_sync_core::engine::VaultAccess;
 use p2p_sync_core::ids::{DeviceId, EventId};
-use tracing::warn;
 
 use super::{Depth, Source, Step, Writer, digest};
 use crate::index::State;
 use crate::object::{self, Cipher, Header};
 use crate::pack::PackInfo;
-use crate::record::{self, Signed};
+use crate::record::{self, Record, Signed};
 use crate::storage::{Kind, ObjectId};
 use crate::{Error, Invalid, keys};
 
@@ -22,39 +21,77 @@ impl From<Invalid> for State {
 }
 
 impl Writer {
-    pub(super) fn survey(&mut self, source: &dyn Source, depth: Depth) -> Result<(), Error> {
-        let mut listing = Vec::new();
-        for kind in Kind::LISTING_ORDER {
-            listing.extend(self.storage.list(kind)?);
+    pub(super) fn list(&self, kinds: &[Kind]) -> Result<(), Error> {
+        for kind in kinds {
+            let listing = self.storage.list(*kind)?;
+            self.index
+                .together(|| match self.index.take_listing(*kind, &listing, self.now_ms)? {
+                    true => self.distrust(),
+                    false => Ok(()),
+                })?;
         }
-        self.index.set("offline", None::<i64>)?;
-        let access = source.access()?;
+        Ok(())
+    }
+
+    /// Makes the next survey read the whole log again.
+    fn distrust(&self) -> Result<(), Error> {
+        self.index.set("trust", None::<i64>)
+    }
+
+    /// Reads the new key and log objects, or all of them if anything is lost or the writers have changed.
+    pub(super) fn survey_log(&mut self, source: &dyn Source, depth: Depth) -> Result<(), Error> {
+        // A device that lacks events of its own knows no members yet, but must import.
+        let access = match source.access() {
+            Err(Error::Folder(_)) => VaultAccess::default(),
+            access => access?,
+        };
         let trust = digest(
             access.writers.iter().map(DeviceId::as_bytes),
             access.removals.iter().map(EventId::as_bytes),
         );
-        let is_whole = self.index.together(|| {
-            let has_lost = self.index.take_listing(&listing)?;
-            let is_whole = has_lost || depth > Depth::Listing || self.index.get("trust")? != Some(trust);
-            if is_whole {
-                self.index.forget_log()?;
-                self.index.set("trust", trust)?;
+        if depth > Depth::Listing || self.is_ledger_replaced(source)? {
+            self.distrust()?;
+        }
+        self.index.retry_provisional_keys()?;
+        let mut has_relisted = false;
+        loop {
+            // Only the known records show whether a vanished object was merged.
+            if self.index.get("trust")? != Some(trust) && !self.index.has_vanished()? {
+                self.cursor = None;
+                self.index.together(|| {
+                    self.index.forget_log()?;
+                    self.index.set("trust", trust)?;
+                    self.index.set("position", None::<i64>)?;
+                    self.index.set("verified", self.now_ms.cast_signed())
+                })?;
             }
-            Ok(is_whole)
-        })?;
-        drop(listing);
-        while self.read_keys(source, &access)? {
-            self.index.retry_locked()?;
+            while self.read_keys(source, &access)? {
+                self.index.retry_locked()?;
+            }
+            // Another device may have deleted merged objects since the listing.
+            if self.read_logs(source, &access)? && !std::mem::replace(&mut has_relisted, true) {
+                self.list(&Kind::LISTING_ORDER)?;
+                continue;
+            }
+            self.index.together(|| {
+                if self.index.judge_vanished()? {
+                    self.distrust()
+                } else {
+                    Ok(())
+                }
+            })?;
+            if self.index.get("trust")? == Some(trust) {
+                return Ok(());
+            }
         }
-        self.read_logs(source, &access)?;
-        if is_whole {
-            self.index.set("verified", self.now_ms.cast_signed())?;
-        }
-        self.index.compare_packs()?;
+    }
+
+    pub(super) fn survey_packs(&mut self, source: &dyn Source, depth: Depth) -> Result<(), Error> {
+        self.index.compare_packs(depth > Depth::Listing)?;
         self.verify_packs(source, depth == Depth::Data)?;
         let usable = self.index.usable_packs()?.into_iter().collect();
         // Another writer may have found damage.
-        if is_whole || !self.usable.is_subset(&usable) {
+        if !self.usable.is_subset(&usable) {
             self.cursor = None;
         }
         self.usable = usable;
@@ -74,11 +111,7 @@ impl Writer {
         let mut done = 0_u64;
         for &(id, size) in objects {
             source.progress(Step::Checking, done, total)?;
-            let state = read(id, size)?;
-            if state == State::Damaged && !self.index.is_replaced(id.name)? {
-                warn!(object = %id, "An object in the vault is damaged");
-            }
-            self.index.set_state(id, state)?;
+            self.index.set_state(id, read(id, size)?)?;
             done = done.saturating_add(size);
         }
         Ok(())
@@ -94,16 +127,18 @@ impl Writer {
         }))
     }
 
-    pub(super) fn cipher(&self, header: Header) -> Result<Option<Cipher>, Error> {
+    /// Returns the cipher of an object, and whether its key is accepted.
+    pub(super) fn cipher(&self, header: Header) -> Result<Option<(Cipher, bool)>, Error> {
         Ok(self
             .index
             .key(header.key_id())?
-            .map(|key| Cipher::new(&key, self.group, header)))
+            .map(|(key, is_accepted)| (Cipher::new(&key, self.group, header), is_accepted)))
     }
 
     /// Returns whether it found new keys.
     ///
-    /// This device passes on every key that it has. So it takes none from a writer that knew of a removal which it does not know.
+    /// This device passes on every key that it accepts. So it accepts none from a writer that knew of a removal which it does not
+    /// know. It still reads with such a key, since the removal may be only in the vault.
     fn read_keys(&self, source: &dyn Source, access: &VaultAccess) -> Result<bool, Error> {
         let mut has_learned = false;
         self.read_each(source, &self.index.unread(Kind::Key)?, |id, size| {
@@ -113,58 +148,89 @@ impl Writer {
                 .map_or(Ok(None), |(_, header)| self.index.key(header.key_id()))?;
             let keys = fetched.and_then(|(bytes, header)| {
                 let key = match known {
-                    Some(key) => key,
+                    Some((key, _)) => key,
                     None => {
                         keys::unwrap(&bytes, header, &self.signer)?
                             .ok_or(State::Locked)?
                             .0
                     }
                 };
-                let (removals, mut keys) =
+                let (removals, mut keys, signed) =
                     keys::open_body(&bytes, &Cipher::new(&key, self.group, header), self.group)?;
                 keys.push(key);
                 let is_informed = removals.iter().all(|event| access.admin_events.contains(event));
-                is_informed.then_some(keys).ok_or(State::Locked)
+                Ok((keys, is_informed, signed))
             });
-            for key in keys.iter().flatten() {
-                has_learned |= self.index.add_key(key)?;
+            let (keys, is_informed, signed) = match keys {
+                Ok(read) => read,
+                Err(state) => return Ok(state),
+            };
+            for key in &keys {
+                has_learned |= self.index.add_key(key, is_informed)?;
             }
-            Ok(keys.err().unwrap_or(State::Sound))
+            self.index.add_writer(&signed, self.now_ms)?;
+            Ok(if is_informed {
+                State::Sound
+            } else {
+                State::Provisional
+            })
         })?;
         Ok(has_learned)
     }
 
-    pub(super) fn read_log(&self, id: ObjectId, size: u64) -> Result<Read<Vec<Signed>>, Error> {
+    /// Returns the records of a log object, and whether its key is accepted.
+    pub(super) fn read_log(&self, id: ObjectId, size: u64) -> Result<Read<(Vec<Signed>, bool)>, Error> {
         let fetched = self.fetch(id, size)?;
         let cipher = fetched
             .as_ref()
             .map_or(Ok(None), |(_, header)| self.cipher(*header))?;
         Ok(fetched.and_then(|(bytes, _)| {
-            Ok(record::decode_payload(
-                &cipher.ok_or(State::Locked)?.payload(&bytes)?,
-            )?)
+            let (cipher, is_accepted) = cipher.ok_or(State::Locked)?;
+            Ok((record::decode_payload(&cipher.payload(&bytes)?)?, is_accepted))
         }))
     }
 
-    fn read_logs(&self, source: &dyn Source, access: &VaultAccess) -> Result<(), Error> {
+    /// Returns whether any of the new log objects is damaged.
+    fn read_logs(&self, source: &dyn Source, access: &VaultAccess) -> Result<bool, Error> {
+        let mut has_damage = false;
         self.read_each(source, &self.index.unread(Kind::Log)?, |id, size| {
-            let open = |signed: Signed| Ok((signed.open(self.group)?, signed.id(), signed.writer));
-            let records = self
-                .read_log(id, size)?
-                .and_then(|all| all.into_iter().map(open).collect::<Read<Vec<_>>>());
+            let open = |signed: Signed| Ok((signed.open(self.group)?, signed));
+            let read = (self.read_log(id, size)?).and_then(|(all, is_accepted)| {
+                Ok((all.into_iter().map(open).collect::<Read<Vec<_>>>()?, is_accepted))
+            });
+            let (records, is_accepted) = match read {
+                Ok(read) => read,
+                Err(state) => {
+                    has_damage |= state == State::Damaged;
+                    return Ok(state);
+                }
+            };
             self.index.together(|| {
-                for (record, identity, writer) in records.iter().flatten() {
-                    let is_trusted = *writer == self.me() || access.writers.contains(writer);
+                for (record, signed) in &records {
+                    let is_trusted = is_accepted
+                        && (signed.writer == self.me() || access.writers.contains(&signed.writer));
                     if is_trusted && record.is_critical() {
                         return Err(Error::Newer);
                     }
-                    self.index.add_copy(*identity, id.name)?;
-                    self.index.add_record(record, *writer, is_trusted)?;
+                    self.index.add_copy(signed.id(), id.name)?;
+                    self.index.add_writer(signed, self.now_ms)?;
+                    self.index.add_record(record, signed.writer, is_trusted)?;
+                    if let Record::Events(events) = record {
+                        for event in events {
+                            if !source.has_event(event.id())? {
+                                self.index.add_to_inbox(event)?;
+                            }
+                        }
+                    }
                 }
-                Ok(())
-            })?;
-            Ok(records.err().unwrap_or(State::Sound))
-        })
+                Ok(if is_accepted {
+                    State::Sound
+                } else {
+                    State::Provisional
+                })
+            })
+        })?;
+        Ok(has_damage)
     }
 
     fn verify_packs(&self, source: &dyn Source, is_all: bool) -> Result<(), Error> {
@@ -177,7 +243,7 @@ impl Writer {
             let mut verdict = None;
             for (no, _) in self.index.descriptions(id.name)? {
                 let pack = self.index.pack(no)?;
-                let Some(cipher) = self.cipher(pack.header)? else {
+                let Some((cipher, _)) = self.cipher(pack.header)? else {
                     continue;
                 };
                 let is_sound = u64::from(pack.size) == size && pack.verify(&cipher, &mut bytes.clone());

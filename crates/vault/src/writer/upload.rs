@@ -56,7 +56,7 @@ impl<'a, 'w> Packer<'a, 'w> {
         let index = &writer.index;
         let no = index.together(|| {
             let no = index.add_pack(&pack)?;
-            index.add_object(pack.id(), bytes.len(), None)?;
+            index.add_object(pack.id(), bytes.len(), None, writer.now_ms)?;
             index.set_verified(no).map(|()| no)
         })?;
         writer.usable.insert(no);
@@ -170,7 +170,7 @@ impl Writer {
             )?;
             let packs = lock(&writer).trusted_descriptions(*id)?;
             for pack in packs {
-                let Some(cipher) = lock(&writer).cipher(pack.header)? else {
+                let Some((cipher, _)) = lock(&writer).cipher(pack.header)? else {
                     continue;
                 };
                 for entry in pack.entries() {

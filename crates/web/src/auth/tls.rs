@@ -108,7 +108,7 @@ impl Tls {
             .map_err(|_| "found no unencrypted private key in PEM format")?;
         let mut config =
             ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
+                .with_protocol_versions(&[&rustls::version::TLS13])
                 .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
                 .map_err(|error| match error {
                     rustls::Error::InconsistentKeys(_) => {

@@ -8,6 +8,7 @@ pub(crate) mod lock_settings;
 pub(crate) mod recovery;
 pub(crate) mod storage;
 pub(crate) mod sync_settings;
+pub(crate) mod vault;
 
 use maud::{Markup, html};
 use p2p_sync_proto::findings::Code;
@@ -83,6 +84,11 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
             "tab-versions",
             "Storage",
             section("Space used by old versions", "versions.md#retention", versions),
+        ),
+        (
+            "tab-vault",
+            "Vault",
+            section("Vault", "vault.md", Ok(vault::section(site, visitor))),
         ),
     ];
     html! {

@@ -10,7 +10,7 @@ use crate::pages::members::{self, backlog, invites};
 use crate::pages::overview::{controls, doctor, overriding};
 use crate::pages::pending::withheld;
 use crate::pages::settings::ignoring::{self, recorded, withdrawal};
-use crate::pages::settings::{self, lock_settings, recovery, storage};
+use crate::pages::settings::{self, lock_settings, recovery, storage, vault};
 use crate::paths::{
     BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCKS, MEMBERS, QUESTIONS,
     RELEASE, REVERTED, SETTINGS, WITHDRAW,
@@ -79,6 +79,7 @@ async fn look_in_settings(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             "Delete old versions",
             storage::preview(site, visitor, query).await?,
         ),
+        vault::ADD => (vault::TITLE, vault::form(visitor, &Query::default(), None)),
         "/recovery" => ("Recovery phrase", recovery::view(visitor)),
         "/recovery/new" => ("New recovery phrase", recovery::renewal(visitor)),
         "/leave-group" => ("Leave the folder", leaving::preview(site, visitor).await?),
@@ -153,6 +154,8 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             Ok(notice) => (SETTINGS, Ok(notice)),
             Err(status) => ("/recovery", Err(status)),
         },
+        vault::ADD => return Ok(vault::add(site, visitor, form).await),
+        vault::REMOVE => (vault::TAB, vault::remove(site).await),
         "/leave-group" => ("/", leaving::leave(site, form).await),
         "/override" => ("/", overriding::apply(site, form).await),
         _ => return Err(Refusal::not_found()),

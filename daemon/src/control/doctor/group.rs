@@ -12,7 +12,7 @@ use super::Check;
 use crate::control::convert::named;
 use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::health::{PausedDevices, Report};
+use crate::sync::health::{PausedDevices, Report, VaultReport};
 
 /// A smaller difference between clocks is not worth reporting.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(5 * 60);
@@ -35,6 +35,9 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
         (0, _) => check.ok("The folder is not shared yet"),
         (_, 0) if offline.clone().all(|peer| is_paused(peer, paused)) => {
             check.skipped("All other devices are paused")
+        }
+        (_, 0) if report.vault.as_ref().is_some_and(VaultReport::is_shared) => {
+            check.ok("No other device is connected; changes go through the vault")
         }
         (_, 0) => check.error(
             Code::ALL_PEERS_OFFLINE,

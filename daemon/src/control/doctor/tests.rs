@@ -131,15 +131,8 @@ fn a_vault_reports_its_last_backup_or_each_of_its_warnings_once() {
             findings.remove(0).message,
         )
     };
-    let mut report = VaultReport {
-        location: "/mnt/usb".into(),
-        state: VaultState::Offline(day(3)),
-        added_at: day(1),
-        complete_at: None,
-        size: 0,
-        missing: (0, Vec::new()),
-        damaged: 0,
-    };
+    let mut report = VaultReport::new(p2p_sync_vault::Location::decode(b"/mnt/usb"), day(1));
+    report.state = VaultState::Offline(day(3));
     assert_eq!(check(&report, 6).0, ["skipped"]);
     report.complete_at = Some(day(2));
     let (verdicts, message) = check(&report, 6);

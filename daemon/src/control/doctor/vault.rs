@@ -9,7 +9,12 @@ use p2p_sync_proto::words::{counted, span};
 use super::Check;
 use crate::sync::health::{VaultReport, VaultState};
 
-const CODES: [Code; 3] = [Code::VAULT_FAILED, Code::VAULT_STALE, Code::VAULT_DAMAGED];
+const CODES: [Code; 4] = [
+    Code::VAULT_FAILED,
+    Code::VAULT_STALE,
+    Code::VAULT_DAMAGED,
+    Code::VAULT_UNREADABLE,
+];
 
 /// Returns the vault's status warnings as findings of this check, or else the age of its last complete backup.
 pub(super) fn check(vault: &VaultReport, warnings: &[v1::Warning], now: SystemTime) -> Vec<Finding> {
@@ -25,7 +30,7 @@ pub(super) fn check(vault: &VaultReport, warnings: &[v1::Warning], now: SystemTi
         return problems;
     }
     let age = |time| span(now.duration_since(time).unwrap_or_default().as_secs());
-    let location = vault.location.display();
+    let location = &vault.location;
     let mut summary = match vault.complete_at {
         Some(time) => format!("The last complete backup to {location} was {} ago", age(time)),
         None => format!("No backup to {location} is complete yet"),

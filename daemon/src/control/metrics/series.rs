@@ -150,11 +150,7 @@ impl Series {
             vault.missing.0,
         );
         let is_online = !matches!(vault.state, VaultState::Offline(_));
-        self.gauge(
-            "vault_online",
-            "0 if the vault's directory is absent",
-            is_online.into(),
-        );
+        self.gauge("vault_online", "0 if the vault is offline", is_online.into());
         // No vault is empty, so 0 means that it has not been read in this run.
         if vault.size > 0 {
             self.gauge("vault_size_bytes", "Size of the vault's objects", vault.size);
@@ -318,13 +314,10 @@ mod tests {
         };
         assert_eq!(scrape(None), [""; 0]);
         let vault = VaultReport {
-            location: "/mnt/usb".into(),
             state: VaultState::Offline(UNIX_EPOCH),
-            added_at: UNIX_EPOCH,
             complete_at: Some(UNIX_EPOCH + Duration::from_secs(7)),
-            size: 0,
             missing: (2, Vec::new()),
-            damaged: 0,
+            ..VaultReport::new(p2p_sync_vault::Location::decode(b"/mnt/usb"), UNIX_EPOCH)
         };
         assert_eq!(
             scrape(Some(vault)),

@@ -11,19 +11,12 @@ use crate::control::samba::SambaRpcs;
 use crate::control::scrub::ScrubRpcs;
 use crate::control::service::Rpcs;
 use crate::control::tree::TreeRpcs;
-use crate::control::vault::VaultRpcs;
-use crate::sync::health::Health;
-use crate::sync::vault::Vault;
 
 /// The size limit of a request with a file's content: that content, and tonic's usual limit for the rest.
 const MAX_SETTLING: usize = MAX_CONTENT + (4 << 20);
 
 /// Returns the routes, and the names that the health service reports on. The empty name means the whole server.
-pub(super) fn services(
-    rpcs: &Rpcs,
-    samba: SambaRpcs,
-    running: Option<(Vault, Health)>,
-) -> (Routes, Vec<&'static str>) {
+pub(super) fn services(rpcs: &Rpcs, samba: SambaRpcs) -> (Routes, Vec<&'static str>) {
     let conflicts = v1::conflict_service_server::ConflictServiceServer::new(rpcs.clone());
     // The health service does not know availability and rewind. The device serves the pages.
     let availability = v1::availability_service_server::AvailabilityServiceServer::new(rpcs.clone());
@@ -64,7 +57,7 @@ pub(super) fn services(
         transfer_service_server::TransferServiceServer => rpcs.clone(),
         tree_service_server::TreeServiceServer => TreeRpcs(rpcs.client.clone()),
         undo_service_server::UndoServiceServer => rpcs.undo.clone(),
-        vault_service_server::VaultServiceServer => VaultRpcs { client: rpcs.client.clone(), running },
+        vault_service_server::VaultServiceServer => rpcs.vaults.clone(),
         version_service_server::VersionServiceServer => rpcs.clone(),
         wait_service_server::WaitServiceServer => rpcs.waits.clone(),
     }

@@ -12,6 +12,7 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_core::ids::{DeviceId, Dot, EventId, GroupId};
 use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
+use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 use tokio::sync::oneshot;
@@ -139,6 +140,14 @@ pub(crate) enum VaultCommand {
     Set(Option<Vec<u8>>, ReplyTo<()>),
     /// Report who may read this group's vault.
     Access(GroupId, oneshot::Sender<Result<VaultAccess, CommandError>>),
+    /// Apply a page of its events, and count those that lack an earlier one.
+    Import(
+        GroupId,
+        Vec<SignedEvent>,
+        oneshot::Sender<Result<u64, CommandError>>,
+    ),
+    /// It was read completely, or with `false` could not be read.
+    Read(GroupId, bool),
 }
 
 /// A request about the ignore rules.

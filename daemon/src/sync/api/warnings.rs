@@ -77,7 +77,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
             Code::STATE_OLD,
             format!(
                 "This device's database is an old copy and is missing {missing}. Local changes will not \
-                 sync until an up-to-date member connects. If there is none, start the daemon once with \
+                 sync until an up-to-date member connects or a vault is read. If there is none, start the daemon once with \
                  --rebind"
             ),
         );

@@ -20,7 +20,11 @@ impl EventLoop {
                 limit,
                 reply,
             } => {
-                let members: Vec<_> = other_members(&self.engine.status()).cloned().collect();
+                let status = self.engine.status();
+                let members: Vec<_> = other_members(&status)
+                    .cloned()
+                    .chain(super::vault::as_holder(self))
+                    .collect();
                 let connected = members.iter().filter(|it| it.connected).map(|it| it.device);
                 let answers = self
                     .transfers

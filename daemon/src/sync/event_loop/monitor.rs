@@ -22,7 +22,7 @@ use crate::store::StoreView;
 use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::{Warning, other_members, warning};
-use crate::sync::health::{DeviceHealth, Health, LogSizes, Presence, Report, Sighting};
+use crate::sync::health::{DeviceHealth, Health, LogSizes, Presence, Report, Sighting, VaultReport};
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
@@ -117,6 +117,7 @@ impl Monitor {
         knows_members: bool,
         streams: &StreamLimits,
         engine: &SyncEngine,
+        vault: Option<&VaultReport>,
     ) -> BTreeMap<DeviceId, DeviceHealth> {
         let (wall, now) = (SystemTime::now(), Instant::now());
         let members = other_members(status).map(|peer| Sighting {
@@ -149,7 +150,8 @@ impl Monitor {
                 events_behind: self.presence.events_behind(device, &self.logs),
                 receipt: self.presence.receipt(device),
                 reported: self.presence.reported(device),
-                is_absent: self.presence.is_absent(device, limit, wall, now),
+                is_absent: self.presence.is_absent(device, limit, wall, now)
+                    && !vault.is_some_and(|it| it.has_heard_from(device, limit, wall)),
                 identity: identity.unwrap_or_default(),
                 contact: self.presence.contact(device),
                 traffic: streams.counters(*device),
@@ -301,6 +303,7 @@ impl EventLoop {
             .as_ref()
             .map(|it| it.borrow().clone());
         let locks = self.engine.lock_status(clock::now().wall_ms);
+        let (vault, limits) = (self.services.vault.report(), &self.transfers.limits);
         let report = Report {
             online_elsewhere: monitor.online_elsewhere(status),
             is_live: true,
@@ -314,7 +317,7 @@ impl EventLoop {
                 .take(NAMED_DELETIONS)
                 .cloned()
                 .collect(),
-            devices: monitor.observe(status, knows_members, &self.transfers.limits, &self.engine),
+            devices: monitor.observe(status, knows_members, limits, &self.engine, vault.as_ref()),
             relays: monitor.dials.relays(self.listening.addresses(), Instant::now()),
             clock_leads: monitor.clock_leads(status.device),
             listen_error: self.listening.error(),
@@ -327,7 +330,7 @@ impl EventLoop {
             can_reset_ledger: self.engine.can_reset_ledger(),
             voters: locks.voters,
             recovery: self.engine.recovery_status(),
-            vault: self.services.vault.report(),
+            vault,
             reverted_edits: self.engine.reverted_edits().to_vec(),
         };
         monitor.save(false);
@@ -370,6 +373,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
     let members = || other_members(status).filter(|_| status.role.is_some());
     if members().any(|peer| !report.paused.contains_key(&peer.device))
         && members().all(|peer| !peer.connected)
+        && !report.vault.as_ref().is_some_and(VaultReport::is_shared)
     {
         let message = "No other device is connected, so changes stay on this one; see: syncctl peers";
         warn(Code::ALL_PEERS_OFFLINE, message.to_owned());

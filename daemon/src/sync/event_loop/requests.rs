@@ -51,7 +51,10 @@ impl EventLoop {
             LoopRequest::ReadChunk(chunk, reply) => {
                 let status = Arc::clone(&self.services.status.borrow());
                 let members = other_members(&status.engine).filter(|peer| peer.connected);
-                let members = members.map(|peer| peer.device).collect();
+                let members = members
+                    .map(|peer| peer.device)
+                    .chain(self.transfers.vault.source())
+                    .collect();
                 let reader = Arc::clone(&self.transfers.chunk_reader);
                 self.services.history.read_chunk(reader, chunk, members, reply);
             }

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::{EventLoop, LoopError};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::adapters::lending::Lender;
+use crate::sync::adapters::vault::VaultContents;
 use crate::sync::api::FetchState;
 use crate::sync::history::ContentRequests;
 use crate::sync::tasks::scan::ScanCommand;
@@ -35,6 +36,7 @@ pub(crate) struct Transfers {
     pub(crate) provider: Provider,
     /// Reads current files for the vault.
     pub(crate) backup_provider: Provider,
+    pub(crate) vault: Arc<VaultContents>,
     /// The rules whose paths the provider does not send.
     pub(crate) served_rules: watch::Sender<Arc<Rules>>,
     pub(crate) chunk_reader: Arc<ChunkReader>,
@@ -66,7 +68,9 @@ impl Transfers {
         }
     }
 
-    pub(super) fn start_fetches(&self, engine: &SyncEngine, jobs: Vec<FetchJob>) {
+    pub(super) fn start_fetches(&self, engine: &SyncEngine, mut jobs: Vec<FetchJob>) {
+        let vault = self.vault.source();
+        jobs.iter_mut().for_each(|job| job.from.extend(vault));
         self.lender.set_members(&engine.status());
         self.fetcher.fetch(jobs);
     }
@@ -75,13 +79,15 @@ impl Transfers {
     pub(super) fn fetch_for_task(&self, engine: &SyncEngine, content: ContentHash, size: u64) {
         let peers = engine.status().peers.into_iter();
         let members = peers.filter(|peer| peer.connected && peer.role.is_some());
+        let from: Vec<_> = members.map(|peer| peer.device).collect();
         self.start_fetches(
             engine,
             vec![FetchJob {
                 content,
                 size,
-                from: members.map(|peer| peer.device).collect(),
-                sure: 0,
+                // The vault is asked last.
+                sure: self.vault.source().map_or(0, |_| from.len()),
+                from,
                 bases: Vec::new(),
                 similar: None,
             }],

@@ -67,7 +67,10 @@ impl EventLoop {
         let members = other_members(&status).filter(|peer| peer.connected);
         let missing = self.transfers.fetcher.find_missing(
             contents.values().copied().collect(),
-            members.map(|peer| peer.device).collect(),
+            members
+                .map(|peer| peer.device)
+                .chain(self.transfers.vault.source())
+                .collect(),
         );
         let may_use_earlier = device.is_some() && other_members(&status).all(|peer| peer.connected);
         let history = Arc::clone(&self.services.history);

@@ -2,13 +2,14 @@
 
 use std::time::SystemTime;
 
-use p2p_sync_core::engine::{CommandError, FolderState, Status, VaultInput};
+use p2p_sync_core::engine::{CommandError, FolderState, PeerStatus, Status, VaultInput};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{VaultCommand, Warning};
+use crate::sync::api::{VaultCommand, Warning, other_members};
 use crate::sync::vault::{self, FolderFacts, Vault};
+use crate::transfer::vault::VAULT;
 
 impl EventLoop {
     pub(crate) fn vault(&self) -> Vault {
@@ -34,8 +35,33 @@ pub(super) fn command(this: &mut EventLoop, command: VaultCommand) -> Result<(),
             });
             let _ = reply.send(result);
         }
+        VaultCommand::Import(group, events, reply) => {
+            let mut result = Err(CommandError::NoGroup);
+            this.input(VaultInput::Import {
+                group,
+                events: &events,
+                result: &mut result,
+            })?;
+            let _ = reply.send(result);
+        }
+        VaultCommand::Read(group, is_online) => this.input(VaultInput::Read { group, is_online })?,
     }
     Ok(())
+}
+
+/// Returns the vault as one of the devices that may have a version.
+pub(super) fn as_holder(this: &EventLoop) -> Option<PeerStatus> {
+    this.services.vault.is_set().then(|| PeerStatus {
+        device: VAULT,
+        name: p2p_sync_proto::vault::HOLDER.to_owned(),
+        person: None,
+        role: None,
+        connected: this.transfers.vault.source().is_some(),
+        address: None,
+        near: false,
+        in_sync: false,
+        leaves_out: false,
+    })
 }
 
 /// Tells the service about the folder, and returns its warnings.
@@ -46,6 +72,7 @@ pub(super) fn observe(
     author_bytes: &[(DeviceId, u64)],
 ) -> Vec<Warning> {
     let service = &this.services.vault;
+    let members = other_members(status).filter(|_| service.is_set());
     let halt = match status.state {
         _ if has_failed => Some("sync has stopped"),
         FolderState::Starting => Some("the folder is starting"),
@@ -58,6 +85,8 @@ pub(super) fn observe(
         needed: status.files_needed,
         halt: halt.map(str::to_owned),
         unread: service.is_set().then(|| unrecorded(this)).flatten(),
+        may_read: !has_failed && !this.engine.is_paused(),
+        members: members.map(|it| (it.device, it.name.clone())).collect(),
     });
     service
         .report()

@@ -1,9 +1,10 @@
 //! The state of the folder's vault, as `status`, `doctor`, the metrics and the web UI show it.
 
-use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_vault::Location;
 
 /// A backup older than this causes a warning.
 const STALE_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -27,7 +28,7 @@ pub(crate) enum VaultState {
 
 #[derive(Debug, Clone)]
 pub(crate) struct VaultReport {
-    pub(crate) location: PathBuf,
+    pub(crate) location: Location,
     pub(crate) state: VaultState,
     pub(crate) added_at: SystemTime,
     /// When the vault last held every current file.
@@ -38,9 +39,45 @@ pub(crate) struct VaultReport {
     pub(crate) missing: (u64, Vec<RelPath>),
     /// The damaged or missing objects that no check has reported yet.
     pub(crate) damaged: u64,
+    /// When it was last read or found unchanged in this run.
+    pub(crate) read_at: Option<SystemTime>,
+    /// The other members that write to it, with their names and last uploads.
+    pub(crate) writers: Vec<(DeviceId, String, SystemTime)>,
+    /// Its events that lack an earlier one, and its log objects that this device has no key for.
+    pub(crate) waiting: u64,
+    pub(crate) locked: u64,
 }
 
 impl VaultReport {
+    pub(crate) const fn new(location: Location, added_at: SystemTime) -> Self {
+        Self {
+            location,
+            state: VaultState::Pending(None),
+            added_at,
+            complete_at: None,
+            size: 0,
+            missing: (0, Vec::new()),
+            damaged: 0,
+            read_at: None,
+            writers: Vec::new(),
+            waiting: 0,
+            locked: 0,
+        }
+    }
+
+    /// Returns whether changes reach another member through it.
+    pub(crate) const fn is_shared(&self) -> bool {
+        !self.writers.is_empty() && !matches!(self.state, VaultState::Failed(_))
+    }
+
+    /// Returns whether a member has uploaded anything within a period.
+    pub(crate) fn has_heard_from(&self, device: &DeviceId, period: Duration, now: SystemTime) -> bool {
+        let is_recent = |time: &SystemTime| now.duration_since(*time).unwrap_or_default() <= period;
+        self.writers
+            .iter()
+            .any(|(id, _, time)| id == device && is_recent(time))
+    }
+
     /// Returns whether a week has passed without a complete backup.
     pub(crate) fn is_stale(&self, now: SystemTime) -> bool {
         let age = now.duration_since(self.complete_at.unwrap_or(self.added_at));

@@ -1,6 +1,6 @@
 //! Finds out which devices store a version (docs/internals/old-versions.md#availability).
 //!
-//! **A version is gone only if every member has just denied having it.** Nothing is cached, because any device may prune at any time.
+//! **A version is gone only if every member and the vault have just denied having it.** Nothing is cached, because any device may prune at any time.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -25,6 +25,7 @@ use crate::sync::api::history::{
     AtHand, Content, LastCopies, LastCopy, Location, Locations, PathVersion, Pick,
 };
 use crate::transfer::Holdings;
+use crate::transfer::vault::VAULT;
 
 /// How long a listing waits for the members. `syncctl` waits five seconds for it.
 const LISTING_PATIENCE: Duration = Duration::from_secs(3);
@@ -34,7 +35,7 @@ const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
 /// The files with one content that are examined.
 const MAX_COPIES: usize = 16;
 
-/// The answers of all other members, including the offline ones.
+/// The answers of the vault and all other members, including the offline ones.
 struct Survey(Vec<(PeerStatus, Holdings)>);
 
 impl Survey {
@@ -232,7 +233,9 @@ impl History {
         let rules = self.ignore_rules().await?;
         stored.retain(|file| !rules.is_ignored(&file.copy.path, false));
         let contents = stored.iter().flat_map(|file| file.contents.iter().copied());
-        let survey = self.ask_members(contents.collect(), LEAVING_PATIENCE).await?;
+        let mut survey = self.ask_members(contents.collect(), LEAVING_PATIENCE).await?;
+        // A vault never confirms a last copy (I27).
+        survey.0.retain(|(holder, _)| holder.device != VAULT);
         let is_last = |file: &StoredDeletion| {
             !survey.0.is_empty() && file.contents.iter().all(|it| survey.holders(it).is_empty())
         };

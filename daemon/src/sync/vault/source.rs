@@ -1,21 +1,22 @@
-//! The folder as the vault's writer reads it: the durable ledger, and the contents that a member could download.
+//! The folder as the vault's writer sees it: the durable ledger, and the contents that a member could download.
 
 use std::collections::BTreeSet;
-use std::sync::PoisonError;
+use std::sync::{Mutex, PoisonError};
 
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::engine::{StateView as _, VaultAccess};
 use p2p_sync_core::fold::PathState;
-use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
+use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::{Body, EventKind, Item, Put, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_vault::{Content, Cursor, Error, File, Snapshot, Source, Step};
 use tokio::sync::oneshot;
 
-use super::{Shared, lock};
+use super::{FolderFacts, Shared, lock};
 use crate::store::StoreView;
 use crate::sync::adapters::SharedStore;
+use crate::sync::api::waiting::WaitCommand;
 use crate::sync::api::{LoopRequest, VaultCommand};
 use crate::transfer::{ChunkId, Provider};
 
@@ -50,13 +51,27 @@ impl Shared {
         }
     }
 
-    pub(super) fn ledger_bytes(&self) -> Result<(u64, u64), Error> {
-        let device = self.with_local(|local| local.device).ok_or(Error::Cancelled)?;
-        self.read(|view| super::FolderFacts::ledger_of(&view.author_bytes(), device))
+    /// A request that cannot be sent drops its reply channel.
+    pub(super) fn send(&self, request: LoopRequest) {
+        if let Some(requests) = self.requests.upgrade() {
+            let _ = requests.blocking_send(request);
+        }
+    }
+
+    fn ask<T, E: ToString>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Result<T, E>>) -> LoopRequest,
+    ) -> Result<T, Error> {
+        let (reply, answer) = oneshot::channel();
+        self.send(request(reply));
+        let answer = answer
+            .blocking_recv()
+            .map_err(|_| Error::Folder("Sync has stopped".to_owned()))?;
+        answer.map_err(|error| Error::Folder(error.to_string()))
     }
 }
 
-impl super::FolderFacts {
+impl FolderFacts {
     pub(crate) fn ledger_of(author_bytes: &[(DeviceId, u64)], device: DeviceId) -> (u64, u64) {
         let sum = |is_own| {
             author_bytes
@@ -74,26 +89,27 @@ pub(super) struct Folder<'a> {
     pub(super) shared: &'a Shared,
     pub(super) group: GroupId,
     pub(super) progress: &'a (dyn Fn(Step, u64, u64) -> Result<(), Error> + Sync),
+    /// Makes the vault a source, since imported events start downloads.
+    pub(super) before_import: &'a (dyn Fn() + Sync),
+    /// The facts of the last snapshot.
+    pub(super) facts: Mutex<FolderFacts>,
 }
 
 impl Source for Folder<'_> {
     fn access(&self) -> Result<VaultAccess, Error> {
-        let (reply, answer) = oneshot::channel();
-        if let Some(requests) = self.shared.requests.upgrade() {
-            // A request that cannot be sent drops its reply channel.
-            let _ = requests.blocking_send(LoopRequest::Vault(VaultCommand::Access(self.group, reply)));
-        } else {
-            drop(reply);
-        }
-        let answer = answer
-            .blocking_recv()
-            .map_err(|_| Error::Folder("Sync has stopped".to_owned()))?;
-        answer.map_err(|error| Error::Folder(error.to_string()))
+        self.shared
+            .ask(|reply| LoopRequest::Vault(VaultCommand::Access(self.group, reply)))
     }
 
     fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error> {
-        let facts = lock(&self.shared.facts).clone();
+        let mut facts = lock(&self.shared.facts).clone();
+        let device = self
+            .shared
+            .with_local(|local| local.device)
+            .ok_or(Error::Cancelled)?;
         let snapshot = self.shared.read(|view| {
+            facts.ledger = FolderFacts::ledger_of(&view.author_bytes(), device);
+            lock(&self.facts).clone_from(&facts);
             let since = since.filter(|(arrival, id)| view.id_at(*arrival) == Some(*id));
             let mut files = Vec::new();
             let mut add = |path: &RelPath, state: &PathState| {
@@ -129,6 +145,28 @@ impl Source for Folder<'_> {
 
     fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error> {
         self.shared.read(|view| view.events_after(after, PAGE_BYTES))
+    }
+
+    fn position(&self, earlier: Option<Cursor>) -> Result<(Option<Cursor>, bool), Error> {
+        self.shared.read(|view| {
+            (
+                view.last_event(),
+                earlier.is_some_and(|(arrival, id)| view.id_at(arrival) == Some(id)),
+            )
+        })
+    }
+
+    fn has_event(&self, id: EventId) -> Result<bool, Error> {
+        self.shared.read(|view| view.has_event(id))
+    }
+
+    fn import(&self, events: &[SignedEvent]) -> Result<u64, Error> {
+        (self.before_import)();
+        let import = |reply| LoopRequest::Vault(VaultCommand::Import(self.group, events.to_vec(), reply));
+        let waiting = self.shared.ask(import)?;
+        self.shared
+            .ask(|reply| LoopRequest::Wait(WaitCommand::Stored(reply)))
+            .map(|_| waiting)
     }
 
     fn manifest(&self, content: ContentHash) -> Option<Manifest> {

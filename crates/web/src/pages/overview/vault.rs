@@ -14,6 +14,10 @@ pub(super) fn section(vault: &v1::Vault) -> Markup {
                 dt { "Location" } dd { (escape(&vault.location)) }
                 dt { "State" } dd { (state(vault)) }
                 dt { "Last complete backup" } dd { (vault.complete_at.map_or_else(|| "None yet".to_owned(), time::local)) }
+                @if let Some(read) = vault.read_at { dt { "Last read" } dd { (time::recent(read)) } }
+                @for writer in &vault.writers {
+                    dt { "Last upload by " (escape(writer.name.as_bytes())) } dd { (time::recent(writer.uploaded_at.unwrap_or_default())) }
+                }
                 @if vault.size > 0 { dt { "Size" } dd { (size(vault.size)) } }
             }
         }

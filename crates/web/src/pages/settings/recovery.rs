@@ -4,6 +4,7 @@
 
 use bip39::{Language, Mnemonic};
 use maud::{Markup, html};
+use p2p_sync_proto::vault::GROUP_DIGITS;
 use tonic::Status;
 
 use crate::auth::Visitor;
@@ -63,6 +64,7 @@ pub(crate) async fn show(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let content = html! {
         p { "Write down these words in order, and keep them in a safe place." }
         ol.phrase { @for word in words(site).await? { li { (word) } } }
+        p { "Also note the group: " code { (format!("{:.GROUP_DIGITS$}", site.rpcs.last_status().group_id)) } }
         (visitor.form("/recovery/confirm", &fields))
     };
     Ok(ui::dialog("Recovery phrase", None, &content))

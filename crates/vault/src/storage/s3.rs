@@ -1,0 +1,236 @@
+//! Storage in an S3 bucket. It needs only `ListObjectsV2`, `GetObject`, `PutObject` and, optionally, `DeleteObject`.
+
+mod address;
+mod client;
+mod connection;
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use data_encoding::BASE64;
+use hyper::Response;
+use hyper::body::Bytes;
+use hyper::header::{CONTENT_RANGE, RANGE};
+use md5::{Digest as _, Md5};
+use p2p_sync_core::ids::GroupId;
+use rusty_s3::S3Action as _;
+use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
+
+pub use self::address::{Address, Credentials};
+pub(crate) use self::client::Timing;
+use self::client::{Client, Failure};
+pub use self::connection::{Connection, Shaper};
+use super::{Kind, ObjectId, Storage, is_group_name};
+use crate::Error;
+use crate::keys::directory_name;
+
+const TIMING: Timing = Timing {
+    stall: Duration::from_secs(60),
+    pause: Duration::from_millis(500),
+};
+/// The pages of one listing; a server that sends more never ends.
+const MAX_PAGES: usize = 100_000;
+
+/// The objects below one prefix of a bucket.
+#[derive(Debug, Clone)]
+pub struct Bucket {
+    client: Arc<Client>,
+    /// Empty, or ends with a slash.
+    root: String,
+}
+
+impl Bucket {
+    /// Prepares the access to an address, without contacting it.
+    ///
+    /// # Errors
+    /// If the endpoint uses HTTPS and the system has no CA certificates.
+    pub fn new(address: Address, credentials: Credentials, shaper: Option<Shaper>) -> Result<Self, Error> {
+        Self::with_timing(address, credentials, shaper, TIMING)
+    }
+
+    pub(crate) fn with_timing(
+        address: Address,
+        credentials: Credentials,
+        shaper: Option<Shaper>,
+        timing: Timing,
+    ) -> Result<Self, Error> {
+        let root = address.prefix.clone();
+        let client = Arc::new(Client::new(address, credentials, shaper, timing)?);
+        Ok(Self { client, root })
+    }
+
+    /// Checks that a group's objects can be listed, written and read. It never creates the bucket.
+    ///
+    /// # Errors
+    /// [`Error::Bucket`], which names the cause.
+    pub fn check(&self, group: GroupId) -> Result<(), Error> {
+        let group = self.group(&directory_name(group));
+        let probe = || {
+            // Some servers create a bucket when it is written to.
+            group.pages("keys/", false, drop)?;
+            group.write("probe", b"probe")?;
+            group.read("probe", 0, 1)?;
+            group.remove("probe")
+        };
+        probe().map(drop).map_err(Failure::explained)
+    }
+
+    pub(super) fn group(&self, name: &str) -> Self {
+        let (client, root) = (self.client.clone(), format!("{}{name}/", self.root));
+        Self { client, root }
+    }
+
+    pub(super) fn find_all(&self) -> Result<BTreeMap<String, Self>, Error> {
+        let mut groups = BTreeMap::new();
+        let add = |page: ListObjectsV2Response| {
+            let names = page.common_prefixes.iter();
+            let names = names.filter_map(|it| it.prefix.strip_prefix(&self.root)?.strip_suffix('/'));
+            groups.extend(
+                names
+                    .filter(|name| is_group_name(name))
+                    .map(|name| (name.to_owned(), self.group(name))),
+            );
+        };
+        self.pages("", true, add).map_err(Failure::explained)?;
+        Ok(groups)
+    }
+
+    /// Passes each page of a listing. A page may be empty or unsorted; only a missing token ends the listing.
+    fn pages(
+        &self,
+        dir: &str,
+        is_shallow: bool,
+        mut each: impl FnMut(ListObjectsV2Response),
+    ) -> Result<(), Failure> {
+        let Client {
+            address, credentials, ..
+        } = &*self.client;
+        let mut first = address.bucket.list_objects_v2(Some(&credentials.0));
+        first.with_prefix(format!("{}{dir}", self.root));
+        if is_shallow {
+            first.with_delimiter("/");
+        }
+        let (mut action, mut tokens) = (first.clone(), HashSet::new());
+        loop {
+            let parse = |it: Response<Bytes>| {
+                let xml = str::from_utf8(it.body())
+                    .ok()
+                    .filter(|it| it.trim_end().ends_with("</ListBucketResult>"));
+                ListObjectsV2::parse_response(xml?).ok()
+            };
+            let mut page = self.client.send(action, &[], parse)?;
+            let token = page.next_continuation_token.take();
+            each(page);
+            let Some(token) = token else { return Ok(()) };
+            if !tokens.insert(blake3::hash(token.as_bytes())) || tokens.len() > MAX_PAGES {
+                return Err(Failure::Final(
+                    format!("{} sent a listing without end", address.endpoint()),
+                    None,
+                ));
+            }
+            action = first.clone();
+            action.with_continuation_token(token);
+        }
+    }
+
+    fn read(&self, path: &str, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Failure> {
+        let (
+            Client {
+                address, credentials, ..
+            },
+            key,
+        ) = (&*self.client, format!("{}{path}", self.root));
+        let mut action = address.bucket.get_object(Some(&credentials.0), &key);
+        let end = offset + len as u64;
+        action.headers_mut().insert(
+            RANGE.as_str(),
+            format!("bytes={offset}-{}", end.max(offset + 1) - 1),
+        );
+        let range = |it: Response<Bytes>| {
+            // A server may ignore the range, and send the whole object.
+            let (first, size) = match it.headers().get(CONTENT_RANGE) {
+                Some(range) => {
+                    let (first, rest) = range.to_str().ok()?.strip_prefix("bytes ")?.split_once('-')?;
+                    (
+                        first.parse().ok()?,
+                        rest.split_once('/')?.1.parse().unwrap_or(u64::MAX),
+                    )
+                }
+                None => (
+                    0,
+                    it.headers()
+                        .get(hyper::header::CONTENT_LENGTH)
+                        .map_or(u64::MAX, |_| it.body().len() as u64),
+                ),
+            };
+            let start = usize::try_from(offset.checked_sub(first)?).ok()?;
+            match size < end {
+                true => Some(None),
+                false => it
+                    .body()
+                    .get(start..start + len)
+                    .map(|bytes| Some(bytes.to_vec())),
+            }
+        };
+        match self.client.send(action, &[], range) {
+            Err(Failure::Final(_, Some((status, code)))) if status == 416 || code == "NoSuchKey" => Ok(None),
+            result => result,
+        }
+    }
+
+    fn write(&self, path: &str, bytes: &[u8]) -> Result<(), Failure> {
+        let (
+            Client {
+                address, credentials, ..
+            },
+            key,
+        ) = (&*self.client, format!("{}{path}", self.root));
+        let mut action = address.bucket.put_object(Some(&credentials.0), &key);
+        // The server then refuses a body that was damaged on the way. Buckets with object lock require it.
+        action
+            .headers_mut()
+            .insert("content-md5", BASE64.encode(&Md5::digest(bytes)));
+        self.client.send(action, bytes, |_| Some(()))
+    }
+
+    fn remove(&self, path: &str) -> Result<bool, Failure> {
+        let (
+            Client {
+                address, credentials, ..
+            },
+            key,
+        ) = (&*self.client, format!("{}{path}", self.root));
+        let action = address.bucket.delete_object(Some(&credentials.0), &key);
+        match self.client.send(action, &[], |_| Some(true)) {
+            Err(Failure::Final(_, Some((_, code)))) if code == "NoSuchKey" => Ok(true),
+            Err(Failure::Final(_, Some((400 | 401 | 403 | 405 | 409 | 501, _)))) => Ok(false),
+            result => result,
+        }
+    }
+}
+
+impl Storage for Bucket {
+    fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
+        let mut found = BTreeMap::new();
+        self.pages(&format!("{}/", kind.directory()), false, |page| {
+            let objects = page.contents.iter();
+            found.extend(
+                objects.filter_map(|it| ObjectId::parse(kind, it.key.strip_prefix(&self.root)?).zip(it.size)),
+            );
+        })?;
+        Ok(Vec::from_iter(found))
+    }
+
+    fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error> {
+        Ok(self.read(&id.to_string(), offset, len)?)
+    }
+
+    fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
+        Ok(self.write(&id.to_string(), bytes)?)
+    }
+
+    fn delete(&self, id: ObjectId) -> Result<bool, Error> {
+        Ok(self.remove(&id.to_string())?)
+    }
+}

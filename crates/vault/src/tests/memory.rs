@@ -1,0 +1,118 @@
+//! Storage in memory, with faults.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use crate::{Error, Kind, ObjectId, Storage, lock};
+
+#[derive(Default)]
+pub(super) struct Memory {
+    objects: Mutex<BTreeMap<ObjectId, Vec<u8>>>,
+    /// The writes that still succeed, and whether the first that fails stores its object.
+    allowance: Mutex<Option<(usize, bool)>>,
+    is_offline: Mutex<bool>,
+    pub(super) forbids_deletion: AtomicBool,
+    /// The calls of all kinds so far.
+    pub(super) requests: AtomicUsize,
+}
+
+impl Memory {
+    pub(super) fn objects(&self) -> BTreeMap<ObjectId, Vec<u8>> {
+        lock(&self.objects).clone()
+    }
+
+    pub(super) fn ids(&self, kind: Kind) -> Vec<ObjectId> {
+        lock(&self.objects)
+            .keys()
+            .copied()
+            .filter(|id| id.kind == kind)
+            .collect()
+    }
+
+    pub(super) fn count(&self) -> usize {
+        lock(&self.objects).len()
+    }
+
+    pub(super) fn size(&self, kind: Kind) -> usize {
+        self.list(kind)
+            .unwrap()
+            .iter()
+            .map(|(_, size)| *size as usize)
+            .sum()
+    }
+
+    pub(super) fn plant(&self, kind: Kind, bytes: Vec<u8>) -> ObjectId {
+        let id = ObjectId::of(kind, &bytes);
+        self.replace(id, Some(bytes));
+        id
+    }
+
+    pub(super) fn replace(&self, id: ObjectId, bytes: Option<Vec<u8>>) -> Option<Vec<u8>> {
+        match bytes {
+            Some(bytes) => lock(&self.objects).insert(id, bytes),
+            None => lock(&self.objects).remove(&id),
+        }
+    }
+
+    pub(super) fn flip(&self, id: ObjectId, at: usize) {
+        lock(&self.objects).get_mut(&id).unwrap()[at] ^= 4;
+    }
+
+    pub(super) fn fail_after(&self, allowance: Option<(usize, bool)>) {
+        *lock(&self.allowance) = allowance;
+    }
+
+    pub(super) fn set_offline(&self, is_offline: bool) {
+        *lock(&self.is_offline) = is_offline;
+    }
+}
+
+impl Storage for Memory {
+    fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        let objects = lock(&self.objects);
+        let all = objects
+            .iter()
+            .filter(|(id, _)| id.kind == kind)
+            .map(|(id, bytes)| (*id, bytes.len() as u64));
+        (!*lock(&self.is_offline))
+            .then(|| all.collect())
+            .ok_or(Error::Offline)
+    }
+
+    fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        assert!(len <= 32 << 20, "an oversized object must not be read");
+        let range = offset as usize..offset as usize + len;
+        Ok(lock(&self.objects)
+            .get(&id)
+            .and_then(|bytes| Some(bytes.get(range)?.to_vec())))
+    }
+
+    fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        let (result, is_stored) = match &mut *lock(&self.allowance) {
+            Some((0, is_stored)) => (Err(Error::Offline), std::mem::take(is_stored)),
+            Some((left, _)) => {
+                *left -= 1;
+                (Ok(()), true)
+            }
+            None => (Ok(()), true),
+        };
+        if is_stored {
+            let before = self.replace(id, Some(bytes.to_vec()));
+            assert!(before.is_none_or(|it| it == bytes), "an object never changes");
+        }
+        result
+    }
+
+    fn delete(&self, id: ObjectId) -> Result<bool, Error> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        let is_allowed = !self.forbids_deletion.load(Ordering::Relaxed);
+        if is_allowed {
+            self.replace(id, None);
+        }
+        Ok(is_allowed)
+    }
+}

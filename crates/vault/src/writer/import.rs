@@ -1,0 +1,127 @@
+//! Passes the vault's events to the ledger, and notices new ones.
+//!
+//! **An event stays in the inbox until the ledger has it durably.** If the ledger is replaced by an older one, the whole log is
+//! read again.
+
+use p2p_sync_core::ids::{DeviceId, EventId};
+
+use super::{Depth, Source, Writer};
+use crate::Error;
+use crate::storage::Kind;
+
+/// The objects on one page of an S3 listing.
+const PAGE: usize = 1000;
+
+/// The result of reading a vault.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reading {
+    pub(super) depth: Depth,
+    /// The events that the ledger has gained.
+    pub imported: u64,
+    /// Those that wait for an earlier event.
+    pub waiting: u64,
+    /// The log objects that this device has no key for.
+    pub locked: u64,
+    /// The other devices that have written to it, each with the time of its last upload; the latest first.
+    pub writers: Vec<(DeviceId, u64)>,
+    /// The requests that [`Writer::has_news`] takes.
+    pub poll_cost: u64,
+}
+
+impl Writer {
+    /// Verifies the vault, and imports its events. It writes nothing there.
+    ///
+    /// # Errors
+    /// Any [`Error`]. The next reading continues where this one ended.
+    pub fn read(&mut self, source: &dyn Source, depth: Depth, now_ms: u64) -> Result<Reading, Error> {
+        self.now_ms = now_ms;
+        let result = self.try_read(source, depth);
+        self.finish(result)
+    }
+
+    /// Returns whether the vault has changed since it was last read or updated.
+    ///
+    /// # Errors
+    /// If the storage or the index fails.
+    pub fn has_news(&mut self, now_ms: u64) -> Result<bool, Error> {
+        self.now_ms = now_ms;
+        let result = self.watched_kinds()?.iter().try_fold(false, |has_news, kind| {
+            Ok(has_news || self.index.present(*kind)? != self.storage.list(*kind)?.into_iter().collect())
+        });
+        self.finish(result)
+    }
+
+    /// Every change adds a log object. Keys and packs matter only while a log object waits for them.
+    fn watched_kinds(&self) -> Result<Vec<Kind>, Error> {
+        let key = (self.index.count_locked_logs()? > 0).then_some(Kind::Key);
+        let pack = self.index.awaits_packs()?.then_some(Kind::Pack);
+        Ok([Kind::Log].into_iter().chain(key).chain(pack).collect())
+    }
+
+    fn try_read(&mut self, source: &dyn Source, depth: Depth) -> Result<Reading, Error> {
+        self.list(&Kind::LISTING_ORDER)?;
+        self.index.set("offline", None::<i64>)?;
+        self.survey_log(source, depth)?;
+        let (imported, waiting) = self.import(source)?;
+        if imported > 0 {
+            // The members may have changed.
+            self.survey_log(source, Depth::Listing)?;
+        }
+        self.note_position(source)?;
+        self.survey_packs(source, depth)?;
+        let mut poll_cost = 0;
+        for kind in self.watched_kinds()? {
+            poll_cost += self.index.present(kind)?.len().div_ceil(PAGE).max(1) as u64;
+        }
+        let mut writers = self.index.writers()?;
+        writers.retain(|(writer, _)| *writer != self.me());
+        Ok(Reading {
+            depth,
+            imported,
+            waiting,
+            locked: self.index.count_locked_logs()?,
+            writers,
+            poll_cost,
+        })
+    }
+
+    /// Returns the numbers of imported and of waiting events. A grant can lift the limit that a removal has put on a log, so the
+    /// rest is offered again as long as any event is accepted.
+    fn import(&self, source: &dyn Source) -> Result<(u64, u64), Error> {
+        let trim = || self.index.trim_inbox(|id| source.has_event(id));
+        if !trim()?.1 {
+            return Ok((0, 0));
+        }
+        let mut imported = 0;
+        loop {
+            let (mut after, mut waiting) = (Vec::new(), 0);
+            while let page @ [_, ..] = &self.index.inbox_page(&mut after)?[..] {
+                waiting += source.import(page)?;
+            }
+            let (accepted, has_rest) = trim()?;
+            imported += accepted;
+            if accepted == 0 || !has_rest {
+                return source
+                    .import(&[])
+                    .map(|_| (imported, if has_rest { waiting } else { 0 }));
+            }
+        }
+    }
+
+    /// Records the end of the ledger, whose events need no place in the inbox.
+    pub(super) fn note_position(&self, source: &dyn Source) -> Result<(), Error> {
+        let last = source.position(None)?.0;
+        self.index.set(
+            "position",
+            last.map(|(arrival, id)| [&id.as_bytes()[..], &arrival.to_be_bytes()].concat()),
+        )
+    }
+
+    pub(super) fn is_ledger_replaced(&self, source: &dyn Source) -> Result<bool, Error> {
+        let cursor = self.index.get::<Vec<u8>>("position")?.and_then(|bytes| {
+            let (id, arrival) = bytes.split_first_chunk()?;
+            Some((u64::from_be_bytes(arrival.try_into().ok()?), EventId::new(*id)))
+        });
+        Ok(cursor.is_some() && !source.position(cursor)?.1)
+    }
+}

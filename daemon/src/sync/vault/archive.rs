@@ -1,0 +1,180 @@
+//! Opens a vault with a secret key, and rebuilds a ledger from its events. Export and recovery share this.
+
+use std::time::SystemTime;
+
+use p2p_sync_core::engine::{DELETE_GUARD, Rebuilder};
+use p2p_sync_core::ledger::{Body, Header, Item, SignedEvent};
+use p2p_sync_folder::{clock, error_chain};
+use p2p_sync_proto::words::{counted, escape};
+use p2p_sync_vault::{Archive, Error, Site, Unusable};
+
+use super::task::time;
+use crate::store::{Store, StoreError, StoreView};
+
+/// The events of one transaction end with the one that takes them to this size.
+const PAGE_BYTES: usize = 1 << 20;
+const DAY_MS: u64 = 24 * 3_600_000;
+const MAX_NAMES: usize = 3;
+
+/// A group that a key opens.
+pub(crate) struct Found {
+    pub(crate) archive: Archive,
+    pub(crate) events: Vec<SignedEvent>,
+    pub(crate) summary: Summary,
+}
+
+/// What a user needs to recognise a group.
+pub(crate) struct Summary {
+    /// In hexadecimal.
+    pub(crate) id: String,
+    /// Empty if the first event is lost.
+    pub(crate) founder: String,
+    pub(crate) changed_at: Option<SystemTime>,
+    /// Some of the folder's top-level names, the most recently changed first.
+    pub(crate) names: Vec<String>,
+    /// The size and the start of the last mass deletion on its last day.
+    pub(crate) deleted: Option<(u64, SystemTime)>,
+    /// The objects that the key does not open, and the other unusable ones.
+    pub(crate) locked: u64,
+    pub(crate) damaged: u64,
+}
+
+/// Why no group was opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error(transparent)]
+    Storage(#[from] Error),
+    #[error("There is no vault at this location")]
+    Empty,
+    #[error(
+        "This {0} opens no vault at this location. A vault does not know a phrase that was created after its last backup{1}"
+    )]
+    WrongKey(&'static str, String),
+}
+
+/// Returns the groups that a secret opens, at least one. `key` is what the user calls it.
+pub(crate) fn open_all(site: &Site, secret: &[u8; 32], key: &'static str) -> Result<Vec<Found>, OpenError> {
+    let (groups, mut found, mut notes) = (site.find_all()?, Vec::new(), String::new());
+    if groups.is_empty() {
+        return Err(OpenError::Empty);
+    }
+    for (name, storage) in groups {
+        match Archive::open(storage, &name, secret) {
+            Ok(Ok((archive, events))) => {
+                let summary = summarize(&archive, &events);
+                found.push(Found {
+                    archive,
+                    events,
+                    summary,
+                });
+            }
+            Ok(Err(0)) => {}
+            Ok(Err(damaged)) => {
+                let objects = counted(damaged as u64, "damaged key object", "damaged key objects");
+                notes += &format!("\n{name} has {objects}");
+            }
+            // Another user's directory may be unreadable, but a server fails for all groups alike.
+            Err(error @ Error::Io { .. }) => notes += &format!("\n{}", error_chain(&error)),
+            Err(error) => return Err(error.into()),
+        }
+    }
+    if found.is_empty() {
+        Err(OpenError::WrongKey(key, notes))
+    } else {
+        Ok(found)
+    }
+}
+
+fn summarize(archive: &Archive, events: &[SignedEvent]) -> Summary {
+    let (group, unusable) = (archive.group(), archive.unusable());
+    let locked = unusable.iter().filter(|(_, why)| *why == Unusable::NoKey).count() as u64;
+    let mut first = events.iter().filter(|event| event.id().as_group() == group);
+    let items = first
+        .find_map(|event| event.verify(&group).ok())
+        .map(|event| event.body.items);
+    let name = items.into_iter().flatten().find_map(|item| match item {
+        Item::Genesis(genesis) => Some(escape(genesis.name.as_bytes())),
+        _ => None,
+    });
+    let newest_first = || {
+        let parse = |it: &SignedEvent| {
+            Some((
+                Header::from_bytes(&it.header).ok()?.wall_ms,
+                Body::from_bytes(&it.body).ok()?.items,
+            ))
+        };
+        events.iter().rev().filter_map(parse)
+    };
+    let mut names = Vec::new();
+    for item in newest_first().flat_map(|(_, items)| items) {
+        match item {
+            _ if names.len() == MAX_NAMES => break,
+            Item::Put(put) => names.extend(
+                put.path
+                    .components()
+                    .next()
+                    .map(escape)
+                    .filter(|top| !names.contains(top)),
+            ),
+            _ => {}
+        }
+    }
+    let newest_ms = newest_first().next().map(|(ms, _)| ms);
+    let last_day = newest_first().take_while(|(ms, _)| ms.saturating_add(DAY_MS) >= newest_ms.unwrap_or(0));
+    Summary {
+        id: group.to_hex(),
+        founder: name.unwrap_or_default(),
+        changed_at: newest_ms.map(time),
+        names,
+        deleted: last_mass_deletion(last_day).map(|(count, ms)| (count as u64, time(ms))),
+        locked,
+        damaged: unusable.len() as u64 - locked,
+    }
+}
+
+/// Returns the size and the start of the newest series of deletions that other devices would hold back. A save ends a series.
+fn last_mass_deletion(newest_first: impl Iterator<Item = (u64, Vec<Item>)>) -> Option<(usize, u64)> {
+    let (mut count, mut start_ms) = (0, 0);
+    for (time, items) in newest_first {
+        let deletions = items
+            .iter()
+            .filter(|item| matches!(item, Item::Del { moved_to: None, .. }))
+            .count();
+        if deletions > 0 {
+            (count, start_ms) = (count + deletions, time);
+        } else if items.iter().any(|item| matches!(item, Item::Put(_))) {
+            if count > DELETE_GUARD {
+                break;
+            }
+            count = 0;
+        }
+    }
+    (count > DELETE_GUARD).then_some((count, start_ms))
+}
+
+/// Applies events to a new store. Returns the number of those that are forged, or follow a gap.
+pub(crate) fn replay(
+    rebuilder: &mut Rebuilder,
+    (store, view): (&Store, &StoreView),
+    mut events: Vec<SignedEvent>,
+) -> Result<u64, StoreError> {
+    // A later grant can lift the limit that a removal had put on a log.
+    loop {
+        let (offered, mut failed) = (events.len(), 0);
+        let mut rest = std::mem::take(&mut events).into_iter().peekable();
+        while rest.peek().is_some() {
+            let (mut page, mut size) = (Vec::new(), 0);
+            while let Some(event) = rest.next_if(|_| size < PAGE_BYTES) {
+                size += event.len();
+                page.push(event);
+            }
+            let (batch, refused) = view.together(|view| rebuilder.offer(&mut page, clock::now(), view));
+            batch.map_or(Ok(()), |batch| store.write(&batch.writes))?;
+            events.append(&mut page);
+            failed += refused;
+        }
+        if events.len() == offered {
+            return Ok(failed);
+        }
+    }
+}
