@@ -7,6 +7,7 @@ LINTERS=$CARGO_TARGET_DIR/linters
 WEB_TOOLS=$CARGO_TARGET_DIR/web-tools
 SMB_CLIENT=$CARGO_TARGET_DIR/smb-client
 VAULT_READER=$CARGO_TARGET_DIR/vault-reader
+S3_SERVER=$CARGO_TARGET_DIR/s3-server
 # Servers are unpacked here, because installing their packages would start them on all interfaces.
 SERVERS=$CARGO_TARGET_DIR/servers
 TOOLS=$CARGO_TARGET_DIR/release-tools
@@ -116,6 +117,14 @@ needs() {
     vault)
       need_venv "$VAULT_READER" -r tests/system/read_vault.txt
       want mkfs.ext4:e2fsprogs mount.exfat-fuse:exfat-fuse mkfs.exfat:exfatprogs
+      ;;
+    s3)
+      need_namespaces
+      need python3
+      if ! has weed && [ ! -x "$S3_SERVER/bin/weed" ]; then
+        has micromamba || skip "needs SeaweedFS, or micromamba to install it"
+        micromamba create --yes --quiet --prefix "$S3_SERVER" --channel conda-forge seaweedfs
+      fi
       ;;
     resume | disk) need_namespaces ;;
     netns)
