@@ -189,6 +189,7 @@ impl World {
             self.look_at_stale(device, &job);
             return self.tell(device, failed(FetchFailure::NoSource));
         };
+        self.devices[device].set_time(self.time_ms);
         self.devices[device].disk.fetched(bytes);
         self.tell(device, Input::Fetched(vec![job.content]))
     }
