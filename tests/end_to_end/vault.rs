@@ -58,7 +58,7 @@ impl Disk {
         Ctl::with_input(&mut command, phrase)
     }
 
-    fn export(&self, args: &[&str]) -> Result<(Ctl, Tree)> {
+    pub(crate) fn export(&self, args: &[&str]) -> Result<(Ctl, Tree)> {
         let dir = tempfile::tempdir_in(&self.home)?;
         Ok((
             self.export_to(dir.path(), &self.phrase, args)?,

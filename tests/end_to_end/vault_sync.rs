@@ -90,7 +90,9 @@ fn conflicts_merges_and_renames_cross_the_vault() -> Result<()> {
     alone(&mut group[1], |ben| {
         let status = ben.ctl_ok(["status"])?;
         ensure!(
-            status.contains("anna last uploaded") && !status.contains("No other device"),
+            status.contains("anna last uploaded")
+                && !status.contains("No other device")
+                && !status.contains("locked"),
             "{status}"
         );
         fails(
@@ -115,7 +117,7 @@ fn changes_arrive_without_any_command_and_after_the_disk_returns() -> Result<()>
 
 #[test]
 fn a_mass_deletion_is_held_and_can_be_undone() -> Result<()> {
-    let (mut group, _disk) =
+    let (mut group, disk) =
         apart(|anna| (0..150).try_for_each(|n| anna.write(&format!("many/{n}"), n.to_string())))?;
     let before = group[0].tree()?;
     alone(&mut group[1], |ben| Ok(fs::remove_dir_all(ben.path("many"))?))?;
@@ -129,6 +131,8 @@ fn a_mass_deletion_is_held_and_can_be_undone() -> Result<()> {
     back_up(&group[0])?;
     group[0].stop()?;
     ensure!(exchange(&mut group)?.has("many/149"));
+    let export = disk.export(&[])?.0;
+    ensure!(!export.stdout.contains("were deleted"), "{export:?}");
     Ok(())
 }
 
@@ -168,15 +172,22 @@ fn a_version_that_only_the_vault_has_is_labelled_read_and_restored() -> Result<(
 
 #[test]
 fn a_removed_member_is_ignored_and_warns() -> Result<()> {
-    let (mut group, _disk) = apart(|_| Ok(()))?;
+    let (mut group, disk) = apart(|_| Ok(()))?;
     alone(&mut group[0], |anna| {
         anna.ctl_ok(["member", "remove", "ben", "--yes"])?;
         anna.write("after", "not for ben")
     })?;
-    alone(&mut group[1], |ben| {
-        ensure!(ben.status()?.0.to_string().contains("VAULT_UNREADABLE") && !ben.path("after").exists());
-        ben.write("late", "by ben")
-    })?;
+    let ben = &mut group[1];
+    ben.write("late", "by ben")?;
+    ben.start()?;
+    fails(&ben.ctl(["wait", "--for", "vault"])?, NO, "has no key")?;
+    ensure!(ben.status()?.0.to_string().contains("VAULT_UNREADABLE") && !ben.path("after").exists());
+    ben.stop()?;
+    let (found, _) = recover(&Device::started("carl")?, &disk, &disk.phrase, &[])?;
+    ensure!(
+        found.stderr.contains("with after") && !found.stderr.contains("late"),
+        "{found:?}"
+    );
     alone(&mut group[0], |anna| {
         ensure!(!anna.path("late").exists() && !anna.status()?.0.to_string().contains("VAULT_"));
         Ok(())
@@ -221,6 +232,15 @@ fn a_survivor_accepts_a_recovered_owner_with_its_history() -> Result<()> {
         USAGE,
         "founded by anna",
     )?;
+    let in_the_way = disk.home.path().join("back/file");
+    fs::create_dir(disk.home.path().join("back"))?;
+    fs::write(&in_the_way, "unrelated")?;
+    fails(
+        &recover(&carl, &disk, &disk.phrase, &["--yes"])?.0,
+        NO,
+        "not empty",
+    )?;
+    fs::remove_file(in_the_way)?;
     let (recovered, dir) = recover(&carl, &disk, &disk.phrase, &["--yes"])?;
     ensure!(
         recovered.code == Some(0) && recovered.stdout.contains("voters set --force"),
@@ -232,11 +252,7 @@ fn a_survivor_accepts_a_recovered_owner_with_its_history() -> Result<()> {
         fs::read(dir.join("file"))? == b"second"
             && ctl(&["history", text(&dir.join("file"))])?.contains("in the vault")
     );
-    fails(
-        &recover(&carl, &disk, &disk.phrase, &["--yes"])?.0,
-        NO,
-        "not empty",
-    )?;
+    fails(&recover(&carl, &disk, &disk.phrase, &["--yes"])?.0, NO, "already")?;
     ctl(&["member", "remove", "anna", "--yes"])?;
     fs::write(dir.join("file"), "third")?;
     ctl(&["wait", "--for", "vault"])?;

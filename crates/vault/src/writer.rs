@@ -135,7 +135,7 @@ pub struct Fault {
 pub struct Outcome {
     /// The current files that it lacks.
     pub missing: Vec<RelPath>,
-    /// See [`Snapshot::gap`].
+    /// [`Snapshot::gap`], or that the vault has changes that this device cannot read.
     pub gap: Option<String>,
     /// The faults that are unreported, or were not fully repaired.
     pub faults: Vec<Fault>,
@@ -265,7 +265,11 @@ impl Writer {
     /// # Errors
     /// Any [`Error`]. The next update continues where this one ended.
     pub fn update(&mut self, source: &dyn Source, reading: &Reading) -> Result<Outcome, Error> {
-        let result = self.try_update(source, reading.depth);
+        let mut result = self.try_update(source, reading.depth);
+        // If this device was removed, nobody accepts what it has uploaded.
+        if let (Ok(outcome), 1..) = (&mut result, reading.locked) {
+            outcome.gap = Some("this device has no key for some of its changes".to_owned());
+        }
         if result.as_ref().is_ok_and(Outcome::is_complete) {
             self.index.set("complete", self.now_ms.cast_signed())?;
         }

@@ -131,7 +131,9 @@ impl Device {
         found: Found,
     ) -> Result<(Arc<Folder>, u64), FolderError> {
         let _changing = self.begin_change().await?;
-        if block_in_place(|| has_entries(&addition.path)) {
+        // Planning refuses a group that is synced already, which is the more useful answer.
+        let is_synced = |folder: &Arc<Folder>| folder.last_status().engine.group == addition.group;
+        if !self.folders().iter().any(is_synced) && block_in_place(|| has_entries(&addition.path)) {
             return admin::refused(format!(
                 "{} is not empty; name a new directory",
                 addition.path.display()

@@ -162,7 +162,7 @@ impl Vault {
     }
 
     pub(crate) fn observe(&self, facts: FolderFacts) {
-        let state = |it: &FolderFacts| (it.may_read, it.halt.is_none());
+        let state = |it: &FolderFacts| (it.may_read, it.halt.is_none(), it.members.len());
         let now = state(&facts);
         let before = state(&std::mem::replace(&mut lock(&self.shared.facts), facts));
         if let Some(task) = lock(&self.task).as_ref().filter(|_| now != before) {
@@ -204,12 +204,12 @@ pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
     let unreadable = match (report.locked, report.waiting) {
         (0, 0) => None,
         (0, _) => Some("earlier changes are missing there"),
-        _ => Some("their writer has removed this device, does not know it yet, or runs a later release"),
+        _ => Some("their writer does not know this device yet, has removed it, or runs a later release"),
     };
     if let Some(why) = unreadable {
         warnings.push(warning!(
             VAULT_UNREADABLE,
-            "The vault has changes that this device cannot apply: {why}"
+            "The vault has changes that this device cannot apply: {why}. On another member, run: syncctl wait --for vault"
         ));
     }
     if report.damaged > 0 {

@@ -87,8 +87,11 @@ fn choose(mut groups: Vec<v1::VaultGroup>, wanted: Option<String>) -> Result<v1:
     groups.retain(|it| it.id.starts_with(&wanted.to_ascii_lowercase()));
     match <[_; 1]>::try_from(groups) {
         Ok([only]) => Ok(only),
-        Err(_) => {
-            let text = "Choose one of the groups that this phrase opens with --group ID";
+        Err(matching) => {
+            let text = match matching.len() {
+                0 => "--group matches none of the groups that this phrase opens",
+                _ => "This phrase opens several groups; choose one with --group ID",
+            };
             Err(Failure::new(Exit::Usage, reason::INVALID_ARGUMENT, text).hint(all.join("\n")))
         }
     }
@@ -101,7 +104,7 @@ fn doubts(group: &v1::VaultGroup) -> impl Iterator<Item = String> {
     let damaged = format!("{objects} damaged or from a later release, so some changes may be missing");
     let deleted = group.deleted_at.map(|time| {
         let (count, time) = (number(group.deleted_count), when::local(time));
-        format!("{count} paths were deleted shortly before the last backup. To get them afterwards: syncctl rewind DIR --to '{time}'")
+        format!("{count} paths were deleted shortly before the last backup. To get them back afterwards, rewind their directory to '{time}'")
     });
     let locked = (group.locked_count > 0).then(|| locked.to_owned());
     [locked, (group.damaged_count > 0).then_some(damaged), deleted]

@@ -12,6 +12,7 @@ use super::Check;
 use crate::control::convert::named;
 use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
+use crate::sync::api::other_members;
 use crate::sync::health::{PausedDevices, Report, VaultReport};
 
 /// A smaller difference between clocks is not worth reporting.
@@ -155,6 +156,11 @@ pub(super) fn locking(snapshot: &StatusSnapshot, report: &Report) -> Vec<Finding
         "An owner must choose other devices to grant locks"
     } else if report.lacks_required_locks {
         "Files that require a lock cannot be edited until then"
+    } else if finding.code == Code::LOCKS_UNAVAILABLE
+        && report.vault.as_ref().is_some_and(VaultReport::is_shared)
+        && other_members(&snapshot.engine).all(|peer| !peer.connected)
+    {
+        return vec![Check("voters").skipped(finding.message)];
     } else {
         return vec![finding];
     };

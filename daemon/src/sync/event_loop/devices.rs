@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use p2p_sync_core::engine::{
-    BrokenLock, CommandError, CommandId, FolderInput, LeaveError, MemberInput, Reply,
+    BrokenLock, CommandError, CommandId, FolderInput, LeaveError, MemberInput, Reply, Status,
 };
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters, warning};
+use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters, other_members, warning};
 
 /// How long a member must have been online to become an automatic lock voter: longer than a brief visit.
 pub(crate) const VOTER_PROBATION: Duration = Duration::from_secs(90);
@@ -92,10 +92,15 @@ impl EventLoop {
         is_cancelled.then(|| self.callers.waiting.remove(&id))?
     }
 
-    pub(super) fn device_warnings(&self) -> Vec<Warning> {
+    pub(super) fn device_warnings(&self, status: &Status) -> Vec<Warning> {
         let locks = self.engine.lock_status(clock::now().wall_ms);
         let mut list: Vec<Warning> = locks.broken.iter().map(broken_lock).collect();
-        if locks.lacks_quorum {
+        // Missing voters are normal for a device that syncs only through its vault; `lock` reports them.
+        let is_apart = || {
+            other_members(status).all(|peer| !peer.connected)
+                && self.services.vault.report().is_some_and(|it| it.is_shared())
+        };
+        if locks.lacks_quorum && (locks.is_required || !is_apart()) {
             list.push(warning!(
                 LOCKS_UNAVAILABLE,
                 "Files cannot be locked now: {}. Existing locks still hold. If a voter is gone for good, an owner can run: \

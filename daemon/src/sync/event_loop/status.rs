@@ -154,7 +154,7 @@ impl EventLoop {
             .chain(self.purge_warning())
             .chain(self.services.saves.warning())
             .chain(self.healing_warnings())
-            .chain(self.device_warnings())
+            .chain(self.device_warnings(&engine))
             .chain(self.damage_warnings())
             .chain(self.services.lock_files.warnings())
             .chain(self.notices.fenced_warning(view))

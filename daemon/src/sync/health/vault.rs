@@ -65,9 +65,9 @@ impl VaultReport {
         }
     }
 
-    /// Returns whether changes reach another member through it.
+    /// Returns whether another member uses it.
     pub(crate) const fn is_shared(&self) -> bool {
-        !self.writers.is_empty() && !matches!(self.state, VaultState::Failed(_))
+        (!self.writers.is_empty() || self.locked > 0) && !matches!(self.state, VaultState::Failed(_))
     }
 
     /// Returns whether a member has uploaded anything within a period.

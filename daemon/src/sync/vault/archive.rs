@@ -1,5 +1,6 @@
 //! Opens a vault with a secret key, and rebuilds a ledger from its events. Export and recovery share this.
 
+use std::collections::{HashMap, HashSet};
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::{DELETE_GUARD, Rebuilder};
@@ -96,14 +97,27 @@ fn summarize(archive: &Archive, events: &[SignedEvent]) -> Summary {
         Item::Genesis(genesis) => Some(escape(genesis.name.as_bytes())),
         _ => None,
     });
+    let parse = |it: &SignedEvent| {
+        Some((
+            Header::from_bytes(&it.header).ok()?,
+            Body::from_bytes(&it.body).ok()?.items,
+        ))
+    };
+    // A removed device may go on uploading, but its events do not count.
+    let mut removed = HashMap::new();
+    for (header, items) in events.iter().filter_map(parse) {
+        for item in items {
+            match item {
+                Item::Revoke(revoke) => removed.insert(revoke.device, header.wall_ms),
+                Item::Grant(grant) => removed.remove(&grant.device),
+                _ => None,
+            };
+        }
+    }
     let newest_first = || {
-        let parse = |it: &SignedEvent| {
-            Some((
-                Header::from_bytes(&it.header).ok()?.wall_ms,
-                Body::from_bytes(&it.body).ok()?.items,
-            ))
-        };
-        events.iter().rev().filter_map(parse)
+        let all = events.iter().rev().filter_map(parse);
+        all.filter(|(it, _)| removed.get(&it.author).is_none_or(|ms| it.wall_ms <= *ms))
+            .map(|(header, items)| (header.wall_ms, items))
     };
     let mut names = Vec::new();
     for item in newest_first().flat_map(|(_, items)| items) {
@@ -133,12 +147,13 @@ fn summarize(archive: &Archive, events: &[SignedEvent]) -> Summary {
 }
 
 /// Returns the size and the start of the newest series of deletions that other devices would hold back. A save ends a series.
+/// Paths that were saved again do not count.
 fn last_mass_deletion(newest_first: impl Iterator<Item = (u64, Vec<Item>)>) -> Option<(usize, u64)> {
-    let (mut count, mut start_ms) = (0, 0);
+    let (mut count, mut start_ms, mut saved) = (0, 0, HashSet::new());
     for (time, items) in newest_first {
         let deletions = items
             .iter()
-            .filter(|item| matches!(item, Item::Del { moved_to: None, .. }))
+            .filter(|item| matches!(item, Item::Del { path, moved_to: None, .. } if !saved.contains(path)))
             .count();
         if deletions > 0 {
             (count, start_ms) = (count + deletions, time);
@@ -148,6 +163,10 @@ fn last_mass_deletion(newest_first: impl Iterator<Item = (u64, Vec<Item>)>) -> O
             }
             count = 0;
         }
+        saved.extend(items.into_iter().filter_map(|item| match item {
+            Item::Put(put) => Some(put.path),
+            _ => None,
+        }));
     }
     (count > DELETE_GUARD).then_some((count, start_ms))
 }

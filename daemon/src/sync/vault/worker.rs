@@ -168,6 +168,8 @@ impl Worker {
         match state {
             VaultState::Offline(_) => false,
             VaultState::Failed(_) => true,
+            // A new member can read nothing until the keys are stored for it.
+            VaultState::Pending(_) if facts.members != lock(&self.state.last).1.members => true,
             VaultState::Pending(_) => {
                 let is_own = facts.ledger.0 != lock(&self.state.last).1.ledger.0;
                 let jitter = random32().map_or(0, |bytes| bytes[0] % (MAX_TICKS_FOR_AUTHOR + 1));
