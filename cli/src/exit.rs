@@ -293,6 +293,7 @@ fn by_vault_reason(reason: &str) -> Option<(Exit, Option<&'static str>)> {
         reason::NO_VAULT => (Exit::No, ADD_VAULT),
         reason::HAS_VAULT => (Exit::No, "stop using that one first: syncctl vault remove"),
         reason::VAULT_OFFLINE => (Exit::TempFail, "connect its disk or the network, then try again"),
+        reason::VAULT_KEPT => (Exit::No, "see: syncctl vault status"),
         reason::VAULT_FAILED => (Exit::No, "fix the cause, then try again"),
         reason::RECOVERY_UNREAD => (Exit::No, "write it down first: syncctl recovery show"),
         _ => return None,

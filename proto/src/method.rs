@@ -45,6 +45,8 @@ mod tests {
         "ChangeIgnorePatterns",
         "ChangeRole",
         "CheckVault",
+        "ForgetVaultObject",
+        "PruneVault",
         "ConfirmDeletes",
         "ConnectPeer",
         "CountMatches",

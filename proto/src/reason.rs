@@ -133,5 +133,7 @@ pub const NO_VAULT: &str = "NO_VAULT";
 pub const HAS_VAULT: &str = "HAS_VAULT";
 /// The vault's directory is absent, or its server is unreachable.
 pub const VAULT_OFFLINE: &str = "VAULT_OFFLINE";
+/// Nothing may be deleted from the vault now.
+pub const VAULT_KEPT: &str = "VAULT_KEPT";
 /// The vault cannot be read or written.
 pub const VAULT_FAILED: &str = "VAULT_FAILED";

@@ -72,6 +72,7 @@ mod stignore;
 mod switching_off;
 mod three_devices;
 mod vault;
+mod vault_deleting;
 mod vault_sync;
 mod waiting;
 mod watching;

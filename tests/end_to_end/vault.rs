@@ -77,7 +77,7 @@ impl Disk {
     }
 
     /// Returns the files whose path contains `kind`, the largest first.
-    fn objects(&self, kind: &str) -> Result<Vec<PathBuf>> {
+    pub(crate) fn objects(&self, kind: &str) -> Result<Vec<PathBuf>> {
         let mut objects = Vec::new();
         for (path, item) in Tree::read(&self.location)?.items {
             if let Item::File { size, .. } = item
@@ -279,17 +279,12 @@ fn a_vault_needs_a_read_phrase_and_a_place_outside_all_folders() -> Result<()> {
 }
 
 #[test]
-fn a_vault_keeps_what_is_purged_or_ignored_later() -> Result<()> {
+fn a_vault_prevents_a_reset_of_the_ledger() -> Result<()> {
     let anna = Device::started("anna")?;
     let disk = Disk::new(&anna)?;
     disk.add(&anna)?;
-    for version in ["a password", "no password"] {
-        anna.write("notes", version)?;
-        back_up(&anna)?;
-    }
-    let purged = anna.ctl(["purge", "notes", "--yes"])?;
-    fails(&purged, 0, "does not confirm")?;
-    ensure!(purged.stdout.contains("waiting for anna"), "{purged:?}");
+    anna.write("notes", "a password")?;
+    anna.wait_in_sync()?;
     anna.ctl_ok(["ignore", "add", "notes"])?;
     anna.wait_in_sync()?;
     fails(&anna.ctl(["ignore", "forget", "--yes"])?, NO, "has a vault")

@@ -28,6 +28,7 @@ const NEVER_PRODUCED: &str = "
     PurgeInput::Finish PurgeInput::Order PurgeInput::Review
     ScrubInput::Accept ScrubInput::Cancel
     SelectionInput::DropMovedPatterns SelectionInput::Migrate SelectionInput::OptIn SelectionInput::Waive
+    VaultInput::Erased VaultInput::Erasure
 ";
 
 /// The number of seeds of each kind.

@@ -2,7 +2,9 @@
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::purging::{MAX_FILES, PurgeOutcome, PurgeStage};
-use p2p_sync_core::engine::{CommandError, CommandId, Input, StateView, SyncEngine};
+use p2p_sync_core::engine::{
+    CommandError, CommandId, Input, StateView, SyncEngine, VaultErasure, VaultInput,
+};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::{BootInstant, Now};
@@ -190,7 +192,7 @@ fn a_purge_by_an_admin_who_was_demoted_meanwhile_erases_nothing() {
 }
 
 #[test]
-fn a_device_with_a_vault_erases_but_does_not_confirm() {
+fn a_device_with_a_vault_confirms_only_after_the_vault_is_erased_or_removed() {
     let mut group = TestGroup::pair();
     group.set_vault(1, Some(b"/usb"));
     save(&mut group, 0..1, 1);
@@ -200,6 +202,39 @@ fn a_device_with_a_vault_erases_but_does_not_confirm() {
     for device in &group.devices {
         assert_eq!(device.engine.purges()[0].waiting, [group.devices[1].id()]);
     }
+    let due = erasure(&mut group, 1);
+    assert_eq!((due.due.len(), &due.erased), (1, &[hash(1)].into()));
+
+    save(&mut group, 0..1, 3);
+    purge(&mut group, 0, 0);
+    let ordered = erasure(&mut group, 1);
+    assert_eq!(
+        (&ordered.due, &ordered.erased, ordered.purged.len()),
+        (&due.due, &due.erased, 2)
+    );
+    erase(&mut group, 0);
+    erase(&mut group, 1);
+    act(&mut group, 1, |engine, now, view| {
+        engine.handle(
+            VaultInput::Erased {
+                purges: &due.due.into_keys().collect(),
+            },
+            now,
+            view,
+        );
+    });
+    let waiting = |group: &TestGroup| {
+        Vec::from_iter(group.devices[0].engine.purges().iter().map(|it| it.waiting.len()))
+    };
+    assert_eq!(waiting(&group), [0, 1]);
     group.set_vault(1, None);
-    assert_eq!(group.devices[0].engine.purges()[0].waiting, []);
+    assert_eq!(waiting(&group), [0, 0]);
+}
+
+fn erasure(group: &mut TestGroup, index: usize) -> VaultErasure {
+    let mut result = VaultErasure::default();
+    act(group, index, |engine, now, view| {
+        engine.handle(VaultInput::Erasure { result: &mut result }, now, view);
+    });
+    result
 }

@@ -76,6 +76,30 @@ Example:
         /// Also read all file contents, instead of checking only their sizes
         #[arg(long)]
         read_data: bool,
+        /// Give up an object that cannot be repaired, after listing the loss
+        #[arg(long, value_name = "OBJECT", conflicts_with = "read_data")]
+        forget: Option<String>,
+        /// Do not ask for confirmation
+        #[arg(long, requires = "forget")]
+        yes: bool,
+    },
+    /// Free the space of expired versions
+    #[command(
+        after_help = "A vault keeps the current files, each version for 30 days after it was replaced,
+and the folder at the end of each month for a year. A prune retires the rest,
+and deletes what was retired a week ago. An admin's daemon prunes monthly.
+
+Examples:
+  syncctl vault prune --dry-run
+  syncctl vault prune --keep all"
+    )]
+    Prune {
+        /// Only show what would be freed
+        #[arg(long)]
+        dry_run: bool,
+        /// Change what the vault keeps from now on, for all devices
+        #[arg(long, value_name = "WHAT", value_parser = ["all", "default"], conflicts_with = "dry_run")]
+        keep: Option<String>,
     },
     /// Stop using the vault, and keep its files
     Remove,

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::args::PurgeArgs;
 use crate::confirm::confirm;
 use crate::exit::Failure;
-use crate::output::{JsonPath, Stop};
+use crate::output::{JsonPath, Stop, prose};
 use crate::{Session, place, queries, when};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,11 +25,8 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         None => Vec::new(),
     };
     let known = list(session, &path).await?;
-    if !args.reject && (!args.only_lists() || !known.is_empty()) {
-        warn_of_vault(session).await;
-    }
     if args.only_lists() {
-        return show(session, &known);
+        return show(session, &known).await;
     }
     if args.approve || args.reject {
         let ids = review(session, known, &args).await?;
@@ -147,27 +144,30 @@ async fn follow(
     is_selected: impl Fn(&v1::Purge) -> bool,
 ) -> Result<(), Stop> {
     let deadline = Instant::now() + CONFIRMATION_WAIT;
-    let never_confirms = match queries::vault(session).await {
-        Ok(Some(_)) => Some(queries::status(session).await?.device.unwrap_or_default().id),
-        _ => None,
-    };
     loop {
         let mut purges = list(session, path).await?;
         purges.retain(&is_selected);
-        let is_final = |purge: &v1::Purge| {
-            let is_done = |device: &v1::Device| {
-                purge.state() == PurgeState::Erased && never_confirms.as_ref() == Some(&device.id)
-            };
-            purge.waiting.iter().all(is_done) || purge.state() == PurgeState::Rejected
-        };
+        let is_final = |purge: &v1::Purge| purge.waiting.is_empty() || purge.state() == PurgeState::Rejected;
         if purges.iter().all(is_final) || Instant::now() > deadline {
-            return show(session, &purges);
+            return show(session, &purges).await;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn show(session: &mut Session<'_>, purges: &[v1::Purge]) -> Result<(), Stop> {
+async fn show(session: &mut Session<'_>, purges: &[v1::Purge]) -> Result<(), Stop> {
+    // An older daemon has no vault.
+    if purges.iter().any(|purge| !purge.waiting.is_empty())
+        && let Ok(Some(vault)) = queries::vault(session).await
+        && let Some(why) = match vault.state() {
+            v1::VaultState::Offline => Some("It is offline".to_owned()),
+            _ => Some(prose(&vault.purge_obstacle)).filter(|it| !it.is_empty()),
+        }
+    {
+        session.warn(&format!(
+            "This device confirms a purge only after erasing it from the vault. {why}"
+        ));
+    }
     let items: Vec<Value> = purges.iter().map(to_json).collect();
     session
         .out
@@ -195,16 +195,6 @@ fn to_json(purge: &v1::Purge) -> Value {
     object["confirmed"] = purge.confirmed.iter().map(device).collect();
     object["waiting"] = purge.waiting.iter().map(device).collect();
     object
-}
-
-async fn warn_of_vault(session: &mut Session<'_>) {
-    // An older daemon has no vault.
-    if let Ok(Some(vault)) = queries::vault(session).await {
-        session.warn(&format!(
-            "The vault in {} keeps purged versions, so this device does not confirm a purge",
-            escape(&vault.location)
-        ));
-    }
 }
 
 fn text(purges: &[v1::Purge]) -> String {
@@ -238,7 +228,7 @@ fn text(purges: &[v1::Purge]) -> String {
     } else if purges.iter().any(|purge| purge.state() == PurgeState::Held) {
         lines.push("To answer held purges: syncctl purge [PATH] --approve (or --reject)".to_owned());
     } else if purges.iter().any(|purge| !purge.waiting.is_empty()) {
-        lines.push("A device that has not confirmed may be offline, need an upgrade, have a vault,\nor hold the purge for approval. To check again: syncctl purge".to_owned());
+        lines.push("A device that has not confirmed may be offline, need an upgrade, wait for its\nvault, or hold the purge for approval. To check again: syncctl purge".to_owned());
     }
     lines.join("\n")
 }

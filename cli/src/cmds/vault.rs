@@ -1,5 +1,6 @@
 //! `syncctl vault`: manages this device's vault for the folder.
 
+mod delete;
 mod recover;
 
 use std::io::{self, Write as _};
@@ -11,10 +12,10 @@ use p2p_sync_proto::{reason, v1};
 use serde_json::json;
 
 use crate::args::{VaultCommand, VaultPlace};
-use crate::client::Vaults;
+use crate::client::{Channel, Vaults};
 use crate::confirm::{ask, ask_hidden};
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, Stop, counted, escape, size, table};
+use crate::output::{JsonPath, Stop, counted, escape, prose, size, table};
 use crate::progress::{Block, is_visible, show_vault};
 use crate::view::vault;
 use crate::{Session, folders, queries, when};
@@ -29,7 +30,15 @@ pub(crate) async fn run(session: &mut Session<'_>, command: VaultCommand) -> Res
         VaultCommand::Add(place) => add(session, place).await,
         VaultCommand::Recover(args) => recover::run(session, args).await,
         VaultCommand::Status => status(session).await,
-        VaultCommand::Check { read_data } => check(session, read_data).await,
+        VaultCommand::Check {
+            forget: Some(object),
+            yes,
+            ..
+        } => delete::forget(session, object, yes).await,
+        VaultCommand::Check { read_data, .. } => check(session, read_data).await,
+        VaultCommand::Prune { dry_run, keep } => {
+            delete::prune(session, dry_run, keep.map(|it| it == "all")).await
+        }
         VaultCommand::Remove => remove(session).await,
     }
 }
@@ -125,6 +134,12 @@ async fn status(session: &mut Session<'_>) -> Result<(), Stop> {
     rows.extend(vault::unapplied(&vault).map(|text| ("Not applied", text)));
     // The size is unknown until the daemon has seen the vault.
     rows.extend((vault.size > 0).then(|| ("Size", size(vault.size))));
+    if !vault.prune_obstacle.is_empty() {
+        rows.push(("Not pruned", prose(&vault.prune_obstacle)));
+    } else if vault.size > 0 {
+        rows.push(("Prunable", size(vault.prunable) + " (estimated daily)"));
+    }
+    rows.extend((!vault.purge_obstacle.is_empty()).then(|| ("Not purged", prose(&vault.purge_obstacle))));
     if vault.damaged_count > 0 {
         let objects = counted(vault.damaged_count, "object", "objects");
         rows.push((
@@ -145,20 +160,28 @@ async fn status(session: &mut Session<'_>) -> Result<(), Stop> {
     session.out.answer(&json, || lines.collect())
 }
 
+/// Makes a call that may read the whole vault, and shows its progress.
+async fn with_progress<T>(
+    session: &Session<'_>,
+    call: impl AsyncFnOnce(Channel) -> Result<tonic::Response<T>, tonic::Status>,
+) -> Result<T, Failure> {
+    let mut block = Block::default();
+    let result = tokio::select! {
+        result = session.call_on(CHECK_TIMEOUT, call) => result,
+        never = show_vault(&session.global, session.environment, &mut block), if is_visible(session) => match never {},
+    };
+    // Nothing is left to do if stderr is gone.
+    let _ = io::stderr().write_all(block.clear().as_bytes());
+    result
+}
+
 async fn check(session: &mut Session<'_>, read_data: bool) -> Result<(), Stop> {
     let call = async |channel| {
         Vaults::new(channel)
             .check_vault(v1::CheckVaultRequest { read_data })
             .await
     };
-    let mut block = Block::default();
-    let report = tokio::select! {
-        report = session.call_on(CHECK_TIMEOUT, call) => report,
-        never = show_vault(&session.global, session.environment, &mut block), if is_visible(session) => match never {},
-    };
-    // Nothing is left to do if stderr is gone.
-    let _ = io::stderr().write_all(block.clear().as_bytes());
-    let mut report = report?;
+    let mut report = with_progress(session, call).await?;
     let vault = report.vault.take().unwrap_or_default();
     let verdict = vault::require_complete(&vault).and_then(|()| require_intact(&report));
     let damaged = report.damaged.iter().map(|object| {
@@ -199,6 +222,13 @@ fn check_text(report: &v1::CheckVaultResponse, read_data: bool) -> String {
             vec![damage.to_owned(), repair, escape(object.path.as_bytes())]
         }));
         text += &format!("\n\n{}\n", table(&rows).trim_end());
+        if report
+            .damaged
+            .iter()
+            .any(|it| it.lost_chunks > 0 || it.path.starts_with("log/") && !it.missing)
+        {
+            text += "\nTo give up an object, so that it blocks no prune: syncctl vault check --forget OBJECT";
+        }
     }
     if report.unreadable > 0 {
         let objects = counted(report.unreadable, "object that needs", "objects that need");
@@ -230,7 +260,10 @@ fn require_intact(report: &v1::CheckVaultResponse) -> Result<(), Failure> {
 
 async fn remove(session: &mut Session<'_>) -> Result<(), Stop> {
     let call = async |channel| Vaults::new(channel).remove_vault(v1::RemoveVaultRequest {}).await;
-    let location = session.call_on(TIMEOUT, call).await?.location;
+    let v1::RemoveVaultResponse { location, unpurged } = session.call_on(TIMEOUT, call).await?;
+    if unpurged {
+        session.warn("A purge has not reached this vault, so its files may still hold the purged versions");
+    }
     let json = json!({ "schema": "p2psync.vault-remove/1", "location": JsonPath::new(&location) });
     session.out.answer(&json, || {
         format!("Stopped using the vault; its files stay in {}", escape(&location))

@@ -74,7 +74,7 @@ pub use replica::recovery_keys::RecoveryStatus;
 pub use replica::rollback::{OwnLogName, OwnLogSize};
 pub use replica::upgrade::capabilities::UpgradeStatus;
 #[doc(hidden)] // Internal.
-pub use replica::vault::{VaultAccess, VaultSetting};
+pub use replica::vault::{VaultAccess, VaultErasure, VaultSetting};
 pub use replica::verdict::Verdict;
 pub use replica::versions::version_of;
 pub use replica::{COMPARE, COMPARE_NOW};

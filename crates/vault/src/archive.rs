@@ -7,7 +7,7 @@ use ed25519_dalek::SigningKey;
 use p2p_sync_core::ids::{DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::{Header as EventHeader, SignedEvent};
 
-use crate::index::Index;
+use crate::index::{Index, Trust};
 use crate::keys::{self, DataKey};
 use crate::object::{self, Cipher, Header};
 use crate::pack::PackInfo;
@@ -63,11 +63,11 @@ impl Archive {
         self.reader.group
     }
 
-    /// Returns the objects that could not be used so far, except those that a writer has replaced.
+    /// Returns the objects that could not be used so far, except those that a writer has replaced or retired.
     #[must_use]
     pub fn unusable(&self) -> Vec<(ObjectId, Unusable)> {
         let mut all = Vec::from_iter(lock(&self.reader.unusable).clone());
-        all.retain(|(id, _)| !lock(&self.reader.index).is_replaced(id.name).unwrap_or(false));
+        all.retain(|(id, _)| !lock(&self.reader.index).is_given_up(id.name).unwrap_or(false));
         all
     }
 
@@ -152,7 +152,9 @@ impl Archive {
                 let index = lock(&reader.index);
                 match reader.note(id, signed.open(reader.group).map_err(Unusable::from)) {
                     Some(Record::Events(some)) => events.extend(some),
-                    Some(record) => index.together(|| index.add_record(&record, signed.writer, true))?,
+                    Some(record) => {
+                        index.together(|| index.add_record(&record, signed.writer, Trust::Writer))?;
+                    }
                     None => break,
                 }
                 seen.insert(signed.id());

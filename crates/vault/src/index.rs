@@ -2,6 +2,7 @@
 
 mod inbox;
 mod objects;
+mod pruning;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,23 +14,28 @@ use rusqlite::types::FromSql;
 use rusqlite::{Connection, Params, Row, ToSql};
 
 pub(crate) use self::objects::{State, Witness};
+pub(crate) use self::pruning::Stored;
 use crate::Error;
 use crate::keys::{DataKey, KeyId};
 use crate::object::Header;
 use crate::pack::PackInfo;
-use crate::record::{Record, Signed};
+use crate::record::{Mark, Record, Signed};
 use crate::storage::Name;
 
 /// A pack `is_logged` if a current writer has described it, and `is_verified` if this device has written or read its chunks. A
 /// key object that this device wrote has the digest of its `keyring`. A key `is_accepted` if this device may pass it on. An object
-/// was first `seen` at that time. `events` need no upload; the `inbox` has those that the ledger lacks.
+/// was first `seen`, and found `retired_at`, those observed times. `events` need no upload; the `inbox` has those that the ledger lacks.
 const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS objects (kind, name, size, state, is_missing, is_unreported, keyring, seen,
+    CREATE TABLE IF NOT EXISTS objects (kind, name, size, state, is_missing, is_unreported, keyring, seen, retired_at,
         PRIMARY KEY (kind, name)) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS keys (id PRIMARY KEY, secret, is_accepted) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS copies (record, object, PRIMARY KEY (record, object)) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS replaced (name PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS retired (name PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS holds (name, writer, is_release, PRIMARY KEY (name, writer, is_release)) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS purged (content PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS checkpoints (hour INTEGER PRIMARY KEY, arrival, id);
     CREATE TABLE IF NOT EXISTS events (id PRIMARY KEY) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS manifests (content, writer, first, hashes, PRIMARY KEY (content, writer, first));
     CREATE TABLE IF NOT EXISTS packs (no INTEGER PRIMARY KEY, name, digest, size, key, header, is_logged, is_verified,
@@ -44,6 +50,16 @@ const SCHEMA: &str = "
 
 /// Identifies a description of a pack.
 pub(crate) type PackNo = i64;
+
+/// Who has signed a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Trust {
+    Stranger,
+    /// A viewer or a former member.
+    Known,
+    /// This device, or a member that may change files.
+    Writer,
+}
 
 /// A stored copy of a chunk.
 #[derive(Debug, Clone, Copy)]
@@ -198,12 +214,8 @@ impl Index {
     }
 
     /// Applies a record. Only a trusted writer's word replaces an upload; manifests verify themselves.
-    pub(crate) fn add_record(
-        &self,
-        record: &Record,
-        writer: DeviceId,
-        is_trusted: bool,
-    ) -> Result<(), Error> {
+    pub(crate) fn add_record(&self, record: &Record, writer: DeviceId, trust: Trust) -> Result<(), Error> {
+        let is_trusted = trust == Trust::Writer;
         match record {
             Record::Events(events) if is_trusted => {
                 for event in events {
@@ -233,9 +245,19 @@ impl Index {
                     (no, is_trusted),
                 )?;
             }
-            Record::Replaced(names) if is_trusted => {
+            // A retirement outlasts its writer's role. Whoever deletes the pack first saves what is needed.
+            Record::Marked(mark, names)
+                if is_trusted || (trust == Trust::Known && *mark != Mark::Replaced) =>
+            {
                 for name in names {
-                    self.run("INSERT OR IGNORE INTO replaced VALUES (?1)", [name])?;
+                    match mark {
+                        Mark::Replaced => self.run("INSERT OR IGNORE INTO replaced VALUES (?1)", [name]),
+                        Mark::Retired => self.run("INSERT OR IGNORE INTO retired VALUES (?1)", [name]),
+                        Mark::Held | Mark::Released => self.run(
+                            "INSERT OR IGNORE INTO holds VALUES (?1, ?2, ?3)",
+                            (name, writer.as_bytes(), *mark == Mark::Released),
+                        ),
+                    }?;
                 }
             }
             _ => {}
@@ -249,9 +271,10 @@ impl Index {
             .is_some())
     }
 
-    pub(crate) fn is_replaced(&self, name: Name) -> Result<bool, Error> {
+    /// Returns whether a writer has given up an object, because it is replaced or retired.
+    pub(crate) fn is_given_up(&self, name: Name) -> Result<bool, Error> {
         Ok(self
-            .first::<i64>("SELECT 1 FROM replaced WHERE name = ?1", [name])?
+            .first::<i64>("SELECT 1 WHERE ?1 IN replaced OR ?1 IN retired", [name])?
             .is_some())
     }
 
@@ -310,10 +333,10 @@ impl Index {
         self.column("SELECT pack FROM chunks WHERE hash = ?1", [hash])
     }
 
-    /// Returns all known copies of a chunk; those in replaced packs come last.
+    /// Returns all known copies of a chunk; those in replaced or retired packs come last.
     pub(crate) fn places(&self, hash: &ChunkHash) -> Result<Vec<Place>, Error> {
         let sql = "SELECT name, header, offset, len FROM chunks JOIN packs ON no = pack WHERE hash = ?1
-            ORDER BY name IN replaced";
+            ORDER BY name IN replaced OR name IN retired";
         self.rows(sql, [hash], |row| {
             let (pack, header, offset, len) = row.try_into()?;
             Ok(Place {
@@ -364,7 +387,7 @@ mod tests {
                 hashes: page.to_vec(),
             };
             index
-                .add_record(&record, DeviceId::new([writer; 32]), false)
+                .add_record(&record, DeviceId::new([writer; 32]), Trust::Stranger)
                 .unwrap();
             assert!(index.chunks_of(content, size).unwrap() == is_whole.then(|| hashes.clone()));
         }

@@ -34,8 +34,12 @@ pub use storage::s3::{Address, Bucket, Connection, Credentials, Shaper};
 pub use storage::site::{Location, Site};
 pub use storage::{Kind, ObjectId, Storage};
 pub use writer::{
-    Content, Cursor, Depth, Fault, File, Outcome, Reading, Snapshot, Source, Step, Times, Writer,
+    Content, Cursor, Depth, Fault, File, Loss, Outcome, Prune, Pruning, Reading, Snapshot, Source, Step,
+    Times, Writer,
 };
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Why an operation on a vault ended. Nothing that was stored before is affected.
 #[derive(Debug, thiserror::Error)]
@@ -67,6 +71,9 @@ pub enum Error {
     /// The folder cannot be backed up now, for this reason.
     #[error("{0}")]
     Folder(String),
+    /// Nothing may be deleted, for this reason. The vault works otherwise.
+    #[error("{0}")]
+    Refused(String),
     /// The caller no longer wants the result.
     #[error("The operation was cancelled")]
     Cancelled,
@@ -84,6 +91,10 @@ impl Error {
 struct Invalid;
 
 fn random() -> Result<[u8; 32], Error> {
+    #[cfg(test)]
+    if let Some(bytes) = tests::seeded_random() {
+        return Ok(bytes);
+    }
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|_| Error::Seal)?;
     Ok(bytes)

@@ -32,13 +32,26 @@ pub(crate) enum Record {
         hashes: Vec<ChunkHash>,
     },
     Pack(PackInfo),
-    Replaced(Vec<Name>),
+    Marked(Mark, Vec<Name>),
     Keys {
         removals: Vec<EventId>,
         keys: Vec<DataKey>,
     },
     /// A record of a later release, with its tag.
     Unknown(u64),
+}
+
+/// The records that are lists of names, with their tags.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mark {
+    /// These objects were found damaged or missing.
+    Replaced = 3,
+    /// These packs will be deleted.
+    Retired = 128,
+    /// These holds, which have random names, forbid pruning.
+    Held = 129,
+    /// These holds have ended.
+    Released = 130,
 }
 
 /// A record as it is stored. Its signature is checked when it is opened.
@@ -100,7 +113,9 @@ impl Record {
                     .u32(pack.size)?;
                 e.bytes(&pack.header.0)?.bytes(&pack.entries)?;
             }
-            Self::Replaced(names) => write_list(e.array(3)?.u8(3)?.u64(time_ms)?, names.iter())?,
+            Self::Marked(mark, names) => {
+                write_list(e.array(3)?.u8(*mark as u8)?.u64(time_ms)?, names.iter())?;
+            }
             Self::Keys { removals, keys } => {
                 write_list(
                     e.array(4)?.u8(4)?.u64(time_ms)?,
@@ -144,12 +159,15 @@ impl Record {
                 let header = Header::read(&fixed::<HEADER_LEN>(d)?, Kind::Pack)?.ok_or(Invalid)?;
                 Self::Pack(PackInfo::new(name, size, header, d.bytes()?.to_vec())?)
             }
-            (3, 3..) => Self::Replaced(list(d, MAX_LIST, fixed)?),
+            (3, 3..) => Self::Marked(Mark::Replaced, list(d, MAX_LIST, fixed)?),
+            (128, 3..) => Self::Marked(Mark::Retired, list(d, MAX_LIST, fixed)?),
+            (129, 3..) => Self::Marked(Mark::Held, list(d, MAX_LIST, fixed)?),
+            (130, 3..) => Self::Marked(Mark::Released, list(d, MAX_LIST, fixed)?),
             (4, 4..) => Self::Keys {
                 removals: list(d, MAX_LIST, |d| fixed(d).map(EventId::new))?,
                 keys: list(d, MAX_LIST, |d| fixed(d).map(DataKey))?,
             },
-            (0..=4, _) => return Err(Invalid),
+            (0..=4 | 128..=130, _) => return Err(Invalid),
             _ => Self::Unknown(tag),
         })
     }

@@ -89,7 +89,8 @@ pub trait Storage: Send + Sync {
     /// Stores an object. It appears whole or not at all, and is durable when this returns.
     fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error>;
 
-    /// Removes an object, which may be absent. Returns `false` if the storage forbids that. A crash may bring the object back.
+    /// Removes an object, which may be absent. Returns `false` if the storage forbids that. A pack is durably gone;
+    /// a crash may bring other objects back.
     fn delete(&self, id: ObjectId) -> Result<bool, Error>;
 
     /// Returns whether the storage is present; `None` if finding out would cost a request.

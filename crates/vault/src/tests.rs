@@ -1,9 +1,11 @@
 //! Tests of the writer and the reader together, on storage in memory.
 
 mod damage;
+mod interleaving;
 mod members;
 mod memory;
 mod merging;
+mod pruning;
 mod rig;
 mod s3;
 mod s3_server;
@@ -14,6 +16,7 @@ use std::collections::BTreeMap;
 
 use p2p_sync_core::content::CHUNK_SIZE;
 
+pub(crate) use self::interleaving::seeded_random;
 use self::rig::{Folder, PHRASE, Rig, noise};
 use crate::{Depth, Error, Kind};
 

@@ -3,35 +3,41 @@
 //! **An update stores each object after those that it depends on.** Contents precede their events, so an interrupted update
 //! leaves the previous tree whole. **Everything is sealed under a key that this device generated after the last removal it knows.**
 
+mod delete;
 mod import;
 mod log;
 mod merge;
+mod prune;
+mod retention;
 mod survey;
 mod upload;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
 use p2p_sync_core::content::Manifest;
-use p2p_sync_core::engine::VaultAccess;
+use p2p_sync_core::engine::{VaultAccess, VaultErasure};
 use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
-use p2p_sync_core::ledger::{Item, SignedEvent};
+use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_core::rel_path::RelPath;
 
+pub use self::delete::Loss;
 pub use self::import::Reading;
 use self::log::Batch;
+pub use self::prune::{Prune, Pruning};
 use crate::index::{Index, PackNo};
 use crate::keys::{self, DataKey};
-use crate::record::{MAX_LIST, Record};
+use crate::reader::ContentRef;
+use crate::record::{Mark, Record};
 use crate::storage::{Kind, ObjectId, Storage};
 use crate::{Error, Reader};
 
 /// Key objects and records are stored this often.
 const COPIES: u32 = 2;
 /// The version of the index's tables.
-const INDEX_FORMAT: u8 = 2;
+const INDEX_FORMAT: u8 = 3;
 
 /// The folder that is backed up. All reads may be repeated.
 pub trait Source: Sync {
@@ -40,6 +46,10 @@ pub trait Source: Sync {
     /// # Errors
     /// [`Error::Folder`] or [`Error::Cancelled`], here and below.
     fn access(&self) -> Result<VaultAccess, Error>;
+    /// Returns what must be erased from the vault, and whether anything may be.
+    fn erasure(&self) -> Result<VaultErasure, Error>;
+    /// Returns the date of each event by its number: the time after which the folder's past tree includes it.
+    fn dates(&self) -> Result<HashMap<u64, u64>, Error>;
     /// Returns the current files, or at least those that changed since an earlier snapshot or are at the paths in `also`.
     fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error>;
     /// Returns a page of the durable events that arrived after a number, each with its own; empty at the end.
@@ -137,7 +147,7 @@ pub struct Outcome {
     pub missing: Vec<RelPath>,
     /// [`Snapshot::gap`], or that the vault has changes that this device cannot read.
     pub gap: Option<String>,
-    /// The faults that are unreported, or were not fully repaired.
+    /// The faults that are unreported, were not fully repaired, or block prunes.
     pub faults: Vec<Fault>,
     /// The number of its objects.
     pub objects: u64,
@@ -183,6 +193,10 @@ pub struct Writer {
     missing: Vec<RelPath>,
     /// The start of this update.
     now_ms: u64,
+    /// The same in observed time, by which everything ages.
+    observed_ms: u64,
+    /// Whether changes were read that no [`Reading`] has reported.
+    has_read_news: bool,
 }
 
 impl std::fmt::Debug for Writer {
@@ -219,6 +233,8 @@ impl Writer {
             cursor: None,
             missing: Vec::new(),
             now_ms: 0,
+            observed_ms: 0,
+            has_read_news: false,
         })
     }
 
@@ -265,11 +281,7 @@ impl Writer {
     /// # Errors
     /// Any [`Error`]. The next update continues where this one ended.
     pub fn update(&mut self, source: &dyn Source, reading: &Reading) -> Result<Outcome, Error> {
-        let mut result = self.try_update(source, reading.depth);
-        // If this device was removed, nobody accepts what it has uploaded.
-        if let (Ok(outcome), 1..) = (&mut result, reading.locked) {
-            outcome.gap = Some("this device has no key for some of its changes".to_owned());
-        }
+        let result = self.try_update(source, reading.depth);
         if result.as_ref().is_ok_and(Outcome::is_complete) {
             self.index.set("complete", self.now_ms.cast_signed())?;
         }
@@ -284,7 +296,7 @@ impl Writer {
                 self.times().offline.unwrap_or(self.now_ms).cast_signed(),
             )?;
         }
-        if result.is_err() {
+        if result.as_ref().is_err_and(|it| !matches!(it, Error::Refused(_))) {
             self.cursor = None;
         }
         result
@@ -292,13 +304,44 @@ impl Writer {
 
     fn try_update(&mut self, source: &dyn Source, depth: Depth) -> Result<Outcome, Error> {
         self.storage.clean();
+        let mut old_versions = Vec::new();
+        let gap = loop {
+            let (gap, relies_on_packs) = self.store_changes(source, depth, &mut old_versions)?;
+            // Either a pruner has read the new events, or this finds its retirement.
+            if !relies_on_packs || !self.read_news(source)? {
+                break gap;
+            }
+        };
+        // If this device was removed, nobody accepts what it has uploaded.
+        let locked =
+            (self.index.count_locked_logs()? > 0).then_some("this device has no key for some of its changes");
+        let has_merged = self.merge(source, depth)?;
+        let [objects, size, unreadable] = self.index.totals()?;
+        Ok(Outcome {
+            missing: self.missing.clone(),
+            gap: locked.map(str::to_owned).or(gap),
+            faults: self.faults()?,
+            objects,
+            size,
+            unreadable,
+            has_merged,
+        })
+    }
+
+    /// Returns the snapshot's gap, and whether it had any content. `old_versions` collects those of all rounds of an update.
+    fn store_changes(
+        &mut self,
+        source: &dyn Source,
+        depth: Depth,
+        old_versions: &mut Vec<ContentRef>,
+    ) -> Result<(Option<String>, bool), Error> {
         self.key(source)?;
         let faults = self.index.new_faults()?;
         for object in &faults {
             tracing::warn!(%object, "An object in the vault is damaged or missing");
         }
         self.restore_copies(source)?;
-        self.salvage(source, &faults)?;
+        self.evacuate(source, &faults, &|_| true, false)?;
         let since = self.cursor.filter(|_| faults.is_empty());
         let Snapshot {
             cursor,
@@ -308,21 +351,15 @@ impl Writer {
         } = source.snapshot(since, &self.missing)?;
         let events = (since, cursor.0);
         self.note_position(source)?;
-        self.drop_stored(&mut files)?;
-        let mut contents: Vec<_> = files
-            .iter()
-            .map(|file| Content {
-                hash: file.content,
-                size: file.size,
-                is_current: true,
-            })
-            .collect();
-        self.add_old_versions(
+        self.find_old_versions(
             source,
             events,
             !faults.is_empty() || depth == Depth::Data,
-            &mut contents,
+            old_versions,
         )?;
+        let relies_on_packs = !files.is_empty() || !old_versions.is_empty();
+        self.drop_stored(&mut files)?;
+        let contents = self.lacking(&files, old_versions)?;
         let mut batch = Batch::new(COPIES);
         // There is no earlier tree to keep whole, and this way an interrupted first backup is of some use.
         if !self.index.has_event(EventId::new(*self.group.as_bytes()))? {
@@ -332,29 +369,19 @@ impl Writer {
         self.upload(source, &contents)?;
         self.log_contents(source, &contents, &mut batch)?;
         self.log_events(source, events, &mut batch)?;
-        for some in faults.chunks(MAX_LIST) {
-            self.log(
-                source,
-                &Record::Replaced(some.iter().map(|id| id.name).collect()),
-                &mut batch,
-            )?;
-        }
+        self.mark(
+            source,
+            Mark::Replaced,
+            faults.iter().map(|id| id.name),
+            &mut batch,
+        )?;
         self.flush(source, &mut batch)?;
         self.drop_stored(&mut files)?;
         self.missing = files.into_iter().map(|file| file.path).collect();
         self.missing.dedup();
         self.cursor = Some(cursor);
-        let has_merged = self.merge(source, depth)?;
-        let [objects, size, unreadable] = self.index.totals()?;
-        Ok(Outcome {
-            missing: self.missing.clone(),
-            gap,
-            faults: self.faults()?,
-            objects,
-            size,
-            unreadable,
-            has_merged,
-        })
+        self.index.add_checkpoint(self.observed_ms, cursor)?;
+        Ok((gap, relies_on_packs))
     }
 
     fn me(&self) -> DeviceId {
@@ -393,7 +420,7 @@ impl Writer {
                 let id = ObjectId::of(Kind::Key, &bytes);
                 self.storage.put(id, &bytes)?;
                 self.index
-                    .add_object(id, bytes.len(), Some(keyring), self.now_ms)?;
+                    .add_object(id, bytes.len(), Some(keyring), self.observed_ms)?;
             }
         }
         Ok(key)
@@ -427,35 +454,49 @@ impl Writer {
         Ok(())
     }
 
-    /// Adds the other contents that the events name. They are tried once, with their event, or with `is_all` again.
-    fn add_old_versions(
+    /// Adds the contents that the events name, unless they are purged. They are tried with their event, and with `is_all` again
+    /// unless they were pruned.
+    fn find_old_versions(
         &self,
         source: &dyn Source,
         events: (u64, u64),
         is_all: bool,
-        contents: &mut Vec<Content>,
+        found: &mut Vec<ContentRef>,
     ) -> Result<(), Error> {
-        let mut seen = HashSet::new();
-        contents.retain(|it| seen.insert((it.hash, it.size)));
-        each_event(source, events, |event| {
-            if !is_all && self.index.has_event(event.id())? {
-                return Ok(());
-            }
-            for item in event.read_stored().map(|it| it.body.items).unwrap_or_default() {
-                if let Item::Put(put) = item
-                    && let Some((hash, size)) = put.entry.node.content().map(|it| (it, put.entry.node.size()))
-                    && seen.insert((hash, size))
-                    && !self.has_content(hash, size)?
-                {
-                    contents.push(Content {
-                        hash,
-                        size,
-                        is_current: false,
-                    });
+        each_event(source, events, |_, event| {
+            // Another device may have uploaded a recent event without its content.
+            if events.0 > 0 || !self.index.has_event(event.id())? {
+                found.extend(retention::contents_of(&event));
+            } else if is_all {
+                for (hash, size) in retention::contents_of(&event) {
+                    let chunks = self.index.chunks_of(hash, size)?.unwrap_or_default();
+                    let is_pruned = chunks
+                        .iter()
+                        .try_fold(false, |is, it| Ok::<_, Error>(is || self.index.is_pruned(it)?))?;
+                    found.extend((!is_pruned).then_some((hash, size)));
                 }
             }
             Ok(())
-        })
+        })?;
+        let purged = source.erasure()?.purged;
+        found.retain(|(hash, _)| !purged.contains(hash));
+        Ok(())
+    }
+
+    /// Returns the contents to upload: those of the files, then the old versions that are not stored.
+    fn lacking(&self, files: &[File], old_versions: &[ContentRef]) -> Result<Vec<Content>, Error> {
+        let current = files.iter().map(|file| ((file.content, file.size), true));
+        let (mut seen, mut contents) = (HashSet::new(), Vec::new());
+        for ((hash, size), is_current) in current.chain(old_versions.iter().map(|it| (*it, false))) {
+            if seen.insert((hash, size)) && (is_current || !self.has_content(hash, size)?) {
+                contents.push(Content {
+                    hash,
+                    size,
+                    is_current,
+                });
+            }
+        }
+        Ok(contents)
     }
 
     fn faults(&self) -> Result<Vec<Fault>, Error> {
@@ -467,7 +508,7 @@ impl Writer {
                     lost_chunks += u64::from(!self.has_chunk(&entry.chunk.hash)?);
                 }
             }
-            if is_unreported || lost_chunks > 0 {
+            if is_unreported || lost_chunks > 0 || (object.kind == Kind::Log && !is_missing) {
                 faults.push(Fault {
                     object,
                     is_missing,
@@ -484,7 +525,7 @@ impl Writer {
 fn each_event(
     source: &dyn Source,
     (mut after, last): (u64, u64),
-    mut each: impl FnMut(SignedEvent) -> Result<(), Error>,
+    mut each: impl FnMut(u64, SignedEvent) -> Result<(), Error>,
 ) -> Result<(), Error> {
     while after < last {
         let page = source.events(after)?;
@@ -493,7 +534,7 @@ fn each_event(
             .ok_or_else(|| Error::Folder("The ledger was replaced".to_owned()))?
             .0;
         let mut page = page.into_iter().take_while(|(arrival, _)| *arrival <= last);
-        page.try_for_each(|(_, event)| each(event))?;
+        page.try_for_each(|(arrival, event)| each(arrival, event))?;
     }
     Ok(())
 }

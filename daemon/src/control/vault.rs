@@ -1,11 +1,12 @@
 //! The RPCs of the vault.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use p2p_sync_folder::error_chain;
 use p2p_sync_proto::v1::vault_service_server::VaultService;
 use p2p_sync_proto::{reason, v1};
-use p2p_sync_vault::{Depth, Error, Location, Outcome};
+use p2p_sync_vault::{Depth, Error, Location, Outcome, Prune};
+use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
@@ -14,10 +15,12 @@ use super::status::{from_error, invalid, refused};
 use crate::sync::api::waiting::WaitCommand;
 use crate::sync::api::{ControlError, LoopRequest, VaultCommand};
 use crate::sync::health::{Health, VaultReport, VaultState};
-use crate::sync::vault::{LocationError, Place, Vault};
+use crate::sync::vault::{LocationError, Place, Request as Job, Vault};
 
 /// The damaged objects that a response names.
 const MAX_NAMED: usize = 100;
+/// The lost versions that a response names.
+const MAX_LOST: usize = 1000;
 
 #[derive(Debug, Clone)]
 pub(super) struct VaultRpcs {
@@ -63,28 +66,35 @@ impl VaultRpcs {
         Ok(())
     }
 
-    /// Returns the outcome of an update, the state that it left whatever has changed since, and the number of imported events.
-    async fn update(&self, depth: Depth) -> Result<(Outcome, v1::Vault, u64), Status> {
+    /// Runs a job of the vault's task.
+    async fn run<T>(&self, job: impl FnOnce(oneshot::Sender<Result<T, Error>>) -> Job) -> Result<T, Status> {
         self.client.refresh().await;
         // The task reads only the durable ledger.
         self.client
             .ask_loop(|reply| LoopRequest::Wait(WaitCommand::Stored(reply)))
             .await?;
-        let result = self.vault()?.update(depth).ok_or_else(no_vault)?.await;
-        let mut report = self.report()?;
-        let (outcome, imported) = result
+        let result = self.vault()?.request(job).ok_or_else(no_vault)?.await;
+        let location = self.report()?.location;
+        result
             .unwrap_or(Err(Error::Cancelled))
             .map_err(|error| match error {
                 Error::Offline => {
-                    let why = match &report.location {
+                    let why = match &location {
                         Location::Directory(path) => format!("its files are not in {}", path.display()),
                         Location::Bucket(address) => format!("{} cannot be reached", address.endpoint()),
                     };
                     refused(reason::VAULT_OFFLINE, format!("The vault is offline: {why}"))
                 }
                 Error::Cancelled => from_error(&ControlError::Stopping),
+                Error::Refused(why) => refused(reason::VAULT_KEPT, why),
                 error => refused(reason::VAULT_FAILED, error_chain(&error)),
-            })?;
+            })
+    }
+
+    /// Returns the outcome of an update, the state that it left whatever has changed since, and the number of imported events.
+    async fn update(&self, depth: Depth) -> Result<(Outcome, v1::Vault, u64), Status> {
+        let (outcome, imported) = self.run(|reply| Job::Update(depth, reply)).await?;
+        let mut report = self.report()?;
         report.state = match outcome.is_complete() {
             true => VaultState::Complete,
             false => VaultState::Incomplete(outcome.gap.clone()),
@@ -186,13 +196,52 @@ impl VaultService for VaultRpcs {
         }))
     }
 
+    async fn prune_vault(
+        &self,
+        request: Request<v1::PruneVaultRequest>,
+    ) -> Result<Response<v1::PruneVaultResponse>, Status> {
+        let v1::PruneVaultRequest { dry_run, keep_all } = request.into_inner();
+        if dry_run && keep_all.is_some() {
+            return Err(invalid(reason::INVALID_ARGUMENT, "A dry run changes no setting"));
+        }
+        let mode = if dry_run { Prune::DryRun } else { Prune::Now };
+        let pruning = self.run(|reply| Job::Prune(mode, keep_all, reply)).await?;
+        let due_at = SystemTime::now() + Duration::from_millis(pruning.wait_ms);
+        Ok(Response::new(v1::PruneVaultResponse {
+            deleted: pruning.deleted,
+            retired: pruning.retired,
+            due_at: (pruning.retired > 0).then(|| due_at.into()),
+        }))
+    }
+
+    async fn forget_vault_object(
+        &self,
+        request: Request<v1::ForgetVaultObjectRequest>,
+    ) -> Result<Response<v1::ForgetVaultObjectResponse>, Status> {
+        let v1::ForgetVaultObjectRequest { path, dry_run } = request.into_inner();
+        let losses = self.run(|reply| Job::Forget(path, dry_run, reply)).await?;
+        let (is_pack, mut losses) = (losses.is_some(), losses.unwrap_or_default());
+        losses.sort_by_key(|loss| !loss.is_current);
+        let lost = losses.iter().take(MAX_LOST).map(|loss| v1::LostVersion {
+            path: loss.path.as_bytes().to_vec(),
+            saved_at: Some((SystemTime::UNIX_EPOCH + Duration::from_millis(loss.date_ms)).into()),
+            current: loss.is_current,
+        });
+        Ok(Response::new(v1::ForgetVaultObjectResponse {
+            is_pack,
+            lost_count: losses.len() as u64,
+            lost: lost.collect(),
+        }))
+    }
+
     async fn remove_vault(
         &self,
         _: Request<v1::RemoveVaultRequest>,
     ) -> Result<Response<v1::RemoveVaultResponse>, Status> {
         let location = message(&self.report()?).location;
+        let unpurged = self.vault()?.has_pending_purges();
         self.set(None).await?;
-        Ok(Response::new(v1::RemoveVaultResponse { location }))
+        Ok(Response::new(v1::RemoveVaultResponse { location, unpurged }))
     }
 }
 
@@ -236,6 +285,9 @@ pub(super) fn message(report: &VaultReport) -> v1::Vault {
             .map(|path| path.as_bytes().to_vec())
             .collect(),
         damaged_count: report.damaged,
+        prunable: report.prunable.clone().unwrap_or(0),
+        prune_obstacle: report.prunable.clone().err().unwrap_or_default(),
+        purge_obstacle: report.purge_obstacle.clone().unwrap_or_default(),
         ..v1::Vault::default()
     };
     match report.state.clone() {

@@ -273,7 +273,7 @@ fn write(
         (lacking, files) = (lacking + 1, files.saturating_sub(is_absent.into()));
     };
     let describe = |failure: &Failure| match failure {
-        Failure::NoContent => "was never backed up, or is damaged in the vault".to_owned(),
+        Failure::NoContent => "was never backed up, or is pruned, purged or damaged in the vault".to_owned(),
         Failure::Write(error) => format!("cannot be written: {error}"),
     };
     for (path, failure) in failures {

@@ -18,13 +18,14 @@ use std::time::SystemTime;
 use p2p_sync_core::engine::VaultSetting;
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_proto::words::{counted, span};
-use p2p_sync_vault::{Depth, Shaper};
+use p2p_sync_vault::Shaper;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
 pub(crate) use self::location::{LocationError, Place};
-pub(crate) use self::source::Local;
-use self::task::{Task, Updated};
+pub(crate) use self::source::{Local, count_files};
+pub(crate) use self::task::Request;
+use self::task::Task;
 use crate::store::StoreView;
 use crate::sync::adapters::vault::VaultContents;
 use crate::sync::api::{LoopRequest, Warning, warning};
@@ -48,6 +49,8 @@ pub(crate) struct FolderFacts {
     pub(crate) may_read: bool,
     /// The names of the other members.
     pub(crate) members: BTreeMap<DeviceId, String>,
+    /// The purges that wait to be erased from the vault.
+    pub(crate) purges: usize,
 }
 
 /// A cloneable handle to the vault service of one run of a folder.
@@ -162,11 +165,11 @@ impl Vault {
     }
 
     pub(crate) fn observe(&self, facts: FolderFacts) {
-        let state = |it: &FolderFacts| (it.may_read, it.halt.is_none(), it.members.len());
+        let state = |it: &FolderFacts| (it.may_read, it.halt.is_none(), it.members.len(), it.purges);
         let now = state(&facts);
         let before = state(&std::mem::replace(&mut lock(&self.shared.facts), facts));
         if let Some(task) = lock(&self.task).as_ref().filter(|_| now != before) {
-            task.wake();
+            task.send(Request::Wake);
         }
     }
 
@@ -175,9 +178,18 @@ impl Vault {
         Some(lock(&self.task).as_ref()?.report(&facts))
     }
 
-    /// Starts an update; `None` without a vault. A check also clears the warning about damage, and ends with its caller.
-    pub(crate) fn update(&self, depth: Depth) -> Option<oneshot::Receiver<Updated>> {
-        Some(lock(&self.task).as_ref()?.request(depth))
+    pub(crate) fn has_pending_purges(&self) -> bool {
+        lock(&self.shared.facts).purges > 0
+    }
+
+    /// Starts a job; `None` without a vault.
+    pub(crate) fn request<T>(
+        &self,
+        job: impl FnOnce(oneshot::Sender<T>) -> Request,
+    ) -> Option<oneshot::Receiver<T>> {
+        let (reply, answer) = oneshot::channel();
+        lock(&self.task).as_ref()?.send(job(reply));
+        Some(answer)
     }
 
     /// Checks a place, and prepares it for the group. Returns whether it is on the folder's file system. Blocks.

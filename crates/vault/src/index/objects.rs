@@ -25,10 +25,10 @@ pub(crate) enum State {
 
 /// The descriptions of the packs that are present, sound and readable.
 const INTACT: &str = "FROM packs p JOIN objects o ON o.kind = 2 AND o.name = p.name
-    WHERE NOT is_missing AND state = 1 AND p.size = o.size AND p.name NOT IN replaced AND key IN (SELECT id FROM keys WHERE is_accepted)";
-/// The packs that a trusted record describes, but no listing has shown.
-const UNSEEN: &str =
-    "FROM packs p WHERE is_logged AND NOT EXISTS (SELECT 1 FROM objects WHERE kind = 2 AND name = p.name)";
+    WHERE NOT is_missing AND state = 1 AND p.size = o.size AND p.name NOT IN replaced AND p.name NOT IN retired
+    AND key IN (SELECT id FROM keys WHERE is_accepted)";
+/// The packs that a trusted record describes, but no listing has shown, and that are not retired.
+const UNSEEN: &str = "FROM packs p WHERE is_logged AND p.name NOT IN retired AND NOT EXISTS (SELECT 1 FROM objects WHERE kind = 2 AND name = p.name)";
 const FAULTY: &str = "(is_missing OR state = 3)";
 
 /// A sound log object that has a copy of a record: its name, its size, and when it was first seen.
@@ -40,7 +40,7 @@ fn object_id(row: &Row<'_>) -> rusqlite::Result<ObjectId> {
     Ok(kind.ok_or(rusqlite::Error::InvalidQuery)?.named(row.get(1)?))
 }
 
-fn sized(row: &Row<'_>) -> rusqlite::Result<(ObjectId, u64)> {
+pub(super) fn sized(row: &Row<'_>) -> rusqlite::Result<(ObjectId, u64)> {
     Ok((object_id(row)?, row.get::<_, i64>(2)?.cast_unsigned()))
 }
 
@@ -57,7 +57,7 @@ impl Index {
         &self,
         kind: Kind,
         listing: &[(ObjectId, u64)],
-        now_ms: u64,
+        observed_ms: u64,
     ) -> Result<bool, Error> {
         let mut present = self.present(kind)?;
         let mut has_lost = false;
@@ -68,7 +68,8 @@ impl Index {
             }
             has_lost |= known.is_some();
             // A damaged pack that returns with the same size is still damaged.
-            let sql = "INSERT INTO objects VALUES (?1, ?2, ?3, ?4, 0, 0, NULL, ?5) ON CONFLICT DO UPDATE
+            let sql =
+                "INSERT INTO objects VALUES (?1, ?2, ?3, ?4, 0, 0, NULL, ?5, NULL) ON CONFLICT DO UPDATE
                 SET is_missing = 0, state = iif(kind = 2 AND size = ?3, state, ?4), size = ?3";
             let state = if id.kind == Kind::Pack {
                 State::Sound
@@ -82,7 +83,7 @@ impl Index {
                     id.name,
                     size.cast_signed(),
                     state as u8,
-                    now_ms.cast_signed(),
+                    observed_ms.cast_signed(),
                 ),
             )?;
         }
@@ -110,15 +111,20 @@ impl Index {
             [],
         )?;
         let merged = self.column("SELECT name FROM objects WHERE is_missing = 2", [])?;
-        merged.into_iter().try_for_each(|name| self.forget_object(name))?;
+        merged
+            .into_iter()
+            .try_for_each(|name| self.forget_object(Kind::Log.named(name)))?;
         Ok(lost > 0)
     }
 
-    /// Forgets a log object that is no longer needed.
-    pub(crate) fn forget_object(&self, name: Name) -> Result<(), Error> {
-        self.run("DELETE FROM copies WHERE object = ?1", [name])?;
-        self.run("DELETE FROM objects WHERE kind = 1 AND name = ?1", [name])
-            .map(drop)
+    /// Forgets an object that is no longer needed.
+    pub(crate) fn forget_object(&self, id: ObjectId) -> Result<(), Error> {
+        self.run("DELETE FROM copies WHERE object = ?1", [id.name])?;
+        self.run(
+            "DELETE FROM objects WHERE kind = ?1 AND name = ?2",
+            (id.kind as u8, id.name),
+        )
+        .map(drop)
     }
 
     /// Returns the sound log objects below a size.
@@ -167,11 +173,17 @@ impl Index {
         id: ObjectId,
         size: usize,
         keyring: Option<[u8; 32]>,
-        now_ms: u64,
+        observed_ms: u64,
     ) -> Result<(), Error> {
-        let row = (id.kind as u8, id.name, size as i64, keyring, now_ms.cast_signed());
+        let row = (
+            id.kind as u8,
+            id.name,
+            size as i64,
+            keyring,
+            observed_ms.cast_signed(),
+        );
         self.run(
-            "INSERT OR REPLACE INTO objects VALUES (?1, ?2, ?3, 1, 0, 0, ?4, ?5)",
+            "INSERT OR REPLACE INTO objects VALUES (?1, ?2, ?3, 1, 0, 0, ?4, ?5, NULL)",
             row,
         )
         .map(drop)
@@ -186,6 +198,7 @@ impl Index {
     pub(crate) fn forget_log(&self) -> Result<(), Error> {
         Ok(self.0.execute_batch(
             "DELETE FROM copies; DELETE FROM replaced; DELETE FROM events; DELETE FROM manifests; DELETE FROM inbox;
+             DELETE FROM retired; DELETE FROM holds; DELETE FROM meta WHERE name = 'is_purged';
              UPDATE packs SET is_logged = 0; UPDATE objects SET state = 0 WHERE kind != 2",
         )?)
     }
@@ -213,12 +226,13 @@ impl Index {
     /// Compares the trusted descriptions of packs with the listing. A cloud drive may deliver a pack after its record, so only a
     /// verification takes one that was never listed for lost.
     pub(crate) fn compare_packs(&self, is_verification: bool) -> Result<(), Error> {
-        let sql =
-            format!("INSERT OR IGNORE INTO objects SELECT 2, name, size, 1, 1, 0, NULL, 0 {UNSEEN} AND ?1");
+        let sql = format!(
+            "INSERT OR IGNORE INTO objects SELECT 2, name, size, 1, 1, 0, NULL, 0, NULL {UNSEEN} AND ?1"
+        );
         self.run(&sql, [is_verification])?;
         Ok(self.0.execute_batch(
             "DELETE FROM objects WHERE kind = 2 AND is_missing
-                AND name NOT IN (SELECT name FROM packs WHERE is_logged OR is_verified);
+                AND (name IN retired OR name NOT IN (SELECT name FROM packs WHERE is_logged OR is_verified));
              UPDATE objects SET state = 3 WHERE kind = 2 AND state != 3 AND NOT is_missing AND EXISTS
                 (SELECT 1 FROM packs p WHERE p.name = objects.name AND (is_logged OR is_verified) AND p.size != objects.size)",
         )?)

@@ -64,7 +64,12 @@ impl Directory {
         let location = self.root.parent().unwrap_or(&self.root);
         make_dir(&self.root, mode_of(location)?)?;
         sync_dir(location)?;
-        fs::remove_file(self.write_temporary("probe", b"probe")?)
+        match self.write_temporary("probe", b"probe").map(fs::remove_file) {
+            // An append-only directory keeps the probe.
+            Ok(Err(error)) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+            result => result?,
+        }
     }
 
     /// Returns whether the group's directory is present.
@@ -109,7 +114,12 @@ impl Directory {
             .take_while(|dir| *dir != self.root)
             .collect();
         dirs.iter().rev().try_for_each(|dir| make_dir(dir, mode))?;
-        fs::rename(self.write_temporary(&HEXLOWER.encode(&id.name), bytes)?, &path)?;
+        let temporary = self.write_temporary(&HEXLOWER.encode(&id.name), bytes)?;
+        // An append-only directory allows a second name, but no rename.
+        fs::rename(&temporary, &path).or_else(|error| match error.kind() {
+            ErrorKind::PermissionDenied => fs::hard_link(&temporary, &path).or(Err(error)),
+            _ => Err(error),
+        })?;
         dirs.into_iter().chain([&*self.root]).try_for_each(sync_dir)
     }
 
@@ -177,7 +187,9 @@ impl Storage for Directory {
     }
 
     fn delete(&self, id: ObjectId) -> Result<bool, Error> {
-        match fs::remove_file(self.root.join(id.to_string())) {
+        let path = self.root.join(id.to_string());
+        let dir = path.parent().filter(|_| id.kind == Kind::Pack);
+        match fs::remove_file(&path).and_then(|()| dir.map_or(Ok(()), sync_dir)) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::NotFound && self.is_online() => Ok(true),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(false),

@@ -52,9 +52,12 @@ fn any_damaged_or_missing_object_is_reported_and_replaced() {
             assert_eq!(rig.update().faults, outcome.faults);
             rig.writer.set_reported().unwrap();
             let objects = rig.storage.count();
+            // A damaged log object stays listed, because it blocks prunes.
+            let listed = rig.try_update(Depth::Data).unwrap().faults;
+            assert!(listed.iter().all(|it| it.object == id && !it.is_unreported));
             assert_eq!(
-                (rig.try_update(Depth::Data).unwrap().faults, rig.storage.count()),
-                (vec![], objects)
+                (listed.len(), rig.storage.count()),
+                (usize::from(id.kind == Kind::Log && harm > 0), objects)
             );
             rig.assert_survives_any_single_loss();
         }

@@ -119,14 +119,17 @@ fn a_former_members_claims_replace_no_upload_and_hide_nothing() {
         first: 0,
         hashes: vec![[1; 32]; 2],
     };
-    plant(&rig, 2, &[Record::Pack(pack), manifest, Record::Unknown(128)]);
+    plant(&rig, 2, &[Record::Pack(pack), manifest, Record::Unknown(200)]);
     rig.folder.save([("large", &large), ("small", &small)]);
     assert!(rig.update().is_complete());
     let packs = rig.storage.ids(Kind::Pack);
     plant(
         &rig,
         2,
-        &[Record::Replaced(packs.iter().map(|id| id.name).collect())],
+        &[Record::Marked(
+            crate::record::Mark::Replaced,
+            packs.iter().map(|id| id.name).collect(),
+        )],
     );
     rig.update();
     assert!(rig.storage.ids(Kind::Pack) == packs && rig.export(&PHRASE).0 == rig.folder.files());
@@ -138,7 +141,7 @@ fn a_writer_stops_only_at_a_critical_record_of_a_later_release() {
     rig.update();
     plant(&rig, 2, &[Record::Unknown(127)]);
     assert!(rig.update().faults.is_empty());
-    plant(&rig, 2, &[Record::Unknown(128)]);
+    plant(&rig, 2, &[Record::Unknown(200)]);
     for _ in 0..2 {
         assert!(matches!(rig.try_update(Depth::Listing), Err(Error::Newer)));
     }

@@ -1,14 +1,16 @@
 //! Storage in memory, with faults.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use crate::{Error, Kind, ObjectId, Storage, lock};
 
 #[derive(Default)]
 pub(super) struct Memory {
-    objects: Mutex<BTreeMap<ObjectId, Vec<u8>>>,
+    objects: Arc<Mutex<BTreeMap<ObjectId, Vec<u8>>>>,
+    /// Runs before each call, and may fail it.
+    gate: Option<Box<dyn Fn() -> Result<(), Error> + Send + Sync>>,
     /// The writes that still succeed, and whether the first that fails stores its object.
     allowance: Mutex<Option<(usize, bool)>>,
     is_offline: Mutex<bool>,
@@ -18,6 +20,20 @@ pub(super) struct Memory {
 }
 
 impl Memory {
+    /// Returns another device's access to the same objects.
+    pub(super) fn behind(&self, gate: impl Fn() -> Result<(), Error> + Send + Sync + 'static) -> Self {
+        Self {
+            objects: self.objects.clone(),
+            gate: Some(Box::new(gate)),
+            ..Self::default()
+        }
+    }
+
+    fn enter(&self) -> Result<(), Error> {
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.gate.as_ref().map_or(Ok(()), |gate| gate())
+    }
+
     pub(super) fn objects(&self) -> BTreeMap<ObjectId, Vec<u8>> {
         lock(&self.objects).clone()
     }
@@ -70,7 +86,7 @@ impl Memory {
 
 impl Storage for Memory {
     fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.enter()?;
         let objects = lock(&self.objects);
         let all = objects
             .iter()
@@ -82,7 +98,7 @@ impl Storage for Memory {
     }
 
     fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.enter()?;
         assert!(len <= 32 << 20, "an oversized object must not be read");
         let range = offset as usize..offset as usize + len;
         Ok(lock(&self.objects)
@@ -91,7 +107,7 @@ impl Storage for Memory {
     }
 
     fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.enter()?;
         let (result, is_stored) = match &mut *lock(&self.allowance) {
             Some((0, is_stored)) => (Err(Error::Offline), std::mem::take(is_stored)),
             Some((left, _)) => {
@@ -108,7 +124,7 @@ impl Storage for Memory {
     }
 
     fn delete(&self, id: ObjectId) -> Result<bool, Error> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.enter()?;
         let is_allowed = !self.forbids_deletion.load(Ordering::Relaxed);
         if is_allowed {
             self.replace(id, None);

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 
 use ed25519_dalek::SigningKey;
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, ManifestHasher};
-use p2p_sync_core::engine::VaultAccess;
-use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
+use p2p_sync_core::engine::{VaultAccess, VaultErasure};
+use p2p_sync_core::ids::{ContentHash, DeviceId, Dot, EventId, GroupId};
 use p2p_sync_core::ledger::{Body, EventKind, Header, Item, Put, PutFlags, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
@@ -45,7 +45,12 @@ pub(super) fn noise(seed: u8, len: usize) -> Vec<u8> {
 pub(super) struct Folder {
     pub(super) group: GroupId,
     access: VaultAccess,
+    pub(super) erasure: VaultErasure,
+    /// The date of its next event.
+    pub(super) wall_ms: u64,
     events: Vec<SignedEvent>,
+    /// The last version of each path.
+    dots: HashMap<RelPath, Dot>,
     files: Files,
     contents: HashMap<ContentHash, Vec<u8>>,
     /// Whether it imports events; otherwise they all seem to lack an earlier one.
@@ -59,12 +64,16 @@ impl Folder {
     pub(super) fn new() -> Self {
         let mut access = VaultAccess::default();
         (access.members, access.writers) = ([1, 2].map(device).into(), [1, 2].map(device).into());
+        (access.admins, access.known) = ([1, 2].map(device).into(), [1, 2].map(device).into());
         access.recovery_keys.push((device(PHRASE[0]), String::new()));
         let (events, files, contents) = Default::default();
         let mut folder = Self {
             group: GroupId::new([0; 32]),
             access,
+            erasure: VaultErasure::default(),
+            wall_ms: 0,
             events,
+            dots: HashMap::new(),
             files,
             contents,
             imports: false,
@@ -81,7 +90,7 @@ impl Folder {
             seq,
             prev_root: [0; 32],
             hlc: Hlc::from_bits(seq),
-            wall_ms: 0,
+            wall_ms: self.wall_ms,
             seen: Vec::new(),
             kind: EventKind::Work,
             n_items: 0,
@@ -101,10 +110,30 @@ impl Folder {
         if let number @ 1.. = event.read_stored().unwrap().body.seed[0] {
             self.access.members.remove(&device(number));
             self.access.writers.remove(&device(number));
+            self.access.admins.remove(&device(number));
             self.access.removals.insert(event.id());
             self.access.admin_events.insert(event.id());
         }
+        let (device, seq) = (device(1).short(), self.events.len() as u64);
+        for (it, item) in event.read_stored().unwrap().body.items.into_iter().zip(0..) {
+            self.dots
+                .extend(it.path().map(|path| (path.clone(), Dot { device, seq, item })));
+        }
         self.events.push(event);
+    }
+
+    /// Takes the further events of a folder that has all of this one's.
+    pub(super) fn follow(&mut self, other: &Self) {
+        for event in &other.events[self.events.len()..] {
+            self.apply(event.clone());
+        }
+        (self.files, self.wall_ms) = (other.files(), other.wall_ms);
+    }
+
+    /// Forgets all contents but those of the current files.
+    pub(super) fn lose_old_versions(&mut self) {
+        self.contents
+            .retain(|_, bytes| self.files.values().any(|it| it == bytes));
     }
 
     pub(super) fn events(&self) -> &[SignedEvent] {
@@ -120,14 +149,15 @@ impl Folder {
                 content: ContentHash::of(bytes),
                 size: bytes.len() as u64,
             };
+            let path = RelPath::parse(name).unwrap();
             items.push(Item::Put(Put {
-                path: RelPath::parse(name).unwrap(),
+                base: Vec::from_iter(self.dots.get(&path).copied()),
+                path,
                 entry: Entry {
                     node,
                     mode: 0o644,
                     mtime_ns: 0,
                 },
-                base: Vec::new(),
                 flags: PutFlags::default(),
                 moved_from: None,
             }));
@@ -137,6 +167,12 @@ impl Folder {
 
     pub(super) fn files(&self) -> Files {
         self.files.clone()
+    }
+
+    pub(super) fn is_current(&self, bytes: &[u8]) -> bool {
+        tree(&self.events)
+            .values()
+            .any(|(content, _)| *content == ContentHash::of(bytes))
     }
 
     pub(super) fn gain(&mut self, bytes: &[u8]) {
@@ -159,6 +195,15 @@ impl Folder {
 impl Source for Running<'_> {
     fn access(&self) -> Result<VaultAccess, Error> {
         Ok(lock(&self.0).access.clone())
+    }
+
+    fn erasure(&self) -> Result<VaultErasure, Error> {
+        Ok(lock(&self.0).erasure.clone())
+    }
+
+    fn dates(&self) -> Result<HashMap<u64, u64>, Error> {
+        let date = |event: &SignedEvent| Header::from_bytes(&event.header).unwrap().wall_ms;
+        Ok((1..).zip(lock(&self.0).events.iter().map(date)).collect())
     }
 
     fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error> {
@@ -307,6 +352,15 @@ impl Rig {
             .update(&Running(Mutex::new(&mut self.folder)), &reading)
     }
 
+    /// Runs a step of the writer after a reading.
+    pub(super) fn run<T>(
+        &mut self,
+        step: impl FnOnce(&mut Writer, &dyn Source) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.read(Depth::Listing)?;
+        step(&mut self.writer, &Running(Mutex::new(&mut self.folder)))
+    }
+
     /// Returns the files of this device's ledger that it can download.
     pub(super) fn download(&self) -> Files {
         files_in(&self.writer.reader().unwrap(), &self.folder.events)
@@ -357,7 +411,7 @@ fn files_in(reader: &Reader, events: &[SignedEvent]) -> Files {
     tree(events).into_iter().filter_map(file).collect()
 }
 
-fn read(reader: &Reader, content: (ContentHash, u64)) -> Option<Vec<u8>> {
+pub(super) fn read(reader: &Reader, content: (ContentHash, u64)) -> Option<Vec<u8>> {
     let chunks = Vec::from_iter((0..content.1.div_ceil(CHUNK_SIZE)).map(|index| (content, index)));
     let read: Option<Vec<_>> = reader.read(&chunks).unwrap().into_iter().collect();
     Some(read?.concat())

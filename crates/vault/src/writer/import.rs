@@ -34,9 +34,19 @@ impl Writer {
     /// # Errors
     /// Any [`Error`]. The next reading continues where this one ended.
     pub fn read(&mut self, source: &dyn Source, depth: Depth, now_ms: u64) -> Result<Reading, Error> {
-        self.now_ms = now_ms;
+        self.keep_time(now_ms)?;
+        self.has_read_news = false;
         let result = self.try_read(source, depth);
         self.finish(result)
+    }
+
+    /// Counts the time since the last call or reading towards the ages of versions and packs, up to a day. It uses no storage.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn keep_time(&mut self, now_ms: u64) -> Result<(), Error> {
+        (self.now_ms, self.observed_ms) = (now_ms, self.index.observe(now_ms)?);
+        Ok(())
     }
 
     /// Returns whether the vault has changed since it was last read or updated.
@@ -45,9 +55,12 @@ impl Writer {
     /// If the storage or the index fails.
     pub fn has_news(&mut self, now_ms: u64) -> Result<bool, Error> {
         self.now_ms = now_ms;
-        let result = self.watched_kinds()?.iter().try_fold(false, |has_news, kind| {
-            Ok(has_news || self.index.present(*kind)? != self.storage.list(*kind)?.into_iter().collect())
-        });
+        let result = self
+            .watched_kinds()?
+            .iter()
+            .try_fold(self.has_read_news, |has_news, kind| {
+                Ok(has_news || self.index.present(*kind)? != self.storage.list(*kind)?.into_iter().collect())
+            });
         self.finish(result)
     }
 
@@ -56,6 +69,17 @@ impl Writer {
         let key = (self.index.count_locked_logs()? > 0).then_some(Kind::Key);
         let pack = self.index.awaits_packs()?.then_some(Kind::Pack);
         Ok([Kind::Log].into_iter().chain(key).chain(pack).collect())
+    }
+
+    /// Reads the vault again if another device has written to it, and returns whether a usable pack is no longer usable.
+    pub(super) fn read_news(&mut self, source: &dyn Source) -> Result<bool, Error> {
+        if self.index.present(Kind::Log)? == self.storage.list(Kind::Log)?.into_iter().collect() {
+            return Ok(false);
+        }
+        let before = self.usable.clone();
+        self.has_read_news = true;
+        self.try_read(source, Depth::Listing)?;
+        Ok(!before.is_subset(&self.usable))
     }
 
     fn try_read(&mut self, source: &dyn Source, depth: Depth) -> Result<Reading, Error> {

@@ -2,9 +2,10 @@
 
 use super::{COPIES, Content, Source, Writer, each_event};
 use crate::Error;
+use crate::index::Trust;
 use crate::object::Sealer;
-use crate::record::{self, MANIFEST_PAGE, MAX_RECORDS, Record, Signed};
-use crate::storage::{Kind, ObjectId};
+use crate::record::{self, MANIFEST_PAGE, MAX_LIST, MAX_RECORDS, Mark, Record, Signed};
+use crate::storage::{Kind, Name, ObjectId};
 
 /// A log object ends with the record that takes it to this size, and an Events record with the event that does.
 const TARGET_SIZE: usize = 4 << 20;
@@ -29,6 +30,19 @@ impl Batch {
 impl Writer {
     pub(super) fn log(&self, source: &dyn Source, record: &Record, batch: &mut Batch) -> Result<(), Error> {
         self.log_signed(source, record.sign(&self.signer, self.group, self.now_ms), batch)
+    }
+
+    pub(super) fn mark(
+        &self,
+        source: &dyn Source,
+        mark: Mark,
+        names: impl Iterator<Item = Name>,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
+        let names = Vec::from_iter(names);
+        names
+            .chunks(MAX_LIST)
+            .try_for_each(|some| self.log(source, &Record::Marked(mark, some.to_vec()), batch))
     }
 
     pub(super) fn log_signed(
@@ -58,12 +72,12 @@ impl Writer {
             let id = ObjectId::of(Kind::Log, &bytes);
             self.storage.put(id, &bytes)?;
             self.index.together(|| {
-                self.index.add_object(id, bytes.len(), None, self.now_ms)?;
+                self.index.add_object(id, bytes.len(), None, self.observed_ms)?;
                 for (signed, record) in records.iter().zip(&opened) {
                     self.index.add_copy(signed.id(), id.name)?;
                     // Another writer's record is a copy of one that the index has.
                     if signed.writer == self.me() {
-                        self.index.add_record(record, signed.writer, true)?;
+                        self.index.add_record(record, signed.writer, Trust::Writer)?;
                     }
                 }
                 Ok(())
@@ -117,7 +131,7 @@ impl Writer {
         batch: &mut Batch,
     ) -> Result<(), Error> {
         let (mut events, mut size) = (Vec::new(), 0);
-        each_event(source, range, |event| {
+        each_event(source, range, |_, event| {
             if !self.index.has_event(event.id())? {
                 size += event.len();
                 events.push(event);

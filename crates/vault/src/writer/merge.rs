@@ -16,7 +16,7 @@ const SMALL: u32 = 256 << 10;
 const MAX_SMALL: usize = 200;
 /// How long the merged copies must have been known. A cloud drive may otherwise deliver the deletions first, and reading an object
 /// back at once may only reach a cache.
-const GRACE_MS: u64 = 3_600_000;
+const GRACE_MS: u64 = crate::HOUR_MS;
 
 impl Writer {
     /// Returns whether objects remain that a later call will delete.
@@ -35,13 +35,8 @@ impl Writer {
                 unmerged.push((id, size));
             } else if !self.are_dependable(&copies, &mut verified)? {
                 has_merged = true;
-            } else {
-                let is_deleted = self.storage.delete(id)?;
-                self.index.set("undeletable", !is_deleted)?;
-                if !is_deleted {
-                    return Ok(false);
-                }
-                self.index.together(|| self.index.forget_object(id.name))?;
+            } else if !self.try_delete(id)? {
+                return Ok(false);
             }
         }
         if unmerged.len() <= MAX_SMALL {
@@ -70,7 +65,7 @@ impl Writer {
             let mut sound = 0;
             for &(name, size, _) in witnesses
                 .iter()
-                .filter(|(.., seen)| seen.abs_diff(self.now_ms) >= GRACE_MS)
+                .filter(|(.., seen)| seen + GRACE_MS <= self.observed_ms)
             {
                 let is_sound = match verified.get(&name) {
                     Some(is_sound) => *is_sound,

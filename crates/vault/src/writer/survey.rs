@@ -4,7 +4,7 @@ use p2p_sync_core::engine::VaultAccess;
 use p2p_sync_core::ids::{DeviceId, EventId};
 
 use super::{Depth, Source, Step, Writer, digest};
-use crate::index::State;
+use crate::index::{State, Stored, Trust};
 use crate::object::{self, Cipher, Header};
 use crate::pack::PackInfo;
 use crate::record::{self, Record, Signed};
@@ -24,11 +24,12 @@ impl Writer {
     pub(super) fn list(&self, kinds: &[Kind]) -> Result<(), Error> {
         for kind in kinds {
             let listing = self.storage.list(*kind)?;
-            self.index
-                .together(|| match self.index.take_listing(*kind, &listing, self.now_ms)? {
+            self.index.together(
+                || match self.index.take_listing(*kind, &listing, self.observed_ms)? {
                     true => self.distrust(),
                     false => Ok(()),
-                })?;
+                },
+            )?;
         }
         Ok(())
     }
@@ -47,7 +48,8 @@ impl Writer {
         };
         let trust = digest(
             access.writers.iter().map(DeviceId::as_bytes),
-            access.removals.iter().map(EventId::as_bytes),
+            (access.removals.iter().map(EventId::as_bytes))
+                .chain(access.known.iter().map(DeviceId::as_bytes)),
         );
         if depth > Depth::Listing || self.is_ledger_replaced(source)? {
             self.distrust()?;
@@ -88,7 +90,17 @@ impl Writer {
 
     pub(super) fn survey_packs(&mut self, source: &dyn Source, depth: Depth) -> Result<(), Error> {
         self.index.compare_packs(depth > Depth::Listing)?;
-        self.verify_packs(source, depth == Depth::Data)?;
+        self.index.date_retirements(self.observed_ms)?;
+        self.verify_packs(source, &self.index.packs_to_verify(depth == Depth::Data)?)
+    }
+
+    /// Verifies packs, and determines which ones are usable afterwards.
+    pub(super) fn verify_packs(
+        &mut self,
+        source: &dyn Source,
+        packs: &[(ObjectId, u64)],
+    ) -> Result<(), Error> {
+        self.read_packs(source, packs)?;
         let usable = self.index.usable_packs()?.into_iter().collect();
         // Another writer may have found damage.
         if !self.usable.is_subset(&usable) {
@@ -207,14 +219,19 @@ impl Writer {
             };
             self.index.together(|| {
                 for (record, signed) in &records {
-                    let is_trusted = is_accepted
-                        && (signed.writer == self.me() || access.writers.contains(&signed.writer));
-                    if is_trusted && record.is_critical() {
+                    let trust = match &signed.writer {
+                        it if is_accepted && (*it == self.me() || access.writers.contains(it)) => {
+                            Trust::Writer
+                        }
+                        it if access.known.contains(it) => Trust::Known,
+                        _ => Trust::Stranger,
+                    };
+                    if trust == Trust::Writer && record.is_critical() {
                         return Err(Error::Newer);
                     }
                     self.index.add_copy(signed.id(), id.name)?;
                     self.index.add_writer(signed, self.now_ms)?;
-                    self.index.add_record(record, signed.writer, is_trusted)?;
+                    self.index.add_record(record, signed.writer, trust)?;
                     if let Record::Events(events) = record {
                         for event in events {
                             if !source.has_event(event.id())? {
@@ -233,8 +250,8 @@ impl Writer {
         Ok(has_damage)
     }
 
-    fn verify_packs(&self, source: &dyn Source, is_all: bool) -> Result<(), Error> {
-        self.read_each(source, &self.index.packs_to_verify(is_all)?, |id, size| {
+    fn read_packs(&self, source: &dyn Source, packs: &[(ObjectId, u64)]) -> Result<(), Error> {
+        self.read_each(source, packs, |id, size| {
             let bytes = match self.fetch(id, size)? {
                 Ok((bytes, _)) => bytes,
                 Err(state) => return Ok(state),
@@ -258,6 +275,32 @@ impl Writer {
                 State::Sound
             })
         })
+    }
+
+    /// Reads the lists of chunks in the packs that no record describes. They may hold the only copy of a chunk, or a purged one.
+    pub(super) fn describe_packs(&mut self, source: &dyn Source) -> Result<(), Error> {
+        for Stored { id, size, .. } in self.index.stored_packs()? {
+            source.progress(Step::Checking, 0, 0)?;
+            if self.index.descriptions(id.name)?.is_empty()
+                && let Ok((bytes, header)) = self.fetch(id, size)?
+                && let Some((cipher, true)) = self.cipher(header)?
+                && let Ok(pack) = cipher
+                    .payload(&bytes)
+                    .and_then(|it| PackInfo::new(id.name, size as u32, header, it))
+            {
+                self.index
+                    .together(|| self.index.set_verified(self.index.add_pack(&pack)?))?;
+            }
+        }
+        self.verify_packs(source, &[])
+    }
+
+    /// Returns the trusted descriptions of a pack, or else all others.
+    pub(super) fn best_descriptions(&self, object: ObjectId) -> Result<Vec<PackInfo>, Error> {
+        let all = self.index.descriptions(object.name)?;
+        let best = all.iter().map(|(_, is_trusted)| *is_trusted).max();
+        let best = all.iter().filter(|(_, is_trusted)| Some(*is_trusted) == best);
+        best.map(|(no, _)| self.index.pack(*no)).collect()
     }
 
     pub(super) fn trusted_descriptions(&self, object: ObjectId) -> Result<Vec<PackInfo>, Error> {

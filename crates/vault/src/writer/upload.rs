@@ -9,7 +9,7 @@ use zstd::bulk::Decompressor;
 use super::{Content, Source, Step, Writer};
 use crate::pack::{Chunk, PackBuilder, TARGET_SIZE};
 use crate::storage::{ObjectId, Storage};
-use crate::{Error, in_parallel, lock};
+use crate::{Error, in_parallel, lock, object};
 
 /// A thread takes consecutive chunks up to these limits, so that neighbouring files share a pack.
 const RUN_BYTES: u64 = 4 << 20;
@@ -56,7 +56,7 @@ impl<'a, 'w> Packer<'a, 'w> {
         let index = &writer.index;
         let no = index.together(|| {
             let no = index.add_pack(&pack)?;
-            index.add_object(pack.id(), bytes.len(), None, writer.now_ms)?;
+            index.add_object(pack.id(), bytes.len(), None, writer.observed_ms)?;
             index.set_verified(no).map(|()| no)
         })?;
         writer.usable.insert(no);
@@ -158,32 +158,74 @@ impl Writer {
         })
     }
 
-    /// Copies the sound chunks of damaged packs, unless they are stored elsewhere.
-    pub(super) fn salvage(&mut self, source: &dyn Source, faults: &[ObjectId]) -> Result<(), Error> {
+    /// Copies the wanted chunks of these packs into new ones, and stops relying on the old. With `is_fresh` it also copies those that
+    /// another pack has. Returns the packs with a wanted chunk that is unreadable and stored nowhere else.
+    pub(super) fn evacuate(
+        &mut self,
+        source: &dyn Source,
+        packs: &[ObjectId],
+        is_wanted: &dyn Fn(&ChunkHash) -> bool,
+        is_fresh: bool,
+    ) -> Result<Vec<ObjectId>, Error> {
+        for id in packs {
+            for (no, _) in self.index.descriptions(id.name)? {
+                self.usable.remove(&no);
+            }
+        }
         let writer = Mutex::new(self);
         let (mut packer, mut context) = (Packer::new(&writer, source), Decompressor::default());
-        for (done, id) in (0..).zip(faults) {
+        let (mut copied, mut unread) = (HashSet::new(), Vec::new());
+        for (done, &id) in (0..).zip(packs) {
             source.progress(
                 Step::Uploading,
                 done * TARGET_SIZE as u64,
-                (faults.len() * TARGET_SIZE) as u64,
+                (packs.len() * TARGET_SIZE) as u64,
             )?;
-            let packs = lock(&writer).trusted_descriptions(*id)?;
-            for pack in packs {
-                let Some((cipher, _)) = lock(&writer).cipher(pack.header)? else {
-                    continue;
-                };
+            let descriptions = lock(&writer).best_descriptions(id)?;
+            for pack in descriptions {
+                let cipher = lock(&writer)
+                    .cipher(pack.header)?
+                    .filter(|(_, is_accepted)| *is_accepted);
+                let mut whole = None;
                 for entry in pack.entries() {
-                    let offset = entry.offset.into();
-                    if !lock(&writer).has_chunk(&entry.chunk.hash)?
-                        && let Some(mut sealed) = packer.storage.get(*id, offset, entry.len as usize)?
-                        && let Ok(bytes) = entry.chunk.open(&cipher, offset, &mut sealed, &mut context)
+                    let (hash, offset, len) = (entry.chunk.hash, entry.offset as usize, entry.len as usize);
+                    if !is_wanted(&hash)
+                        || copied.contains(&hash)
+                        || (!is_fresh && lock(&writer).has_chunk(&hash)?)
                     {
-                        packer.add(entry.chunk, &bytes)?;
+                        continue;
+                    }
+                    if whole.is_none() {
+                        whole = Some(object::fetch(&*packer.storage, id, pack.size.into())?);
+                    }
+                    // A truncated pack, or one on a bad sector, can still be read in parts.
+                    let sealed = match &whole {
+                        Some(Some(whole)) => Some(whole[offset..][..len].to_vec()),
+                        _ => packer.storage.get(id, offset as u64, len)?,
+                    };
+                    let open = |((cipher, _), mut sealed): (&(_, _), Vec<u8>)| {
+                        entry
+                            .chunk
+                            .open(cipher, offset as u64, &mut sealed, &mut context)
+                            .ok()
+                    };
+                    match cipher.as_ref().zip(sealed).and_then(open) {
+                        Some(bytes) => {
+                            packer.add(entry.chunk, &bytes)?;
+                            copied.insert(hash);
+                        }
+                        None => unread.push((id, hash)),
                     }
                 }
             }
         }
-        packer.flush()
+        packer.flush()?;
+        let mut unsaved = Vec::new();
+        for (id, hash) in unread {
+            if unsaved.last() != Some(&id) && !lock(&writer).has_chunk(&hash)? {
+                unsaved.push(id);
+            }
+        }
+        Ok(unsaved)
     }
 }

@@ -4,20 +4,18 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::SystemTime;
 
-use p2p_sync_core::engine::rewind::Timeline;
 use p2p_sync_core::engine::{Backup, EngineConfig, Rebuilder, StateView as _};
 use p2p_sync_core::fold::names::{self, Here};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
-use p2p_sync_folder::clock;
 use tempfile::TempDir;
 
 use super::ExportError;
 use crate::store::{Store, StoreError, StoreView};
 use crate::support::identity;
-use crate::sync::vault::archive::replay;
+use crate::sync::vault::archive::{date_events, replay};
 
 /// A directory that exists only because of its contents.
 const IMPLIED_DIR: Entry = Entry {
@@ -74,17 +72,10 @@ impl Ledger {
 
     /// Returns the ledger of the events before a time, dated as for `rewind`; `None` if there are none.
     pub(super) fn before(self, time: SystemTime, dir: &Path) -> Result<Option<Self>, ExportError> {
-        let (mut timeline, mut all, mut after) = (Timeline::default(), Vec::new(), 0);
-        while let page @ [.., (last, ..)] = &self.view.headers_after(after)[..] {
-            for (_, _, log, header) in page {
-                timeline.add(*log, header, clock::now().wall_ms, &self.view);
-                all.push((*log, header.seq));
-            }
-            after = *last;
-        }
+        let (timeline, mut all) = date_events(&self.view);
         let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let moment = timeline.before(u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
-        all.retain(|(log, seq)| {
+        all.retain(|(_, log, seq)| {
             moment
                 .later_events()
                 .get(log)
@@ -92,7 +83,7 @@ impl Ledger {
         });
         let events = Vec::from_iter(
             all.into_iter()
-                .filter_map(|(log, seq)| Some(self.view.event(log, seq)?.event)),
+                .filter_map(|(_, log, seq)| Some(self.view.event(log, seq)?.event)),
         );
         self.check()?;
         (!events.is_empty())

@@ -1,6 +1,6 @@
 //! Requests to the event loop.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -8,7 +8,7 @@ use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport};
 use p2p_sync_core::engine::scrub::{ScrubError, ScrubReport};
 use p2p_sync_core::engine::{
     CommandError, FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining,
-    RestoreReport, VaultAccess, WithdrawalReport,
+    RestoreReport, VaultAccess, VaultErasure, WithdrawalReport,
 };
 use p2p_sync_core::ids::{DeviceId, Dot, EventId, GroupId};
 use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
@@ -148,6 +148,10 @@ pub(crate) enum VaultCommand {
     ),
     /// It was read completely, or with `false` could not be read.
     Read(GroupId, bool),
+    /// Report what must be erased from it.
+    Erasure(ReplyTo<VaultErasure>),
+    /// These purges are erased from it.
+    Erased(BTreeSet<EventId>),
 }
 
 /// A request about the ignore rules.

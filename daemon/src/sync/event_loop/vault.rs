@@ -2,7 +2,8 @@
 
 use std::time::SystemTime;
 
-use p2p_sync_core::engine::{CommandError, FolderState, PeerStatus, Status, VaultInput};
+use p2p_sync_core::engine::purging::{PurgeReport, PurgeStage};
+use p2p_sync_core::engine::{CommandError, FolderState, PeerStatus, Status, VaultErasure, VaultInput};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::words::escape;
 
@@ -45,6 +46,13 @@ pub(super) fn command(this: &mut EventLoop, command: VaultCommand) -> Result<(),
             let _ = reply.send(result);
         }
         VaultCommand::Read(group, is_online) => this.input(VaultInput::Read { group, is_online })?,
+        VaultCommand::Erasure(reply) => {
+            let mut result = VaultErasure::default();
+            // A failed read is fatal, so the answer is never incomplete.
+            this.input(VaultInput::Erasure { result: &mut result })?;
+            let _ = reply.send(Ok(result));
+        }
+        VaultCommand::Erased(purges) => this.input(VaultInput::Erased { purges: &purges })?,
     }
     Ok(())
 }
@@ -80,12 +88,15 @@ pub(super) fn observe(
         FolderState::Paused => Some("sync is paused"),
         FolderState::Syncing | FolderState::InSync | FolderState::Removed => None,
     };
+    let awaits_vault =
+        |it: &&PurgeReport| it.stage == PurgeStage::Erased && it.waiting.contains(&this.engine.device());
     service.observe(FolderFacts {
         ledger: FolderFacts::ledger_of(author_bytes, this.engine.device()),
         needed: status.files_needed,
         halt: halt.map(str::to_owned),
         unread: service.is_set().then(|| unrecorded(this)).flatten(),
         may_read: !has_failed && !this.engine.is_paused(),
+        purges: this.engine.purges().iter().filter(awaits_vault).count(),
         members: members.map(|it| (it.device, it.name.clone())).collect(),
     });
     service

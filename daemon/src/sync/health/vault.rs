@@ -46,6 +46,10 @@ pub(crate) struct VaultReport {
     /// Its events that lack an earlier one, and its log objects that this device has no key for.
     pub(crate) waiting: u64,
     pub(crate) locked: u64,
+    /// The bytes that pruning would free as of the last day, or why it is not pruned.
+    pub(crate) prunable: Result<u64, String>,
+    /// Why the last attempt to erase purged versions from it failed.
+    pub(crate) purge_obstacle: Option<String>,
 }
 
 impl VaultReport {
@@ -62,6 +66,8 @@ impl VaultReport {
             writers: Vec::new(),
             waiting: 0,
             locked: 0,
+            prunable: Ok(0),
+            purge_obstacle: None,
         }
     }
 

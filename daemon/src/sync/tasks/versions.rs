@@ -12,7 +12,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant, SystemTime};
 
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
-use p2p_sync_core::engine::{MassReport, StateView as _};
+use p2p_sync_core::engine::{MassReport, StateView as _, VaultSetting};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
@@ -26,6 +26,7 @@ use crate::store::StoreView;
 use crate::support::worker::{self, Job, Sender, Worker};
 use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
 use crate::sync::history::{AncestorCache, Ask};
+use crate::sync::vault::count_files;
 
 /// The maximum time between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(3600);
@@ -183,7 +184,18 @@ impl OldVersions {
     }
 
     fn erase(&self, job: &PurgeJob) -> io::Result<PurgeOutcome> {
-        let outcome = self.installer.erase(job)?;
+        // A vault may have versions that this device lacks.
+        let in_vault =
+            self.read(|view| VaultSetting::stored(view).map_or(0, |_| count_files(view, &job.contents)))?;
+        if in_vault > job.max_files {
+            return Ok(PurgeOutcome::OverLimit);
+        }
+        let outcome = match self.installer.erase(job)? {
+            PurgeOutcome::Erased { files } => PurgeOutcome::Erased {
+                files: files.max(in_vault),
+            },
+            outcome => outcome,
+        };
         if outcome != PurgeOutcome::OverLimit {
             self.texts.erase(&job.contents)?;
             info!(

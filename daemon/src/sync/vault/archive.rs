@@ -3,7 +3,9 @@
 use std::collections::{HashMap, HashSet};
 use std::time::SystemTime;
 
+use p2p_sync_core::engine::rewind::Timeline;
 use p2p_sync_core::engine::{DELETE_GUARD, Rebuilder};
+use p2p_sync_core::ids::ShortId;
 use p2p_sync_core::ledger::{Body, Header, Item, SignedEvent};
 use p2p_sync_folder::{clock, error_chain};
 use p2p_sync_proto::words::{counted, escape};
@@ -169,6 +171,19 @@ fn last_mass_deletion(newest_first: impl Iterator<Item = (u64, Vec<Item>)>) -> O
         }));
     }
     (count > DELETE_GUARD).then_some((count, start_ms))
+}
+
+/// Dates all events as `rewind` does. Also returns each one's number in order of arrival, its log and its position there.
+pub(crate) fn date_events(view: &StoreView) -> (Timeline, Vec<(u64, ShortId, u64)>) {
+    let (mut timeline, mut all, mut after) = (Timeline::default(), Vec::new(), 0);
+    while let page @ [.., (last, ..)] = &view.headers_after(after)[..] {
+        for (arrival, _, log, header) in page {
+            timeline.add(*log, header, clock::now().wall_ms, view);
+            all.push((*arrival, *log, header.seq));
+        }
+        after = *last;
+    }
+    (timeline, all)
 }
 
 /// Applies events to a new store. Returns the number of those that are forged, or follow a gap.

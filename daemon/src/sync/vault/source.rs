@@ -1,10 +1,10 @@
 //! The folder as the vault's writer sees it: the durable ledger, and the contents that a member could download.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, PoisonError};
 
 use p2p_sync_core::content::Manifest;
-use p2p_sync_core::engine::{StateView as _, VaultAccess};
+use p2p_sync_core::engine::{StateView as _, VaultAccess, VaultErasure};
 use p2p_sync_core::fold::PathState;
 use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::{Body, EventKind, Item, Put, SignedEvent};
@@ -99,6 +99,19 @@ impl Source for Folder<'_> {
     fn access(&self) -> Result<VaultAccess, Error> {
         self.shared
             .ask(|reply| LoopRequest::Vault(VaultCommand::Access(self.group, reply)))
+    }
+
+    fn erasure(&self) -> Result<VaultErasure, Error> {
+        self.shared
+            .ask(|reply| LoopRequest::Vault(VaultCommand::Erasure(reply)))
+    }
+
+    fn dates(&self) -> Result<HashMap<u64, u64>, Error> {
+        self.shared.read(|view| {
+            let (timeline, events) = super::archive::date_events(view);
+            let date = |(arrival, log, seq)| Some((arrival, timeline.date(log, seq)?));
+            events.into_iter().filter_map(date).collect()
+        })
     }
 
     fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error> {
@@ -212,4 +225,24 @@ fn changed_paths(view: &StoreView, mut after: u64) -> Option<BTreeSet<RelPath>> 
             }
         }
     }
+}
+
+/// Returns the number of files that have had these contents. Each content counts at its first path, so a rename adds nothing.
+pub(crate) fn count_files(view: &StoreView, contents: &BTreeSet<ContentHash>) -> u64 {
+    let (mut unseen, mut paths, mut after) = (contents.clone(), BTreeSet::new(), 0);
+    while let page @ [.., (last, _)] = &view.events_after(after, PAGE_BYTES)[..] {
+        for item in page
+            .iter()
+            .flat_map(|(_, it)| Body::from_bytes(&it.body))
+            .flat_map(|body| body.items)
+        {
+            if let Item::Put(put) = item
+                && put.entry.node.content().is_some_and(|it| unseen.remove(&it))
+            {
+                paths.insert(put.path);
+            }
+        }
+        after = *last;
+    }
+    paths.len() as u64
 }

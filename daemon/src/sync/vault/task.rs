@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::VaultSetting;
-use p2p_sync_vault::{Depth, Error, Location, Outcome, Reader, Writer};
+use p2p_sync_vault::{Depth, Error, Location, Loss, Outcome, Prune, Pruning, Reader, Writer};
 use tokio::sync::oneshot;
 
 use super::worker::Worker;
@@ -15,8 +15,19 @@ use crate::sync::health::{VaultReport, VaultState};
 
 /// The outcome of an update, and the number of events that it imported.
 pub(super) type Updated = Result<(Outcome, u64), Error>;
-/// `None` only makes the thread check what is due.
-pub(super) type Request = Option<(Depth, oneshot::Sender<Updated>)>;
+
+/// A job for the thread. All but a plain update end with their caller.
+#[derive(Debug)]
+pub(crate) enum Request {
+    /// Check what is due.
+    Wake,
+    /// A check also clears the warning about damage.
+    Update(Depth, oneshot::Sender<Updated>),
+    /// First sets whether the vault keeps everything, if that is given.
+    Prune(Prune, Option<bool>, oneshot::Sender<Result<Pruning, Error>>),
+    /// Gives up an object, or with `true` only lists the loss.
+    Forget(String, bool, oneshot::Sender<Result<Option<Vec<Loss>>, Error>>),
+}
 
 /// The handle of a task. Dropping it ends the task.
 #[derive(Debug)]
@@ -98,16 +109,9 @@ impl Task {
         self.state.report(facts)
     }
 
-    pub(super) fn wake(&self) {
-        // The report shows if the thread has ended.
-        let _ = self.requests.send(None);
-    }
-
-    pub(super) fn request(&self, depth: Depth) -> oneshot::Receiver<Updated> {
-        let (reply, answer) = oneshot::channel();
-        // A request that cannot be sent drops its reply channel.
-        let _ = self.requests.send(Some((depth, reply)));
-        answer
+    /// A request that cannot be sent drops its reply channel.
+    pub(super) fn send(&self, request: Request) {
+        let _ = self.requests.send(request);
     }
 }
 

@@ -1,5 +1,7 @@
 //! The thread that serves one vault. It polls for news, and updates the vault on request, shortly after changes, and daily.
 
+mod deleting;
+
 use std::fs::DirBuilder;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -56,6 +58,7 @@ pub(super) struct Worker {
     has_merged: bool,
     /// The attempts that have failed since the last update that did not.
     failures: u32,
+    upkeep: deleting::Upkeep,
 }
 
 /// A task that has panicked must not go on reporting its last state.
@@ -71,12 +74,7 @@ impl Drop for Worker {
 }
 
 impl Worker {
-    pub(super) const fn new(
-        shared: Arc<Shared>,
-        setting: VaultSetting,
-        state: Arc<State>,
-        index: PathBuf,
-    ) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, setting: VaultSetting, state: Arc<State>, index: PathBuf) -> Self {
         Self {
             shared,
             setting,
@@ -89,6 +87,7 @@ impl Worker {
             poll_cost: None,
             has_merged: false,
             failures: 0,
+            upkeep: deleting::Upkeep::default(),
         }
     }
 
@@ -99,10 +98,19 @@ impl Worker {
             match inbox.recv_timeout(TICK) {
                 _ if self.state.is_ended() => return,
                 Err(RecvTimeoutError::Disconnected) => return,
-                Ok(Some((_, reply))) if reply.is_closed() => continue,
-                Ok(Some((depth, reply))) => self.answer(depth, reply),
-                Ok(None) | Err(RecvTimeoutError::Timeout) if self.tick(&mut countdown) => {}
-                Ok(None) | Err(RecvTimeoutError::Timeout) => continue,
+                Ok(Request::Update(_, reply)) if reply.is_closed() => continue,
+                Ok(Request::Update(depth, reply)) => self.answer(depth, reply),
+                // A caller that has gone needs no reply.
+                Ok(Request::Prune(mode, keeps_all, reply)) => {
+                    let result = self.prune(mode, keeps_all, &|| reply.is_closed());
+                    let _ = reply.send(result);
+                }
+                Ok(Request::Forget(path, is_dry_run, reply)) => {
+                    let result = self.forget(&path, is_dry_run, &|| reply.is_closed());
+                    let _ = reply.send(result);
+                }
+                Ok(Request::Wake) | Err(RecvTimeoutError::Timeout) if self.tick(&mut countdown) => {}
+                Ok(Request::Wake) | Err(RecvTimeoutError::Timeout) => continue,
             }
             countdown = None;
         }
@@ -110,7 +118,16 @@ impl Worker {
 
     fn answer(&mut self, depth: Depth, reply: oneshot::Sender<Updated>) {
         let is_check = depth > Depth::Listing;
-        let result = self.update(depth, &|| is_check && reply.is_closed());
+        let is_cancelled = &|| is_check && reply.is_closed();
+        let mut result = self.update(depth, is_cancelled);
+        if self.poll_cost.is_some()
+            && self.purge(is_cancelled)
+            && let Ok((_, imported)) = result
+        {
+            result = self
+                .update(Depth::Listing, is_cancelled)
+                .map(|(outcome, more)| (outcome, imported + more));
+        }
         let is_reported = is_check && result.is_ok() && !reply.is_closed();
         if is_reported
             && self
@@ -127,6 +144,7 @@ impl Worker {
     /// Does what is due, and returns whether that was an update. The report has the results.
     fn tick(&mut self, countdown: &mut Option<u8>) -> bool {
         let facts = lock(&self.shared.facts).clone();
+        self.keep_time();
         if !facts.may_read {
             return false;
         }
@@ -140,6 +158,9 @@ impl Worker {
             return true;
         }
         if !self.is_poll_due(&state) || !self.has_news() {
+            if facts.halt.is_none() && self.poll_cost.is_some() {
+                self.delete_what_is_due(is_paused);
+            }
             return false;
         }
         self.changed_ms = self.polled_ms;
@@ -260,6 +281,10 @@ impl Worker {
     }
 
     fn report_failure(&mut self, error: &Error, before: &VaultState) {
+        if matches!(error, Error::Refused(_)) {
+            self.state.set(before.clone());
+            return;
+        }
         self.updated_ms = clock::now().wall_ms;
         let offline_ms = self.opened.as_ref().and_then(|it| it.writer.times().offline);
         let state = match error {
@@ -363,6 +388,7 @@ impl Worker {
             outcome.missing.iter().take(MAX_NAMED).cloned().collect(),
         );
         report.damaged = outcome.faults.iter().filter(|fault| fault.is_unreported).count() as u64;
+        self.upkeep.is_outdated |= !outcome.faults.is_empty() || report.prunable.is_err();
         Ok((outcome, reading.imported))
     }
 }

@@ -155,7 +155,7 @@ impl SyncEngine {
             let (confirmed, waiting) = members.partition(|device| {
                 if *device == replica.me {
                     order.stage == PurgeStage::Erased
-                        && (!replica.has_vault() || order.confirmed.contains(device))
+                        && !self.parts.purges.awaits_vault(order, &self.parts.global)
                 } else {
                     order.confirmed.contains(device)
                 }

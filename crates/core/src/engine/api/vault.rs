@@ -1,11 +1,13 @@
 //! Adds and removes this device's vault (see [`replica::vault`](crate::engine::replica::vault)), and imports its events.
 
+use std::collections::BTreeSet;
+
 use crate::engine::SyncEngine;
 use crate::engine::context::Context;
 use crate::engine::coordinator::Parts;
 use crate::engine::io::{CommandError, CommandId, Output, Reply, StateView};
-use crate::engine::replica::vault::{VaultAccess, VaultSetting};
-use crate::ids::GroupId;
+use crate::engine::replica::vault::{VaultAccess, VaultErasure, VaultSetting};
+use crate::ids::{EventId, GroupId};
 use crate::ledger::SignedEvent;
 use crate::time::Now;
 
@@ -36,6 +38,10 @@ pub enum VaultInput<'a> {
     },
     /// Reports that all readable events of the vault were offered and its contents can be fetched, or that reading it failed.
     Read { group: GroupId, is_online: bool },
+    /// Asks what must be erased from the vault.
+    Erasure { result: &'a mut VaultErasure },
+    /// Reports that the contents of these purges are gone from the vault, so that they can be confirmed.
+    Erased { purges: &'a BTreeSet<EventId> },
 }
 
 impl VaultInput<'_> {
@@ -72,6 +78,18 @@ impl VaultInput<'_> {
                 if parts.global.replica.has_vault_of(group) {
                     parts.vault_read(is_online, cx);
                 }
+            }),
+            Self::Erasure { result } => {
+                let Parts {
+                    purges,
+                    global,
+                    folder,
+                    ..
+                } = &engine.parts;
+                *result = purges.vault_erasure(global, folder, engine.store(view));
+            }
+            Self::Erased { purges } => engine.with(now, view, |parts, _| {
+                parts.purges.gone_from_vault.extend(purges);
             }),
         }
     }

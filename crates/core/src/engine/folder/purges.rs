@@ -14,9 +14,10 @@ use crate::engine::global::GlobalState;
 use crate::engine::io::CommandError;
 use crate::engine::lineage::former_versions;
 use crate::engine::purging::{MAX_FILES, PurgeJob, PurgePreview, PurgeStage};
+use crate::engine::replica::vault::VaultErasure;
 use crate::engine::timers;
 use crate::fold::Version;
-use crate::ids::{ContentHash, ShortId};
+use crate::ids::{ContentHash, EventId, ShortId};
 use crate::ledger::annotation::purge::{MAX_IDS, Purge, PurgeDone};
 use crate::ledger::{Annotation as _, VerifiedEvent};
 use crate::rel_path::RelPath;
@@ -30,6 +31,8 @@ const SETTING: &str = "purges";
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Purges {
     pub(in crate::engine) orders: Vec<Order>,
+    /// Those that were erased from the vault in this run. After a restart, that is repeated for the unconfirmed ones.
+    pub(in crate::engine) gone_from_vault: BTreeSet<EventId>,
     pub(in crate::engine) job: Option<PurgeJob>,
     pub(in crate::engine) is_running: bool,
     pub(in crate::engine) is_dirty: bool,
@@ -114,6 +117,37 @@ fn split_contents(
 }
 
 impl Purges {
+    /// Returns whether a purge is carried out on this device, but not yet in its vault.
+    pub(in crate::engine) fn awaits_vault(&self, order: &Order, global: &GlobalState) -> bool {
+        order.stage == PurgeStage::Erased
+            && global.replica.has_vault()
+            && !order.confirmed.contains(&global.replica.me)
+            && !self.gone_from_vault.contains(&order.id)
+    }
+
+    pub(in crate::engine) fn vault_erasure(
+        &self,
+        global: &GlobalState,
+        folder: &Folder,
+        store: Store<'_>,
+    ) -> VaultErasure {
+        let mut erasure = VaultErasure {
+            is_frozen: folder.has_mass_change(global),
+            ..VaultErasure::default()
+        };
+        for order in &self.orders {
+            let (contents, _) = split_contents(&order.purge, order.hlc, store);
+            if self.awaits_vault(order, global) {
+                erasure.due.insert(order.id, contents.clone());
+            }
+            if order.stage == PurgeStage::Erased {
+                erasure.erased.extend(&contents);
+            }
+            erasure.purged.extend(contents);
+        }
+        erasure
+    }
+
     /// Records an event's purge or confirmations, if `tag` is one of theirs.
     pub(in crate::engine) fn apply_purges(
         &mut self,

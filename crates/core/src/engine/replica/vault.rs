@@ -13,7 +13,7 @@ use crate::access::{Role, RoleChange};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
 use crate::engine::io::StateView;
-use crate::ids::{DeviceId, EventId, GroupId};
+use crate::ids::{ContentHash, DeviceId, EventId, GroupId};
 
 pub(super) const SETTING: &str = "vault";
 
@@ -63,12 +63,30 @@ pub struct VaultAccess {
     pub members: BTreeSet<DeviceId>,
     /// Those of them that may change files.
     pub writers: BTreeSet<DeviceId>,
+    /// Those of them that are admins or owners.
+    pub admins: BTreeSet<DeviceId>,
+    /// All devices that have ever been members.
+    pub known: BTreeSet<DeviceId>,
     /// The valid recovery keys, the original first, each with the name of its creator.
     pub recovery_keys: Vec<(DeviceId, String)>,
     /// The events that may have ended a role: revocations, departures and cancelled invites.
     pub removals: BTreeSet<EventId>,
     /// All known events about roles, whatever their effect.
     pub admin_events: BTreeSet<EventId>,
+}
+
+/// What must be erased from a vault, and whether anything may be.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VaultErasure {
+    /// The contents of all known purges, at any stage. They are never uploaded as old versions.
+    pub purged: BTreeSet<ContentHash>,
+    /// Those of the purges that are carried out on this device.
+    pub erased: BTreeSet<ContentHash>,
+    /// The purges that are carried out on this device, but not yet in its vault, with their contents.
+    pub due: BTreeMap<EventId, BTreeSet<ContentHash>>,
+    /// Whether a mass change awaits an answer, so that nothing may be deleted.
+    pub is_frozen: bool,
 }
 
 impl Replica {
@@ -103,6 +121,8 @@ impl Replica {
         Some(VaultAccess {
             members: with_role(Role::Viewer),
             writers: with_role(Role::Editor),
+            admins: with_role(Role::Admin),
+            known: group.devices().copied().collect(),
             recovery_keys: keys
                 .map(|(key, creator)| (key, self.display_name(&creator)))
                 .collect(),

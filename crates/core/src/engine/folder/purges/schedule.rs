@@ -37,15 +37,12 @@ impl Purges {
                 None => self.retry_later(cx.now),
             }
         }
-        // The vault still has the bytes.
-        if global.replica.has_vault() {
-            return None;
-        }
         let me = global.replica.me;
         let erased = self
             .orders
             .iter()
-            .filter(|order| order.stage == PurgeStage::Erased && !order.confirmed.contains(&me));
+            .filter(|order| order.stage == PurgeStage::Erased && !order.confirmed.contains(&me))
+            .filter(|order| !self.awaits_vault(order, global));
         let ids: BTreeSet<EventId> = erased.map(|order| order.id).collect();
         let is_due = !self.is_running && !ids.is_empty() && folder.state.group_to_change(global).is_ok();
         is_due.then_some(PurgeDone(ids))
