@@ -116,7 +116,7 @@ needs() {
       ;;
     vault)
       need_venv "$VAULT_READER" -r tests/system/read_vault.txt
-      want mkfs.ext4:e2fsprogs mount.exfat-fuse:exfat-fuse mkfs.exfat:exfatprogs
+      want faketime mkfs.ext4:e2fsprogs mount.exfat-fuse:exfat-fuse mkfs.exfat:exfatprogs
       ;;
     s3)
       need_namespaces

@@ -34,6 +34,7 @@ from mnemonic import Mnemonic
 
 PROTOCOL, HEADER, FOOTER, WRAP, MIB = b"p2p-sync/vault/1", 54, 20, 112, 1 << 20
 EVENTS, MANIFEST, PACK, REPLACED, KEYS = range(5)
+RETIRED, HELD, RELEASED = range(128, 131)
 PUT, DEL, DISCARD, BYLINE = 16, 17, 18, 23
 FILE, DIRECTORY, LINK = range(3)
 DAMAGE = (OSError, LookupError, ValueError, InvalidTag, InvalidSignature, cbor2.CBORError, zstandard.ZstdError)
@@ -130,11 +131,11 @@ class Vault:
             self.manifests[fields[0]][writer][fields[1]] = fields[2]
         elif tag == PACK:
             self.add_pack(fields[0].hex(), fields[2], fields[3])
-        elif tag == REPLACED:
+        elif tag in (REPLACED, RETIRED):
             self.replaced.update(name.hex() for name in fields[0])
         elif tag == KEYS:
             self.keys.update((derive("key id", key)[:16], key) for key in fields[1])
-        elif tag >= 128:
+        elif tag > RELEASED:
             problems.append(f"a record has the unknown tag {tag}")
 
     def add_pack(self, name: str, header: bytes, entries: bytes) -> None:

@@ -16,9 +16,10 @@ class Device(Host):
         super().__init__(str(bin_dir), number, str(work / str(number)), free_port(), [peer.port for peer in peers])
         self.root = Path(self.folder)
         self.patience = 2 * PATIENCE
+        self.variables = {"P2P_SYNC_NETWORK__MAP_PORT": "false"}
 
     def boot(self) -> None:
-        self.start(NO_RELAY, settings={"P2P_SYNC_NETWORK__MAP_PORT": "false"})
+        self.start(NO_RELAY, settings=self.variables)
 
     def command(self, *args: str) -> list[str]:
         return [f"{self.bin_dir}/syncctl", "--socket", self.socket, *args]
