@@ -19,7 +19,7 @@ use p2p_sync_sim::world::{Moment, Observer, World};
 const NEVER_PRODUCED: &str = "
     Command::Leave Command::Pair Command::ResolveJoin Command::WhoHolds Command::Why
     CopiesInput::Cancel CopiesInput::CheckSaves CopiesInput::Compare
-    EngineInput::Editors EngineInput::Reconfigure EngineInput::Summary EngineInput::UtcOffset
+    EngineInput::Reconfigure EngineInput::Summary EngineInput::UtcOffset
     FolderInput::FetchFirst FolderInput::Override FolderInput::PauseUntil FolderInput::ReplyWhenDurable FolderInput::Withdraw
     Input::LocalChanges Input::Parts Input::ScanFailed
     MassInput::MovedOut MassInput::Restore MassInput::RestoreDeletions MassInput::Tracked
@@ -110,6 +110,11 @@ fn the_inputs_that_no_random_schedule_produces_are_listed() {
             roles: true,
             locks: true,
             disks: true,
+            ..Draw::default()
+        },
+        Draw {
+            locks: true,
+            shared: true,
             ..Draw::default()
         },
         Draw {

@@ -50,6 +50,7 @@ mod schedules;
 mod scheduling;
 mod scrubbing;
 mod selecting;
+mod sharing;
 mod test_group;
 mod upgrading;
 mod vault;

@@ -78,6 +78,7 @@ fn check_kind(flags: &str) {
         locks: flags.contains("--locks"),
         disks: flags.contains("--disks"),
         vault: flags.contains("--vault"),
+        shared: flags.contains("--shared"),
     };
     check_seeds(flags, |seed| draw.plan(seed), |_| {});
 }
@@ -147,6 +148,11 @@ fn seeds_with_locks_on_all_kinds_of_disks_hold_all_invariants() {
 #[test]
 fn seeds_with_a_vault_instead_of_connections_hold_all_invariants() {
     check_kind("--vault");
+}
+
+#[test]
+fn seeds_with_file_servers_and_locks_hold_all_invariants() {
+    check_kind("--shared --locks");
 }
 
 #[test]

@@ -42,6 +42,8 @@ pub struct Plan {
     pub automatic_locks: bool,
     /// Whether members exchange their changes only through a vault.
     pub vault: bool,
+    /// Whether file servers share the folders of the first two devices.
+    pub shared: bool,
     /// When messages begin to be lost, milliseconds. Devices that admit each other without tickets get some quiet first:
     /// those that found each other's groups too late would stay apart for good.
     pub faults_from_ms: u64,
@@ -407,6 +409,7 @@ impl Plan {
             stranger: false,
             automatic_locks: false,
             vault: false,
+            shared: false,
             faults_from_ms: 0,
             span_ms: MINUTE_MS,
             loss: 0,

@@ -23,6 +23,7 @@ pub(super) mod local_only;
 pub(super) mod locks;
 pub(super) mod mass;
 mod needs;
+mod outdated;
 mod own_events;
 mod pace;
 pub(super) mod publish;
@@ -48,6 +49,7 @@ use self::join_progress::JoinProgress;
 use self::leases::Leasing;
 use self::local_only::LocalOnly;
 use self::mass::MassChanges;
+use self::outdated::Outdated;
 use self::pace::Pace;
 use self::reconcile::Reconciler;
 use self::renames::Renames;
@@ -79,6 +81,9 @@ pub(super) struct Folder {
     pub(super) mass: MassChanges,
     pub(super) work: Work,
     pub(super) reconciler: Reconciler,
+    pub(super) outdated: Outdated,
+    /// Whether a file server shares the folder.
+    pub(super) is_shared: bool,
     successors: Successors,
     pub(super) ignoring: Ignoring,
     pub(super) selection: Selection,
@@ -122,6 +127,8 @@ impl Folder {
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::default(),
             reconciler: Reconciler::new(recovered.needs.clone()),
+            outdated: Outdated::recover(settings),
+            is_shared: false,
             successors: Successors::default(),
             ignoring: Ignoring::recover(settings),
             selection: Selection::recover(recovered),

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::editors::Editors;
 use self::locks::Locks;
-use self::read_only::WRITE_BITS;
+pub(super) use self::read_only::WRITE_BITS;
 pub(super) use self::replaced::ONE_SAVE_MS;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Notification;

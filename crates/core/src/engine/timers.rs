@@ -11,6 +11,8 @@ use crate::lock::LEASE;
 
 /// The minimum time between two events of this device: at most 20 per second.
 pub(super) const PUBLISH_INTERVAL: Duration = Duration::from_millis(50);
+/// The longest time between two steps of a save through a file server. Nothing tells them from a real creation or deletion.
+pub(super) const SAVE_STEP: Duration = Duration::from_secs(2);
 /// How long after the last report a moved file waits for its old path to be reported missing.
 pub(super) const MOVE_SOURCE_QUIET: Duration = Duration::from_secs(2);
 /// The longest wait while reports keep coming; renames in a scan that takes longer are published as copies.

@@ -7,7 +7,7 @@ pub(super) fn matches_dirs(pattern: &str) -> bool {
 }
 
 /// The patterns.
-pub(super) const BUILT_IN: [&str; 31] = [
+pub(super) const BUILT_IN: [&str; 33] = [
     // vim
     ".?*.sw[opx]",
     // emacs: locks and unsaved work
@@ -27,14 +27,17 @@ pub(super) const BUILT_IN: [&str; 31] = [
     "~$?*.vs[dst]*",
     "~$?*.od[a-z]",
     "~$?*.rtf",
+    // Word: saves
+    "~WR[DL][0-9]*.tmp",
     // downloads of Firefox, with eight random characters, and of Chromium
     FIREFOX,
     "?*.crdownload",
     // git: locks
     "**/.git/**/*.lock",
-    // FUSE and NFS: files that were deleted while a program has them open
+    // FUSE, NFS and macOS's SMB client: files that were deleted while a program has them open
     ".fuse_hidden[0-9a-f][0-9a-f][0-9a-f][0-9a-f]*",
     ".nfs[0-9a-f][0-9a-f][0-9a-f][0-9a-f]*",
+    ".smbdelete?*",
     // waste bins, and what else an operating system keeps on each disk
     ".Trash-[0-9]*/",
     ".Trashes/",

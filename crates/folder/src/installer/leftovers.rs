@@ -27,6 +27,7 @@ fn is_leftover(name: &str) -> bool {
         || swap.iter().any(|end| between(".", end))
         || between(".~lock.", "#")
         || between("~$", "")
+        || between("~WR", ".tmp")
         || between(".#", "")
         || between("#", "#")
         || between(".goutputstream-", "")

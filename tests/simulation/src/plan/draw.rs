@@ -40,6 +40,8 @@ pub struct Draw {
     pub disks: bool,
     /// Whether members share a vault instead of connecting.
     pub vault: bool,
+    /// Whether file servers share folders.
+    pub shared: bool,
 }
 
 impl Draw {
@@ -64,6 +66,7 @@ impl Draw {
             stranger: !trust_lan && rng.percent(30),
             automatic_locks: false,
             vault: self.vault,
+            shared: self.shared,
             faults_from_ms: if trust_lan { 20_000 } else { 0 },
             span_ms,
             loss: if calm { 0 } else { rng.below(15) },

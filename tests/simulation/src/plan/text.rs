@@ -61,6 +61,7 @@ fn switches(plan: &mut Plan) -> BTreeMap<&'static str, &mut bool> {
         ("stranger", &mut plan.stranger),
         ("automatic_locks", &mut plan.automatic_locks),
         ("vault", &mut plan.vault),
+        ("shared", &mut plan.shared),
     ])
 }
 

@@ -48,6 +48,9 @@ impl World {
         self.last_activity_ms = self.time_ms;
         self.tell(device, Input::IgnoreRules(self.devices[device].rules.clone()))?;
         self.look_after(device);
+        if self.plan.shared && device < 2 {
+            self.give(device, EngineInput::Editors(Some([].into())));
+        }
         let installs = recovery.installs;
         self.tell(device, Input::Start { installs })?;
         self.note_rights(device);
@@ -82,7 +85,7 @@ impl World {
     }
 
     /// Has a device's engine handle an input; returns whether it is running. The caller drains the outputs.
-    pub(super) fn give<'a>(&mut self, device: usize, input: impl Into<EngineInput<'a>>) -> bool {
+    pub fn give<'a>(&mut self, device: usize, input: impl Into<EngineInput<'a>>) -> bool {
         let here = &mut self.devices[device];
         let now = here.now(self.time_ms);
         let Some(engine) = &mut here.engine else {

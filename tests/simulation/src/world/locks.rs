@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{Command, LockCommand, LockReply};
+use p2p_sync_core::engine::{Command, FolderInput, LockCommand, LockReply};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::lock::{Resource, Token};
@@ -50,6 +50,9 @@ impl World {
                 .flat_map(|lock| lock.resources.clone())
                 .collect::<Vec<_>>()
         };
+        if self.plan.shared && rng.percent(30) {
+            return self.take(device, "unlock outdated files".to_owned());
+        }
         let step = match rng.below(10) {
             0..6 => {
                 let resource = resource_word(&some_resource(rng));
@@ -104,6 +107,11 @@ impl World {
                 note: String::new(),
                 wait: Duration::from_millis(ms("wait")?.unwrap_or(0)),
             },
+            ["unlock", "outdated", "files"] => {
+                let files = &mut Vec::new();
+                self.give(device, FolderInput::UnlockOutdated { path: None, files });
+                return self.drain(device);
+            }
             ["unlock", at] => LockCommand::Release {
                 resource: resource(at)?,
             },

@@ -40,6 +40,11 @@ pub enum FolderInput<'a> {
         paths: &'a BTreeMap<RelPath, Option<Dot>>,
         result: &'a mut Result<WithdrawalReport, CommandError>,
     },
+    /// Makes the [outdated files](SyncEngine::outdated_files) at and below a path writable; `None`: all.
+    UnlockOutdated {
+        path: Option<&'a RelPath>,
+        files: &'a mut Vec<RelPath>,
+    },
     /// Requests an [`Output::Reply`] with `id` for when the effects of all earlier inputs are durable.
     ReplyWhenDurable { id: CommandId },
 }
@@ -84,6 +89,9 @@ impl FolderInput<'_> {
                     cx.reply(id, Ok(Reply::Done));
                 });
             }
+            Self::UnlockOutdated { path, files } => engine.with(now, view, |parts, cx| {
+                *files = parts.folder.outdated.waive(path, &parts.global, cx);
+            }),
             Self::ReplyWhenDurable { id } => engine.with(now, view, |_, cx| cx.reply(id, Ok(Reply::Done))),
         }
     }

@@ -1,6 +1,6 @@
 //! The status and enforcement of locks, the users who cause them, and the choice and recovery of voters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::members::MemberInput;
@@ -29,7 +29,15 @@ impl SyncEngine {
     /// Sets who is editing which file through a file server; `None` if none shares the folder. In a shared folder, a save never
     /// supersedes this device's conflict copies.
     pub fn set_editors(&mut self, files: Option<BTreeMap<RelPath, Editor>>) {
+        self.parts.folder.is_shared = files.is_some();
         self.parts.global.editors = files.map(Editors::new);
+    }
+
+    /// Returns the files of a shared folder that are read-only until their new versions are installed.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub const fn outdated_files(&self) -> &BTreeSet<RelPath> {
+        self.parts.folder.outdated.read_only()
     }
 
     /// If a conflict copy is a save by this device that another's explicit lock has fenced, returns the name of the holder.

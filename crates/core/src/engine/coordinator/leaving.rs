@@ -154,7 +154,9 @@ impl Parts {
 
     /// Deletes the group's state and founds a group of one. The members of `left` are refused from then on.
     fn refound(&mut self, left: Option<GroupId>, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let modes = self.global.write_bits_back(cx.store());
+        let modes = self
+            .global
+            .write_bits_back(self.folder.outdated.read_only(), cx.store());
         self.leave_group(cx);
         self.folder.work.installs_mut().restore_modes(modes, cx);
         self.global.replica.group = None;

@@ -70,6 +70,7 @@ impl Folder {
             self.leasing.deadline(may_publish.then(|| self.pace.next_at())),
             self.followers.deadline(&self.state, &self.pace),
             self.renames.deadline(),
+            self.unpublished.saves.deadline(),
             self.unpublished
                 .deadline()
                 .map(|at| (at, "publish files without what they were moved from")),
@@ -84,6 +85,7 @@ impl Folder {
         self.reconciler = Reconciler::default();
         self.unpublished.clear();
         self.unsent.clear(cx);
+        self.outdated.clear(cx);
         self.pace = Pace::default();
         self.renames = Renames::default();
         self.followers = Followers::default();

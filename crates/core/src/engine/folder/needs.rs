@@ -88,6 +88,8 @@ impl Folder {
         let is_settled = need.is_none();
         let needed = self.work.needs(path);
         let have = need.and_then(|_| cx.store().installed(path));
+        self.outdated
+            .note(path, have.is_some() && matches!(need, Some(Need::Put { .. })));
         match have {
             Some(have) if global.may_claim(path, Some(&have), cx.store()) => {
                 self.wait_to_claim(path, have, cx);

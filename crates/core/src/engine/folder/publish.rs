@@ -25,6 +25,7 @@ use self::move_sources::moved_from;
 use super::Folder;
 use super::leases::awaiting_lock::needs_lock_first;
 use super::own_events::renamed_copies;
+use super::run_state::Phase;
 use super::scrub::screen::evidence::Evidence;
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
@@ -59,6 +60,11 @@ impl Folder {
         }
         self.renames.take_births(&mut reports);
         reports.retain(|report| !self.ignoring.withholds(report, cx));
+
+        // Saved in steps: on a file server, a file that has appeared or vanished waits for the next step.
+        if self.state.phase == Phase::Running && self.is_shared {
+            self.unpublished.note_save_steps(&reports, cx);
+        }
 
         for report in reports {
             if self.local_only.note_report(&report) {

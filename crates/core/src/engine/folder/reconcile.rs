@@ -3,6 +3,7 @@
 mod fetch;
 mod incoming_moves;
 mod install;
+mod interim_modes;
 mod old_ends;
 pub(in crate::engine) mod schedule;
 mod untracked;

@@ -14,6 +14,7 @@ pub(in crate::engine) mod gap;
 mod gone;
 pub(super) mod guard;
 mod pairs;
+mod saves;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};
@@ -23,11 +24,12 @@ use self::first_sync::FirstSync;
 use self::gone::MAX_RECORDED;
 use self::guard::DeletionGuard;
 use self::pairs::Pairs;
+use self::saves::Saves;
 use super::work::Work;
 use crate::engine::context::Context;
 use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::times::Times;
-use crate::engine::io::{Observed, Output};
+use crate::engine::io::{LocalChange, Observed, Output};
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
 
@@ -89,6 +91,7 @@ pub(in crate::engine) struct Unpublished {
     reported: Vec<RelPath>,
     /// New files that a program is still writing.
     unfinished: BTreeSet<RelPath>,
+    pub(in crate::engine) saves: Saves,
     /// Paths with an installed entry, and when the engine learned that the store contains it: a scanner that looked earlier may
     /// not have found it there.
     recorded: Times<MAX_RECORDED>,
@@ -209,6 +212,11 @@ impl Unpublished {
         is_it(path)
             || path.ancestors().any(|dir| is_it(&dir))
             || (!is_dir && any_below(&self.unfinished, path))
+    }
+
+    pub(super) fn note_save_steps(&mut self, reports: &[LocalChange], cx: &Context<'_>) {
+        let is_unfinished = |path: &RelPath| self.unfinished.contains(path);
+        self.saves.note(reports, is_unfinished, cx.now.boot, cx.store());
     }
 
     pub(in crate::engine) fn set_unfinished(&mut self, paths: BTreeSet<RelPath>) {

@@ -14,6 +14,8 @@ use crate::rel_path::RelPath;
 pub struct Editor {
     /// The user's name; `None` if it is unknown, or if there are several users.
     pub user: Option<String>,
+    /// When the file was found open, in milliseconds since 1970.
+    pub opened_ms: Option<u64>,
     /// When the file was found closed, in milliseconds since 1970. A later change may be another user's.
     pub closed_ms: Option<u64>,
 }
@@ -64,7 +66,11 @@ impl Editors {
     fn saver(&self, path: &RelPath, store: Store<'_>) -> Option<&str> {
         let editor = self.get(path)?;
         let file = store.installed(path)?.fingerprint;
-        let changed_ms = u64::try_from(file.ctime_ns.max(file.mtime_ns) / 1_000_000).ok()?;
+        let ms = |ns: i64| u64::try_from(ns / 1_000_000).ok();
+        // A program closes the document before it renames its new file into place.
+        let written_ms =
+            ms(file.mtime_ns).filter(|at| editor.opened_ms.is_some_and(|opened_ms| opened_ms <= *at));
+        let changed_ms = written_ms.or(ms(file.ctime_ns.max(file.mtime_ns)))?;
         let was_open = editor.closed_ms.is_none_or(|closed_ms| changed_ms <= closed_ms);
         editor.user.as_deref().filter(|_| was_open)
     }

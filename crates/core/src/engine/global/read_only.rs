@@ -17,12 +17,16 @@ use crate::ledger::Policy;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Installed, Node};
 
-pub(super) const WRITE_BITS: u32 = 0o222;
+pub(in crate::engine) const WRITE_BITS: u32 = 0o222;
 
 impl GlobalState {
     /// Returns jobs that restore the write bits that were removed here, which is necessary when the group is left.
-    pub(in crate::engine) fn write_bits_back(&self, store: Store<'_>) -> Vec<InstallJob> {
-        let mut paths = Vec::new();
+    pub(in crate::engine) fn write_bits_back(
+        &self,
+        outdated: &BTreeSet<RelPath>,
+        store: Store<'_>,
+    ) -> Vec<InstallJob> {
+        let mut paths: Vec<RelPath> = outdated.iter().cloned().collect();
         for dot in &self.locks.read_only {
             if let Some(grant) = store.read_grant(*dot) {
                 paths.extend(store.installed_in(&grant.item.resources, usize::MAX));
@@ -78,7 +82,7 @@ impl GlobalState {
             .collect()
     }
 
-    fn is_read_only(&self, path: &RelPath, state: &PathState) -> bool {
+    pub(in crate::engine) fn is_read_only(&self, path: &RelPath, state: &PathState) -> bool {
         self.replica.mode.receives()
             && (self.is_locked_by_other(path, state) || self.enforces_locks && self.lacks_lock(path, state))
     }
@@ -122,6 +126,20 @@ impl GlobalState {
             ..have.entry.clone()
         };
         removed != 0 && before == *found
+    }
+
+    /// Returns a row with the write bits that were removed from it, if its file has any. Where write bits are not synced, the
+    /// scanner does not report that a user has restored them, and recovery does not remove them.
+    pub(in crate::engine) fn with_bits_on_disk(
+        &self,
+        path: &RelPath,
+        mut row: Installed,
+        store: Store<'_>,
+    ) -> Installed {
+        if self.enforces_locks && !self.keeps_modes && row.fingerprint.mode & WRITE_BITS != 0 {
+            row.entry.mode |= self.removed_bits(path, &row, store);
+        }
+        row
     }
 
     /// Returns the write bits that a lock removed from the installed entry at a path.

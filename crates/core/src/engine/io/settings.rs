@@ -46,6 +46,7 @@ const NAMES: &[&str] = &[
     "vault",
     "voter",
     "votes",
+    "waived_versions",
 ];
 /// The starts of the names of settings that come in families.
 const PREFIXES: &[&str] = &["kept_back"];

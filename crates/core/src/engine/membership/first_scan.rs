@@ -93,12 +93,13 @@ impl Joining {
                     .store()
                     .versions_of_installed(&path, &entry.node, moved_from.as_ref()),
             };
-            Installed {
+            let row = Installed {
                 entry,
                 fingerprint,
                 dots,
                 copy_of,
-            }
+            };
+            global.with_bits_on_disk(&path, row, cx.store())
         });
         if let Some(Installed { entry, dots, .. }) = &installed
             && global.replica.was_gone(&path, &entry.node, dots, cx.store())

@@ -78,6 +78,9 @@ struct Options {
     /// Sync through a vault that delays, drops and rolls back objects; members do not connect
     #[arg(long)]
     vault: bool,
+    /// Share the folders of two devices through file servers
+    #[arg(long)]
+    shared: bool,
     /// Run everyday work instead: directory renames among edits, locks, roles, restarts and offline devices
     #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks"])]
     intent: bool,
@@ -91,6 +94,7 @@ impl Options {
         if self.intent {
             return Plan {
                 vault: self.vault,
+                shared: self.shared,
                 ..Plan::intent(seed)
             };
         }
@@ -101,6 +105,7 @@ impl Options {
             locks: self.locks,
             disks: self.disks,
             vault: self.vault,
+            shared: self.shared,
         }
         .plan(seed)
     }

@@ -335,9 +335,6 @@ impl Ignoring {
                 .iter()
                 .for_each(|path| self.set_withheld(path, false));
         }
-        if after.is_none() && !self.record.is_empty() {
-            self.note_hidden(path, cx.store());
-        }
         // The ledger can reveal unknown rules between an entry's sighting and its report.
         if let Some(kept) = after.and_then(|_| self.awaiting_rules(path, is_dir, cx))
             && self.kind_at(path).is_none()
@@ -367,8 +364,8 @@ impl Ignoring {
         is_withheld
     }
 
-    /// Notes if a synced file that is gone was renamed to a name that a built-in pattern ignores.
-    fn note_hidden(&mut self, gone: &RelPath, store: Store<'_>) -> Option<()> {
+    /// Notes if a synced file whose deletion is being published was renamed to a name that a built-in pattern ignores.
+    pub(in crate::engine::folder) fn note_hidden(&mut self, gone: &RelPath, store: Store<'_>) -> Option<()> {
         let file = synced_row(gone, store)?.fingerprint;
         let known = self.record.inodes.get(&file.ino)?;
         if (known.size, known.mtime_ns) == (file.size, file.mtime_ns) && self.has_built_in_name(&known.path) {

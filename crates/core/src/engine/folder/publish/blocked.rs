@@ -1,5 +1,5 @@
 //! Queued changes that cannot be published yet: they wait for a lock, for a directory rename that holds their other end, or for
-//! a program to finish a file.
+//! a program to finish a file or a save.
 //!
 //! A move waits as a whole. If its target went first and then lost its authority, the deletion of its source would remove the
 //! files everywhere.
@@ -27,10 +27,15 @@ impl Folder {
         let dirs: BTreeSet<_> = waiting.iter().filter_map(|path| parts.get(*path)).collect();
         // In separate events, the moves of a swap would read as a move and its reversal.
         let ends: BTreeSet<_> = dirs.iter().flat_map(|moved| [&moved.from, &moved.to]).collect();
+        // A directory's rename is no save.
+        let is_saving =
+            |path: &RelPath, is_dir| self.unpublished.saves.holds(path, is_dir) && !parts.contains_key(path);
         move |path, change| {
             let other_end = || self.unpublished.pairs().other_end(path);
             lacks_lock(path, change.is_dir())
                 || self.unpublished.is_unfinished(path, change.is_dir())
+                || (is_saving(path, change.is_dir())
+                    || other_end().is_some_and(|other| is_saving(other, false)))
                 || (!parked.is_empty() && other_end().is_some_and(|other| parked.contains_key(other)))
                 || (!waiting.is_empty() && other_end().is_some_and(|other| waiting.contains(other)))
                 || (!ends.is_empty()
@@ -59,6 +64,7 @@ impl Folder {
         let leasing = &self.leasing;
         if leasing.is_idle()
             && !self.unpublished.has_unfinished()
+            && self.unpublished.saves.is_empty()
             && self.unpublished.waiting(WaitsFor::Rename).is_empty()
         {
             return BTreeMap::new();

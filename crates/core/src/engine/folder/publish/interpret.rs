@@ -149,6 +149,7 @@ impl Folder {
                 draft.adopted.push(path);
             }
             None => {
+                self.ignoring.note_hidden(&path, cx.store());
                 self.vanished(&path, have, draft, global, cx);
                 draft.adopted.push(path);
             }
@@ -208,7 +209,11 @@ impl Folder {
                     fingerprint: after.fingerprint,
                     ..have.clone()
                 };
-                self.record_installed(path, Some(installed), cx);
+                self.record_installed(
+                    path,
+                    Some(global.with_bits_on_disk(path, installed, cx.store())),
+                    cx,
+                );
             }
             return true;
         }

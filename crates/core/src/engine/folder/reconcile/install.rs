@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::interim_modes;
 use super::old_ends::{moved_saves, resume_emptied};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -256,6 +257,12 @@ impl Folder {
             debug_assert_eq!(job.path, result.path, "results come in the order of the jobs");
             if let Some(content) = temporary_content(&job.path) {
                 self.mass.restore_flushed(content, result.outcome, &mut self.work);
+                continue;
+            }
+            if let Some(mode) = self.outdated.end_job(&job.path) {
+                if interim_modes::end(self, (&job.path, mode), &result.outcome, global, cx) {
+                    rescan.insert(job.path);
+                }
                 continue;
             }
             if let Some(want) = job.want.as_mut().filter(|_| result.date_ns != 0) {

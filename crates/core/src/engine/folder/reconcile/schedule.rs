@@ -3,6 +3,7 @@
 //! The scheduler takes ready paths from [`Work`](crate::engine::folder::work::Work), and checks each against the other parts of
 //! the folder. A path is then queued for an install, fetched first, or parked.
 
+use super::interim_modes;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::connections::Connections;
@@ -44,6 +45,14 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         let (folder, global) = (&mut *self.folder, self.global);
         if folder.state.paused || folder.state.halted || folder.state.phase == Phase::Removed {
             folder.work.fetching_mut().cancel_all();
+        }
+        // The first scan of a large folder takes long, and clients do not wait for it.
+        let is_recorded = matches!(
+            folder.state.phase,
+            Phase::Running | Phase::Scanning { joining: false }
+        );
+        if is_recorded && !folder.state.is_suspended() {
+            interim_modes::start(folder, global, cx);
         }
         if folder.state.phase != Phase::Running
             || folder.state.is_suspended()
