@@ -83,7 +83,11 @@ impl Installer {
             if FileType::from_raw_mode(expect.mode) == FileType::RegularFile
                 && let Ok(file) = self.root.open_file(path)
                 && let Some((watch, fd)) = served.watch.as_ref().zip(file.kernel())
-                && let Ok(number) = watch.add(fd)
+                && let Ok(number) = match expect.mode & 0o222 {
+                    // Nobody can open it for writing, and a program that polls it must not keep its update out.
+                    0 => watch.add_until_closed(fd),
+                    _ => watch.add(fd),
+                }
             {
                 served.watched.insert(path.clone(), (file, number));
             }

@@ -87,6 +87,9 @@ pub struct OpenWatchSet {
     opened: BTreeSet<i32>,
 }
 
+/// The watch number of the event that reports lost events.
+const OVERFLOW: i32 = -1;
+
 impl OpenWatchSet {
     /// Creates an empty set.
     pub fn new() -> Result<Self, Errno> {
@@ -99,7 +102,6 @@ impl OpenWatchSet {
 
     /// Adds a file; returns its number.
     pub fn add(&self, file: impl AsFd) -> Result<i32, Errno> {
-        // With one event per file, the queue cannot overflow.
         inotify::add_watch(
             &self.watch,
             super::path_of(&file),
@@ -107,14 +109,28 @@ impl OpenWatchSet {
         )
     }
 
-    /// Returns whether the file with this number was opened since it was added.
+    /// Adds a file whose opens count only until it is closed unchanged; returns its number. The kernel merges equal events, so one
+    /// close undoes all earlier opens.
+    #[doc(hidden)] // Internal.
+    pub fn add_until_closed(&self, file: impl AsFd) -> Result<i32, Errno> {
+        inotify::add_watch(
+            &self.watch,
+            super::path_of(&file),
+            WatchFlags::OPEN | WatchFlags::CLOSE_NOWRITE,
+        )
+    }
+
+    /// Returns whether the file with this number was opened since it was added. After lost events, all count as opened.
     pub fn was_opened(&mut self, number: i32) -> bool {
         let mut buffer = [MaybeUninit::uninit(); 1024];
         let mut events = inotify::Reader::new(&self.watch, &mut buffer);
         while let Ok(event) = events.next() {
-            self.opened.insert(event.wd());
+            match event.events().contains(ReadFlags::CLOSE_NOWRITE) {
+                true => self.opened.remove(&event.wd()),
+                false => self.opened.insert(event.wd()),
+            };
         }
-        self.opened.contains(&number)
+        self.opened.contains(&number) || self.opened.contains(&OVERFLOW)
     }
 }
 

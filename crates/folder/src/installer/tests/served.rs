@@ -96,3 +96,19 @@ fn the_installers_own_opens_do_not_hold_up_a_database() {
         assert_eq!(rig.read("a"), database);
     }
 }
+
+#[test]
+fn a_read_only_file_is_replaced_once_its_readers_have_closed_it() {
+    let rig = shared(|path| fs::read(path).ok().map(|_| false));
+    fs::set_permissions(rig.path("a"), fs::Permissions::from_mode(0o440)).unwrap();
+    let (path, reader) = (rig.path("a"), Arc::new(std::sync::OnceLock::new()));
+    let kept = Arc::clone(&reader);
+    rig.at(Step::Checked, move || _ = kept.set(fs::File::open(path).unwrap()));
+    assert_eq!(
+        rig.install_one(rig.put_bytes("a", "new")),
+        InstallOutcome::Changed
+    );
+    drop(reader);
+    rig.install_one(rig.put_bytes("a", "new"));
+    assert_eq!(rig.read("a"), "new");
+}
