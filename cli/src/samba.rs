@@ -2,11 +2,13 @@
 
 pub(crate) mod bridge;
 pub(crate) mod check;
+mod locks_table;
 mod open_files;
 pub(crate) mod shares;
 
 use std::io;
-use std::process::Command;
+use std::path::Path;
+use std::process::{Command, Output};
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::samba_service_client::SambaServiceClient;
@@ -23,23 +25,28 @@ pub(crate) async fn status(session: &Session<'_>) -> Result<v1::GetSambaStatusRe
     session.call_on(CALL_TIMEOUT, call).await
 }
 
-/// Runs one of Samba's programs, and returns its output. Blocks.
-fn output_of(program: &str, option: &str) -> io::Result<String> {
-    let output = Command::new(program).arg(option).output();
-    let output =
-        output.map_err(|error| io::Error::new(error.kind(), format!("Cannot run {program}: {error}")))?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
+/// Runs one of Samba's programs. Blocks.
+fn run(program: &str, options: &[&str]) -> io::Result<Output> {
+    // Without a zone, the C library checks /etc/localtime for each time that it prints.
+    let output = Command::new(program).args(options).env("TZ", "UTC0").output();
+    output.map_err(|error| io::Error::new(error.kind(), format!("Cannot run {program}: {error}")))
+}
+
+/// Describes a run whose output is unusable. The programs print their errors last.
+fn failure(program: &str, output: &Output) -> io::Error {
     let errors = String::from_utf8_lossy(&output.stderr);
-    let errors: Vec<&str> = errors
+    let lines: Vec<&str> = errors
         .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty())
-        .take(3)
         .collect();
-    Err(io::Error::other(format!(
-        "{program} {option} failed: {}",
-        errors.join("; ")
-    )))
+    let last = lines[lines.len().saturating_sub(3)..].join("; ");
+    io::Error::other(format!(
+        "Cannot read the output of {program} ({}): {last}",
+        output.status
+    ))
+}
+
+fn overlap(share: &Path, folder: &Path) -> bool {
+    share.starts_with(folder) || folder.starts_with(share)
 }

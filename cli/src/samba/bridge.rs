@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tonic::{Request, Status};
 
-use super::open_files::{self, Handle};
+use super::open_files::{Handle, Lister};
 use super::shares::{self, Share};
 use crate::client::{Channel, Folders};
 use crate::exit::{Exit, Failure};
@@ -27,6 +27,10 @@ use crate::{CALL_TIMEOUT, Session};
 
 /// The time between two listings, unless the daemon asks for one.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// With many handles, the time between two listings grows by this much for each, which bounds the share of CPU time.
+const INTERVAL_PER_HANDLE: Duration = Duration::from_micros(250);
+/// Half of the silence after which the daemon gives up on the bridge.
+const INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// The time until the listing that confirms a newly opened file.
 const CONFIRMATION: Duration = Duration::from_millis(250);
 /// The time between two readings of the configuration.
@@ -36,14 +40,24 @@ const SHARES_INTERVAL: Duration = Duration::from_secs(15);
 struct Listing {
     began: Duration,
     handles: Vec<Handle>,
-    shares: Arc<[Share]>,
-    /// When to read the shares again.
+    /// `None` if the configuration cannot be read.
+    shares: Option<Arc<[Share]>>,
+}
+
+/// Makes the listings.
+#[derive(Debug, Default)]
+struct Server {
+    lister: Lister,
+    folders: Vec<PathBuf>,
+    shares: Option<Result<Arc<[Share]>, String>>,
+    /// When to read the shares, and look up the names of open files, again.
     shares_due: Duration,
 }
 
 #[derive(Default)]
 struct Bridge {
     channel: Option<Channel>,
+    server: Server,
     /// The task of each folder, by name.
     tasks: BTreeMap<String, JoinHandle<Result<(), Status>>>,
     listing: watch::Sender<Arc<Listing>>,
@@ -55,7 +69,8 @@ struct Bridge {
 pub(crate) async fn run(session: &mut Session<'_>) -> ! {
     let (mut bridge, mut logged) = (Bridge::default(), String::new());
     loop {
-        let next = Instant::now() + INTERVAL;
+        let handles = u32::try_from(bridge.server.lister.count).unwrap_or(u32::MAX);
+        let next = Instant::now() + (INTERVAL_PER_HANDLE * handles).clamp(INTERVAL, INTERVAL_MAX);
         let state = match bridge.round(session).await {
             Ok(state) => state,
             Err(failure) => {
@@ -82,21 +97,22 @@ impl Bridge {
         let call = async { Ok(Folders::new(channel.clone()).list_folders(request).await?) };
         let folders = session.in_time(CALL_TIMEOUT, call).await?.into_inner().folders;
         self.channel = Some(channel.clone());
-        let last = self.listing.borrow().clone();
-        let listing = spawn_blocking(move || last.next())
-            .await
-            .map_err(io::Error::other)
-            .flatten();
-        let listing = Arc::new(
-            listing.map_err(|error| Failure::new(Exit::Unavailable, "SAMBA_FAILED", error.to_string()))?,
+        let (mut server, paths) = (
+            std::mem::take(&mut self.server),
+            folders.iter().map(|it| path_of(it).to_owned()).collect(),
         );
+        let failed = |error: io::Error| Failure::new(Exit::Unavailable, "SAMBA_FAILED", error.to_string());
+        let listed = spawn_blocking(move || (server.list(paths), server)).await;
+        let (listing, server) = listed.map_err(|error| failed(error.into()))?;
+        self.server = server;
+        let listing = Arc::new(listing.map_err(failed)?);
         let mut states = Vec::new();
         for folder in folders {
             let name = folder.name.clone();
-            let mut state = if listing.shares(path_of(&folder)) {
-                "shared"
-            } else {
-                "not shared"
+            let mut state = match listing.shares(path_of(&folder)) {
+                Some(true) => "shared",
+                Some(false) => "not shared",
+                None => "unknown",
             }
             .to_owned();
             if let Some(task) = self.tasks.get_mut(&name).filter(|task| task.is_finished()) {
@@ -117,33 +133,48 @@ impl Bridge {
             self.tasks.entry(name).or_insert_with(start);
         }
         self.listing.send_replace(listing);
-        Ok(format!("Folders: {}", states.join(", ")))
+        let unread = self
+            .server
+            .shares
+            .iter()
+            .filter_map(|shares| shares.as_ref().err());
+        let problems = unread
+            .chain(&self.server.lister.problems)
+            .map(|problem| format!("; warning: {problem}"));
+        Ok(format!(
+            "Folders: {}{}",
+            states.join(", "),
+            String::from_iter(problems)
+        ))
+    }
+}
+
+impl Server {
+    /// Blocks.
+    fn list(&mut self, folders: Vec<PathBuf>) -> io::Result<Listing> {
+        if since_boot() >= self.shares_due || folders != self.folders {
+            self.shares = Some(shares::list().map(Arc::from).map_err(|error| error.to_string()));
+            (self.shares_due, self.folders) = (since_boot() + SHARES_INTERVAL, folders);
+            self.lister.forget();
+        }
+        let (began, shares) = (since_boot(), self.shares.clone().and_then(Result::ok));
+        let has_no_share = shares.as_deref().is_some_and(<[Share]>::is_empty);
+        let handles = match self.lister.list(&self.folders) {
+            // Samba is not installed.
+            Err(error) if has_no_share && error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            handles => handles?,
+        };
+        Ok(Listing {
+            began,
+            handles,
+            shares,
+        })
     }
 }
 
 impl Listing {
-    /// Blocks.
-    fn next(&self) -> io::Result<Self> {
-        let (shares, shares_due) = match since_boot() < self.shares_due {
-            true => (self.shares.clone(), self.shares_due),
-            false => (shares::list()?.into(), since_boot() + SHARES_INTERVAL),
-        };
-        let began = since_boot();
-        let handles = match open_files::list() {
-            // Samba is not installed.
-            Err(error) if shares.is_empty() && error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            handles => handles?,
-        };
-        Ok(Self {
-            began,
-            handles,
-            shares,
-            shares_due,
-        })
-    }
-
-    fn shares(&self, folder: &Path) -> bool {
-        self.shares.iter().any(|share| share.overlaps(folder))
+    fn shares(&self, folder: &Path) -> Option<bool> {
+        Some(self.shares.as_ref()?.iter().any(|share| share.overlaps(folder)))
     }
 
     fn files_in(&self, folder: &Path) -> Vec<v1::OpenFile> {
@@ -156,7 +187,7 @@ impl Listing {
                     .as_os_str()
                     .as_bytes()
                     .to_vec(),
-                user: handle.user.clone().unwrap_or_default(),
+                user: handle.user.as_deref().unwrap_or_default().to_owned(),
                 for_writing: handle.for_writing,
             })
         });
@@ -173,9 +204,10 @@ async fn serve(
 ) -> Result<(), Status> {
     let mut client = SambaServiceClient::new(channel);
     // A stopped folder fails here, with a call that the daemon does not log.
-    client
+    let status = client
         .get_samba_status(addressed(&folder, v1::GetSambaStatusRequest {})?)
         .await?;
+    let mut is_listed = status.get_ref().shared;
     let request = addressed(&folder, v1::WatchReportRequestsRequest {})?;
     let mut requests = client.watch_report_requests(request).await?.into_inner();
     // A share whose path depends on the user, such as [homes], shows only in its open files.
@@ -192,7 +224,8 @@ async fn serve(
             }
             Ok(()) = listings.changed() => {
                 let listing = listings.borrow_and_update().clone();
-                let (files, is_listed) = (listing.files_in(path_of(&folder)), listing.shares(path_of(&folder)));
+                let files = listing.files_in(path_of(&folder));
+                is_listed = listing.shares(path_of(&folder)).unwrap_or(is_listed);
                 has_unlisted_share = !is_listed && (has_unlisted_share || !files.is_empty());
                 let report = v1::ReportOpenFilesRequest {
                     shared: is_listed || has_unlisted_share,

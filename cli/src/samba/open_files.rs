@@ -1,25 +1,138 @@
-//! Reads the clients' open files from `smbstatus --json`.
+//! Finds the files that clients have open, and their users.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ffi::OsStr;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::process::open_files_of;
 use serde::Deserialize;
+
+use super::locks_table::{self, Row};
 
 /// A handle with which a single file server would let nobody else save the file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Handle {
-    pub(super) path: PathBuf,
-    pub(super) user: Option<String>,
+    pub(super) path: Arc<Path>,
+    pub(super) user: Option<Arc<str>>,
     pub(super) for_writing: bool,
+}
+
+#[derive(Debug, Clone)]
+enum Target {
+    File(Arc<Path>),
+    /// A directory, a named stream, or a file outside the folders.
+    Other,
+    /// The name is spelled differently on disk, or its directory was renamed.
+    Unknown,
+}
+
+/// Keeps what earlier listings have found, so that an unchanged handle costs no system call.
+#[derive(Debug, Default)]
+pub(super) struct Lister {
+    targets: HashMap<Box<[u8]>, Target>,
+    /// The user of each process that has only one.
+    users: BTreeMap<String, Option<Arc<str>>>,
+    /// The number of handles on all shares.
+    pub(super) count: usize,
+    /// The problems of the last listing that did not end it.
+    pub(super) problems: BTreeSet<String>,
+}
+
+impl Lister {
+    /// Makes the next listing look up all names again.
+    pub(super) fn forget(&mut self) {
+        self.targets.clear();
+    }
+
+    /// Lists the handles to files in these folders, with symbolic links resolved. Blocks.
+    pub(super) fn list(&mut self, folders: &[PathBuf]) -> io::Result<Vec<Handle>> {
+        // With --json, the time is quadratic, and some access rights crash the program.
+        let output = super::run("smbstatus", &["-L"])?;
+        let is_whole = output.status.success() && !output.stderr.ends_with(b"truncated\n");
+        let rows = locks_table::parse(&output.stdout).filter(|_| is_whole);
+        let mut rows = rows.ok_or_else(|| super::failure("smbstatus", &output))?;
+        self.count = rows.len();
+        self.problems.clear();
+        rows.retain(|row| row.for_writing || row.denies_writing);
+
+        let mut earlier = std::mem::take(&mut self.targets);
+        let (mut found, mut unknown, mut has_new_user) = (Vec::new(), BTreeMap::new(), false);
+        for row in rows {
+            let (text, target) = earlier.remove_entry(row.text).unwrap_or_else(|| {
+                let target = resolve(&row, folders);
+                let is_new_user = row.for_writing || !self.users.contains_key(row.process);
+                has_new_user |= is_new_user && !matches!(target, Target::Other);
+                (row.text.into(), target)
+            });
+            match &target {
+                Target::File(path) => found.push((row.process, path.clone(), row.for_writing)),
+                Target::Unknown => *unknown.entry(row.process).or_default() |= !row.for_writing,
+                Target::Other => {}
+            }
+            self.targets.insert(text, target);
+        }
+        // The kernel knows the real names, but not which handle each belongs to.
+        for (process, has_reader) in unknown {
+            for (path, for_writing) in self.descriptors(process) {
+                if (for_writing || has_reader) && is_file_in(folders, &path) {
+                    found.push((process, path.into(), for_writing));
+                }
+            }
+        }
+        if has_new_user {
+            self.users = users().unwrap_or_else(|error| {
+                self.problems.insert(format!("Users are not named: {error}"));
+                BTreeMap::new()
+            });
+        }
+        let handle = |(process, path, for_writing)| Handle {
+            path,
+            user: self.users.get::<str>(process).cloned().flatten(),
+            for_writing,
+        };
+        Ok(found.into_iter().map(handle).collect())
+    }
+
+    fn descriptors(&mut self, process: &str) -> Vec<(PathBuf, bool)> {
+        match process.parse().map_err(io::Error::other).and_then(open_files_of) {
+            Ok(files) => return files,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => {
+                let problem = format!(
+                    "A file that Samba renames for its clients is not locked: process {process}: {error}"
+                );
+                self.problems.insert(problem);
+            }
+        }
+        Vec::new()
+    }
+}
+
+fn resolve(row: &Row<'_>, folders: &[PathBuf]) -> Target {
+    let path = |bytes| Path::new(OsStr::from_bytes(bytes));
+    let real = |(share, name)| path(share).join(path(name)).canonicalize().ok();
+    let may_be_ours = |(share, name): (&[u8], &[u8])| {
+        let share = Path::new(OsStr::from_bytes(share)).canonicalize();
+        !name.ends_with(b":$DATA")
+            && share.is_ok_and(|share| folders.iter().any(|folder| super::overlap(&share, folder)))
+    };
+    match row.places().find_map(real) {
+        Some(path) if is_file_in(folders, &path) => Target::File(path.into()),
+        None if row.places().any(may_be_ours) => Target::Unknown,
+        _ => Target::Other,
+    }
+}
+
+fn is_file_in(folders: &[PathBuf], path: &Path) -> bool {
+    folders.iter().any(|folder| path.starts_with(folder)) && path.is_file()
 }
 
 #[derive(Deserialize)]
 struct Status {
     sessions: BTreeMap<String, Session>,
-    /// Missing until the first client connects.
-    #[serde(default)]
-    open_files: BTreeMap<String, File>,
 }
 
 #[derive(Deserialize)]
@@ -33,80 +146,25 @@ struct Process {
     pid: String,
 }
 
-#[derive(Deserialize)]
-struct File {
-    service_path: PathBuf,
-    filename: PathBuf,
-    opens: BTreeMap<String, Open>,
+/// A handle's own uid is the forced user. Its process tells the real one, unless it serves several, as for a terminal server.
+fn users() -> io::Result<BTreeMap<String, Option<Arc<str>>>> {
+    let output = super::run("smbstatus", &["-p", "--json"])?;
+    parse_users(&output.stdout).ok_or_else(|| super::failure("smbstatus", &output))
 }
 
-#[derive(Deserialize)]
-struct Open {
-    server_id: Process,
-    sharemode: Sharing,
-    access_mask: Access,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-struct Sharing {
-    write: bool,
-    delete: bool,
-}
-
-#[derive(Deserialize)]
-struct Access {
-    #[serde(rename = "READ_DATA")]
-    read: bool,
-    #[serde(rename = "WRITE_DATA")]
-    write: bool,
-    #[serde(rename = "APPEND_DATA")]
-    append: bool,
-}
-
-/// Lists the handles to files, with symbolic links resolved. Blocks.
-pub(super) fn list() -> io::Result<Vec<Handle>> {
-    let handles = parse(&super::output_of("smbstatus", "--json")?);
-    let mut handles =
-        handles.map_err(|error| io::Error::other(format!("Cannot read the output of smbstatus: {error}")))?;
-    handles.retain_mut(|handle| {
-        if let Ok(real) = handle.path.canonicalize() {
-            handle.path = real;
-        }
-        !handle.path.is_dir()
-    });
-    Ok(handles)
-}
-
-fn parse(json: &str) -> serde_json::Result<Vec<Handle>> {
-    let status: Status = serde_json::from_str(json)?;
-    // A handle's own uid is the forced user. Its process tells the real one, unless it serves several, as for a terminal server.
-    let mut users = BTreeMap::new();
-    for Session { server_id, username } in status.sessions.values() {
-        users
-            .entry(&server_id.pid)
-            .or_insert(Some(username))
-            .take_if(|known| *known != username);
+fn parse_users(json: &[u8]) -> Option<BTreeMap<String, Option<Arc<str>>>> {
+    let mut users: BTreeMap<_, Option<Arc<str>>> = BTreeMap::new();
+    for Session { server_id, username } in serde_json::from_slice::<Status>(json)
+        .ok()?
+        .sessions
+        .into_values()
+    {
+        let user = users
+            .entry(server_id.pid)
+            .or_insert(Some(username.as_str().into()));
+        user.take_if(|known| **known != username);
     }
-    let mut handles = Vec::new();
-    for file in status.open_files.values() {
-        for Open {
-            server_id,
-            sharemode,
-            access_mask,
-        } in file.opens.values()
-        {
-            let for_writing = access_mask.write || access_mask.append;
-            if for_writing || (access_mask.read && !(sharemode.write && sharemode.delete)) {
-                handles.push(Handle {
-                    path: file.service_path.join(&file.filename),
-                    user: users.get(&server_id.pid).and_then(|user| user.cloned()),
-                    for_writing,
-                });
-            }
-        }
-    }
-    Ok(handles)
+    Some(users)
 }
 
 #[cfg(test)]
@@ -116,37 +174,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_has_the_only_user_of_its_process() {
+    fn a_process_with_several_users_names_none() {
         let session = |pid, user| json!({"server_id": {"pid": pid}, "username": user});
-        let open = |pid, writes: bool, shares: bool| {
-            json!({
-                "server_id": {"pid": pid},
-                "sharemode": {"WRITE": true, "DELETE": shares},
-                "access_mask": {"READ_DATA": true, "WRITE_DATA": writes, "APPEND_DATA": false},
-            })
-        };
-        let opens =
-            json!({"a": open("1", true, true), "b": open("2", false, false), "c": open("1", false, true)});
-        let status = json!({
-            "sessions": {"a": session("1", "anna"), "b": session("2", "ben"), "c": session("2", "carl")},
-            "open_files": {"x": {"service_path": "/s", "filename": "d/f", "opens": opens}},
-        });
-        let handle = |user: Option<&str>, for_writing| Handle {
-            path: "/s/d/f".into(),
-            user: user.map(str::to_owned),
-            for_writing,
-        };
+        let status = json!({"sessions": {"a": session("1", "anna"), "b": session("2", "ben"), "c": session("2", "carl")}});
+        let users = parse_users(status.to_string().as_bytes()).unwrap();
         assert_eq!(
-            parse(&status.to_string()).unwrap(),
-            [handle(Some("anna"), true), handle(None, false)]
+            (users["1"].as_deref(), users["2"].as_deref()),
+            (Some("anna"), None)
         );
-    }
-
-    #[test]
-    fn an_unknown_format_is_not_taken_for_an_idle_server() {
-        assert_eq!(parse(r#"{"sessions": {}}"#).unwrap(), []);
-        for text in ["", "{}", r#"{"sessions": {}, "open_files": {"x": {}}}"#] {
-            assert!(parse(text).is_err(), "{text}");
-        }
     }
 }

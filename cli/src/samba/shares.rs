@@ -13,7 +13,7 @@ pub(super) struct Share {
 }
 
 /// Returns the settings that a share needs, with their values and purposes.
-fn required(user: &str) -> [(&'static str, &str, &'static str); 6] {
+fn required(user: &str) -> [(&'static str, &str, &'static str); 7] {
     [
         (
             "force user",
@@ -30,6 +30,7 @@ fn required(user: &str) -> [(&'static str, &str, &'static str); 6] {
             "no",
             "Clients must not cache files that other sites change",
         ),
+        ("level2 oplocks", "no", "Nor the contents of directories"),
         ("map readonly", "yes", "Show locked files as read-only"),
         (
             "store dos attributes",
@@ -42,8 +43,7 @@ fn required(user: &str) -> [(&'static str, &str, &'static str); 6] {
 
 pub(crate) fn definition(name: &str, path: &str, user: &str) -> String {
     let setting = |(key, value, why)| format!("   # {why}.\n   {key} = {value}\n");
-    let common =
-        "   read only = no\n   create mask = 0664\n   directory mask = 0775\n   level2 oplocks = no\n";
+    let common = "   read only = no\n   create mask = 0664\n   directory mask = 0775\n";
     format!(
         "\n[{name}]\n   path = {path}\n{common}{}",
         required(user).map(setting).concat()
@@ -52,9 +52,14 @@ pub(crate) fn definition(name: &str, path: &str, user: &str) -> String {
 
 /// Returns all shares; none if Samba is not installed. Blocks.
 pub(super) fn list() -> io::Result<Vec<Share>> {
-    match super::output_of("testparm", "-sv") {
+    match super::run("testparm", &["-sv"]) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        output => Ok(parse(&output?)),
+        Err(error) => Err(error),
+        // It exits with 1 for many configurations with which smbd runs.
+        Ok(output) => match String::from_utf8_lossy(&output.stdout) {
+            text if text.lines().any(|line| line == "[global]") => Ok(parse(&text)),
+            _ => Err(super::failure("testparm", &output)),
+        },
     }
 }
 
@@ -91,7 +96,7 @@ fn parse(text: &str) -> Vec<Share> {
 
 impl Share {
     pub(super) fn overlaps(&self, folder: &Path) -> bool {
-        self.path.starts_with(folder) || folder.starts_with(&self.path)
+        super::overlap(&self.path, folder)
     }
 
     /// Returns the lines that the share lacks.
@@ -100,7 +105,7 @@ impl Share {
         let is_writable = get("read only") == "No" || !get("write list").is_empty();
         let is_met = |key, value: &str| match key {
             "veto files" => get(key).contains(value),
-            "oplocks" => get(key) == "No",
+            "oplocks" | "level2 oplocks" => get(key) == "No",
             "map readonly" => !is_writable || get(key) != "no",
             _ => !is_writable || get(key).eq_ignore_ascii_case(value),
         };
@@ -124,7 +129,10 @@ mod tests {
         let [share] = &parse(text)[..] else {
             panic!("expected one share")
         };
-        assert_eq!(share.missing("sync"), ["veto files = /.p2p-sync/"]);
+        assert_eq!(
+            share.missing("sync"),
+            ["veto files = /.p2p-sync/", "level2 oplocks = no"]
+        );
         assert_eq!(
             ["/x", "/x/y=z/w", "/x/y"].map(|path| share.overlaps(path.as_ref())),
             [true, true, false]

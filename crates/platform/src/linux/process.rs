@@ -101,11 +101,29 @@ pub fn open_for_writing(dir: &Path) -> Vec<PathBuf> {
     };
     let written = other_descriptors().filter_map(|link| {
         let path = fs::read_link(&link).ok()?.strip_prefix(&dir).ok()?.to_owned();
-        // The link's own mode shows how the file was opened.
-        let mode = Mode::from_raw_mode(fs::symlink_metadata(&link).ok()?.mode());
-        mode.contains(Mode::WUSR).then_some(path)
+        access_of(&link)?.contains(Mode::WUSR).then_some(path)
     });
     written.collect()
+}
+
+/// Returns the entries that a process has open for reading or writing, and whether each is open for writing.
+#[doc(hidden)] // Internal.
+pub fn open_files_of(process: u32) -> io::Result<Vec<(PathBuf, bool)>> {
+    let mut files = Vec::new();
+    for descriptor in fs::read_dir(format!("/proc/{process}/fd"))? {
+        let link = descriptor?.path();
+        match (fs::read_link(&link), access_of(&link)) {
+            (Ok(path), Some(access)) if !access.is_empty() => files.push((path, access.contains(Mode::WUSR))),
+            (Err(error), _) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(files)
+}
+
+/// The mode of a descriptor's link shows how the file was opened.
+fn access_of(link: &Path) -> Option<Mode> {
+    Some(Mode::from_raw_mode(fs::symlink_metadata(link).ok()?.mode()))
 }
 
 /// Returns the links to the open files of the other visible processes.
