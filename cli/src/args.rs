@@ -380,6 +380,9 @@ Examples:
         /// Reason to record in the ledger
         #[arg(long, requires = "force")]
         reason: Option<String>,
+        /// Make files writable that wait for a newer version
+        #[arg(long, conflicts_with = "force")]
+        outdated: bool,
     },
     /// Lock a file, run a program on it, and unlock it
     #[command(after_help = edit::HELP)]

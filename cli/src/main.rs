@@ -439,13 +439,13 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             };
             cmds::locks::lock(session, wanted).await
         }
-        Some(Command::Unlock { path, force, reason }) => {
-            if force {
-                cmds::locks::force(session, &path, reason.unwrap_or_default()).await
-            } else {
-                cmds::locks::unlock(session, &path).await
-            }
-        }
+        Some(Command::Unlock {
+            path, outdated: true, ..
+        }) => cmds::samba::unlock_outdated(session, &path).await,
+        Some(Command::Unlock { path, reason, .. }) => match reason {
+            Some(reason) => cmds::locks::force(session, &path, reason).await,
+            None => cmds::locks::unlock(session, &path).await,
+        },
         Some(Command::Edit(args)) => cmds::locks::edit::run(session, args).await,
         Some(Command::Samba { command }) => cmds::samba::run(session, command).await,
         Some(Command::Locks { mine, theirs }) => {

@@ -108,6 +108,7 @@ mod tests {
         "ShowRecovery",
         "TakeIn",
         "UndoMerge",
+        "UnlockOutdated",
         "UploadVault",
         "UseRecovery",
         "WatchReportRequests",

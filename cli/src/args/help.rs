@@ -201,6 +201,10 @@ pub(super) const UNLOCK: &str = "\
 break expired ones. The ledger records who broke it. Once someone else locks
 the path, the former holder's later changes become conflict copies.
 
+In a folder that Samba shares, a file is read-only while a newer version waits
+to be installed. --outdated makes such files writable, at and below the path.
+Saving one causes a conflict with the newer version.
+
 Examples:
   syncctl unlock plan.odt
   syncctl unlock drawings/ --force --reason \"on holiday\"";

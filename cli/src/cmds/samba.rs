@@ -1,18 +1,48 @@
-//! `syncctl samba`.
+//! `syncctl samba` and `unlock --outdated`.
+
+use std::ffi::OsString;
 
 use p2p_sync_platform::users::{user_id, user_name};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::outdated_service_client::OutdatedServiceClient;
+use p2p_sync_proto::words::counted;
 use serde::Serialize;
 
 use crate::args::SambaCommand;
 use crate::exit::{Exit, Failure};
 use crate::output::Stop;
-use crate::{Session, samba};
+use crate::{CALL_TIMEOUT, Session, place, samba};
 
 #[derive(Debug, Serialize)]
 struct Json<'a> {
     schema: &'static str,
     name: &'a str,
     definition: &'a str,
+}
+
+#[derive(Debug, Serialize)]
+struct UnlockedJson {
+    schema: &'static str,
+    count: u64,
+}
+
+pub(crate) async fn unlock_outdated(session: &mut Session<'_>, typed: &OsString) -> Result<(), Stop> {
+    let request = v1::UnlockOutdatedRequest {
+        path: place::of(session, typed).await?,
+    };
+    let call = async |channel| OutdatedServiceClient::new(channel).unlock_outdated(request).await;
+    let count = session.call_on(CALL_TIMEOUT, call).await?.count;
+    let json = UnlockedJson {
+        schema: "p2psync.unlock-outdated/1",
+        count,
+    };
+    session.out.answer(&json, || match count {
+        0 => "No file there is read-only because it is outdated".to_owned(),
+        _ => format!(
+            "Unlocked {}; a save will conflict with the newer version",
+            counted(count, "outdated file", "outdated files")
+        ),
+    })
 }
 
 pub(crate) async fn run(session: &mut Session<'_>, command: SambaCommand) -> Result<(), Stop> {

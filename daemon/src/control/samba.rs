@@ -1,4 +1,4 @@
-//! The RPCs of the Samba bridge, and the names of SMB users in a file's history.
+//! The RPCs of the Samba bridge and of outdated files, and the names of SMB users in a file's history.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,9 @@ use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::outdated_service_server::OutdatedService;
 use p2p_sync_proto::v1::samba_service_server::SambaService;
+use tokio::task::spawn_blocking;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
@@ -40,11 +42,10 @@ impl SambaService for SambaRpcs {
             })
         });
         let listed_at = Duration::from_nanos(report.listed_at_ns);
-        Ok(Response::new(v1::ReportOpenFilesResponse {
-            awaits_confirmation: self
-                .samba()?
-                .report(report.shared.then(|| files.collect()), listed_at),
-        }))
+        let samba = self.samba()?.clone();
+        let taken = spawn_blocking(move || samba.report(report.shared.then(|| files.collect()), listed_at));
+        let awaits_confirmation = taken.await.map_err(|_| self.client.not_running())?;
+        Ok(Response::new(v1::ReportOpenFilesResponse { awaits_confirmation }))
     }
 
     async fn watch_report_requests(
@@ -71,6 +72,23 @@ impl SambaService for SambaRpcs {
             shared: bridge != Bridge::Unused,
             bridge_connected: bridge == Bridge::Connected,
         }))
+    }
+}
+
+pub(super) struct OutdatedRpcs(pub(super) LoopClient);
+
+#[tonic::async_trait]
+impl OutdatedService for OutdatedRpcs {
+    async fn unlock_outdated(
+        &self,
+        request: Request<v1::UnlockOutdatedRequest>,
+    ) -> Result<Response<v1::UnlockOutdatedResponse>, Status> {
+        let path = super::convert::rel_path(request.into_inner().path)?;
+        let count = self
+            .0
+            .ask_loop(|reply| LoopRequest::UnlockOutdated(path, reply))
+            .await? as u64;
+        Ok(Response::new(v1::UnlockOutdatedResponse { count }))
     }
 }
 

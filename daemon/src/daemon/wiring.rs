@@ -184,10 +184,16 @@ impl<'a> Wiring<'a> {
         let folder = &options.folder;
         let (watcher, hints) = FileWatcher::start(folder);
         let watcher = Arc::new(watcher);
+        let conventions = device.map(|it| it.conventions.clone()).unwrap_or_default();
         let documents = Documents {
             folder: folder.as_path().into(),
-            conventions: device.map(|it| it.conventions.clone()).unwrap_or_default(),
-            samba: Arc::new(Samba::new(&options.state_dir, &watcher)),
+            samba: Arc::new(Samba::new(
+                &options.state_dir,
+                folder,
+                conventions.clone(),
+                &watcher,
+            )),
+            conventions,
             control: self.ends.control.clone(),
             requests: self.ends.requests.clone(),
             is_wanted: Arc::new(options.document_locks.into()),

@@ -63,9 +63,18 @@ impl Documents {
     /// the task would notice only a minute later.
     pub(crate) async fn release_closed(&self) {
         let (mut locked, deadline) = (self.locked().await, Instant::now() + CLOSING);
-        while !locked.is_empty() && Instant::now() < deadline {
+        let mut is_last = false;
+        while !locked.is_empty() && !is_last {
             sleep(SAVED).await;
-            let clients = self.samba.clients();
+            is_last = Instant::now() >= deadline;
+            let mut clients = self.samba.clients();
+            // There is no more time to see whether a closed file is opened again.
+            if is_last && clients.bridge == Bridge::Connected {
+                let samba = self.samba.clone();
+                clients = spawn_blocking(move || samba.clients_now())
+                    .await
+                    .unwrap_or(clients);
+            }
             let Ok(looks) = self.look(std::mem::take(&mut locked), &clients).await else {
                 return;
             };

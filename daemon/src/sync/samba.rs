@@ -4,6 +4,7 @@
 //! The file `samba` in the state directory, which contains its format version `1`, says that the folder is shared. A restarted
 //! daemon then waits for the bridge before it replaces or unlocks anything.
 
+mod owner_files;
 mod table;
 
 use std::collections::BTreeMap;
@@ -15,10 +16,12 @@ use std::time::Duration;
 use p2p_sync_core::engine::Editor;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::FileServer;
+use p2p_sync_folder::lock_files::Conventions;
 use p2p_sync_folder::{clock, word_file};
 use p2p_sync_platform::clock::since_boot;
 use tokio::sync::{Notify, watch};
 
+use self::owner_files::OwnerFiles;
 pub(crate) use self::table::OpenFile;
 use self::table::{LINGER, Table};
 use crate::watcher::FileWatcher;
@@ -49,6 +52,7 @@ pub(crate) struct Clients {
 #[derive(Debug)]
 pub(crate) struct Samba {
     marker: PathBuf,
+    owner_files: OwnerFiles,
     watcher: Weak<FileWatcher>,
     state: Mutex<State>,
     reported: Condvar,
@@ -84,7 +88,12 @@ impl State {
 }
 
 impl Samba {
-    pub(crate) fn new(state_dir: &Path, watcher: &Arc<FileWatcher>) -> Self {
+    pub(crate) fn new(
+        state_dir: &Path,
+        folder: &Path,
+        conventions: Conventions,
+        watcher: &Arc<FileWatcher>,
+    ) -> Self {
         let marker = state_dir.join("samba");
         let state = State {
             is_shared: marker.exists(),
@@ -93,6 +102,7 @@ impl Samba {
         };
         Self {
             marker,
+            owner_files: OwnerFiles::new(folder, conventions),
             watcher: Arc::downgrade(watcher),
             state: Mutex::new(state),
             reported: Condvar::new(),
@@ -101,9 +111,11 @@ impl Samba {
         }
     }
 
-    /// Takes a report; `files` is `None` if the folder is not shared. Returns whether a file awaits confirmation.
+    /// Takes a report; `files` is `None` if the folder is not shared. Returns whether a file awaits confirmation. Blocks.
     pub(crate) fn report(&self, files: Option<Vec<OpenFile>>, listed_at: Duration) -> bool {
-        let (is_shared, now) = (files.is_some(), since_boot());
+        let (is_shared, mut files) = (files.is_some(), files.unwrap_or_default());
+        self.owner_files.promote_readers(&mut files);
+        let now = since_boot();
         let listed_at = listed_at.min(now);
         let mut state = self.state();
         let before = state.bridge();
@@ -114,9 +126,10 @@ impl Samba {
         if before != Bridge::Connected {
             state.table = Table::default();
         }
+        let owner_files = |document: &RelPath| self.owner_files.of(document).collect();
         if state
             .table
-            .update(files.unwrap_or_default(), listed_at, clock::now().wall_ms)
+            .update(files, owner_files, listed_at, clock::now().wall_ms)
             || state.bridge() != before
         {
             state.passed_on = None;
@@ -129,6 +142,20 @@ impl Samba {
             tracing::warn!(%error, "Cannot record whether Samba shares the folder");
         }
         state.table.awaits_confirmation()
+    }
+
+    pub(crate) fn lock_files_changed(&self, paths: &[RelPath]) {
+        self.owner_files.changed(paths);
+    }
+
+    /// Returns the files that are open for writing in a new listing, without those that may only be in the middle of a save.
+    /// Blocks.
+    pub(crate) fn clients_now(&self) -> Clients {
+        self.refresh();
+        let mut clients = self.clients();
+        let state = self.state();
+        clients.files.retain(|path, _| state.table.has_writer(path));
+        clients
     }
 
     fn remember(&self, is_shared: bool) -> io::Result<()> {

@@ -142,6 +142,9 @@ codes! {
     /// the file back if you still need it.
     EDIT_HIDDEN: RECOMMENDATION,
     EDIT_REVERTED: RECOMMENDATION.button("/reverted", "Get it back"),
+    /// Files that Samba shares are [read-only](two-offices.md#outdated-files) until their new versions are installed. If those
+    /// cannot arrive, run `syncctl unlock --outdated PATH`.
+    FILES_OUTDATED: RECOMMENDATION,
     /// A joined or restored folder contained files that had been deleted, and they were removed in the last day. Run `syncctl
     /// restore PATH`, or see **Files > Deleted** in the web UI.
     FILES_REMOVED: RECOMMENDATION.button("/deleted", "Show deleted files"),

@@ -35,6 +35,8 @@ pub(crate) enum LoopRequest {
     Vault(VaultCommand),
     /// Report which of these lock files are this device's: ignored, or published by it.
     OwnLockFiles(Vec<RelPath>, oneshot::Sender<Vec<RelPath>>),
+    /// Make the outdated files at and below a path writable, and report their number.
+    UnlockOutdated(Option<RelPath>, ReplyTo<usize>),
     /// Report a number that changes whenever a purge makes progress on any device.
     PurgeMark(ReplyTo<u64>),
     /// Pause until this time, in milliseconds since 1970.

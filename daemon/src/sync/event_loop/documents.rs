@@ -1,5 +1,6 @@
 //! Connects the loop to the task that locks open documents.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use p2p_sync_core::engine::Notification;
@@ -11,6 +12,8 @@ use super::EventLoop;
 use crate::sync::api::{Warning, warning};
 use crate::sync::documents::{Documents, LOCKS_MAX};
 use crate::sync::samba::Bridge;
+
+const MAX_LISTED: usize = 5;
 
 impl EventLoop {
     pub(crate) fn documents(&self) -> Documents {
@@ -41,6 +44,7 @@ impl LockFiles {
             .cloned()
             .collect();
         if !paths.is_empty() {
+            self.documents.samba.lock_files_changed(&paths);
             // The task ends only with the daemon.
             let _ = self.changed.send(paths);
         }
@@ -54,7 +58,7 @@ impl LockFiles {
         }
     }
 
-    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+    pub(super) fn warnings(&self, outdated: &BTreeSet<RelPath>) -> impl Iterator<Item = Warning> {
         let documents = &self.documents;
         let bridge = (documents.samba.bridge() == Bridge::Lost).then(|| Warning::new(
             Code::SAMBA_BRIDGE_DOWN,
@@ -69,6 +73,15 @@ impl LockFiles {
                 counted(excess, "open file is", "open files are")
             )
         });
-        bridge.into_iter().chain(overflow)
+        let outdated = (!outdated.is_empty()).then(|| {
+            let mut names: Vec<String> = outdated.iter().take(MAX_LISTED).map(ToString::to_string).collect();
+            names.extend((outdated.len() > MAX_LISTED).then(|| format!("and {} more", outdated.len() - MAX_LISTED)));
+            warning!(
+                FILES_OUTDATED,
+                "Read-only until a newer version is installed: {}; to edit anyway, run: syncctl unlock --outdated PATH",
+                names.join(", ")
+            )
+        });
+        bridge.into_iter().chain(overflow).chain(outdated)
     }
 }

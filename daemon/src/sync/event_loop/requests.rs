@@ -46,6 +46,14 @@ impl EventLoop {
             LoopRequest::Wait(command) => self.wait_command(command)?,
             LoopRequest::Vault(command) => super::vault::command(self, command)?,
             LoopRequest::OwnLockFiles(paths, reply) => drop(reply.send(self.own_lock_files(paths))),
+            LoopRequest::UnlockOutdated(path, reply) => {
+                let (path, mut files) = (path.as_ref(), Vec::new());
+                self.input(FolderInput::UnlockOutdated {
+                    path,
+                    files: &mut files,
+                })?;
+                drop(reply.send(Ok(files.len())));
+            }
             LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
             LoopRequest::Files(command) => self.services.history.browse(command),
             LoopRequest::ReadChunk(chunk, reply) => {

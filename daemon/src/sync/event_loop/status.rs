@@ -156,7 +156,7 @@ impl EventLoop {
             .chain(self.healing_warnings())
             .chain(self.device_warnings(&engine))
             .chain(self.damage_warnings())
-            .chain(self.services.lock_files.warnings())
+            .chain(self.services.lock_files.warnings(self.engine.outdated_files()))
             .chain(self.notices.fenced_warning(view))
             .chain(self.approval_warning())
             .chain(connections)

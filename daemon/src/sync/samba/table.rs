@@ -37,8 +37,15 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Applies a listing; returns whether anything about the writers has changed.
-    pub(super) fn update(&mut self, files: Vec<OpenFile>, at: Duration, wall_ms: u64) -> bool {
+    /// Applies a listing; returns whether anything about the writers has changed. A document stays open while one of its
+    /// `owner_files` is.
+    pub(super) fn update(
+        &mut self,
+        files: Vec<OpenFile>,
+        owner_files: impl Fn(&RelPath) -> Vec<RelPath>,
+        at: Duration,
+        wall_ms: u64,
+    ) -> bool {
         let before = self.written.clone();
         let mut users: BTreeMap<RelPath, BTreeSet<Option<String>>> = BTreeMap::new();
         self.read.clear();
@@ -54,13 +61,22 @@ impl Table {
                 self.read.insert(file.path);
             }
         }
+        for path in self.written.keys() {
+            if !users.contains_key(path)
+                && let Some(owners) = owner_files(path).iter().find_map(|file| users.get(file))
+            {
+                users.insert(path.clone(), owners.clone());
+            }
+        }
         self.written.retain(|path, file| {
             file.editor.closed_ms.get_or_insert(wall_ms);
             users.contains_key(path) || at < *file.closed_at.get_or_insert(at) + LINGER
         });
         for (path, mut users) in users {
-            let opened_at = self.written.get(&path).map_or(new_since, |file| file.opened_at);
+            let earlier = self.written.get(&path);
+            let opened_at = earlier.map_or(new_since, |file| file.opened_at);
             let mut editor = Editor::default();
+            editor.opened_ms = earlier.map_or(Some(wall_ms), |file| file.editor.opened_ms);
             editor.user = users.pop_first().flatten().filter(|_| users.is_empty());
             let file = Written {
                 editor,
@@ -117,7 +133,12 @@ mod tests {
             user: Some(user.to_owned()),
             is_for_writing,
         };
-        table.update(handles.iter().map(open).collect(), Duration::from_millis(ms), ms);
+        table.update(
+            handles.iter().map(open).collect(),
+            |_| Vec::new(),
+            Duration::from_millis(ms),
+            ms,
+        );
         (
             table.contains(&path),
             table.to_lock().remove(&path).map(Option::unwrap_or_default),
