@@ -112,6 +112,7 @@ needs() {
       # Where services run, installing Samba would start it for the real network.
       has smbd || [ ! -d /run/systemd/system ] || skip "needs samba"
       need smbd:samba smbclient
+      [ -e "$(smbd -b | sed -n 's/^ *MODULESDIR: //p')/vfs/catia.so" ] || install_packages samba-vfs-modules
       need_venv "$SMB_CLIENT" smbprotocol==1.17.0
       ;;
     vault)
