@@ -58,6 +58,16 @@ def many_handles_on_another_share_end_no_locking() -> None:
         expect_locking("among many.docx")
 
 
+def a_killed_server_process_leaves_no_lock() -> None:
+    create("orphan.docx")
+    with closing(Client(SOUTH, "ben")) as ben:
+        handle = ben.open("orphan.docx")
+        NORTH.wait_until_writable("orphan.docx", False)
+        SOUTH.shell("kill -KILL $(smbstatus -L | awk '/orphan.docx/ { print $1 }')")
+        NORTH.wait_until_writable("orphan.docx")
+    del handle
+
+
 def a_complaint_of_testparm_ends_no_locking() -> None:
     with SOUTH.configured("[global]\nwins support = yes\nwins server = 10.77.0.9"):
         expect(SOUTH.shell("testparm -s &> /dev/null || echo $?"), "1\n", "the exit code of testparm")

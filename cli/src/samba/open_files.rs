@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use p2p_sync_platform::ext::OsStrExt as _;
-use p2p_sync_platform::process::open_files_of;
+use p2p_sync_platform::process::{name_of, open_files_of};
 use serde::Deserialize;
 
 use super::locks_table::{self, Row};
@@ -49,14 +49,21 @@ impl Lister {
 
     /// Lists the handles to files in these folders, with symbolic links resolved. Blocks.
     pub(super) fn list(&mut self, folders: &[PathBuf]) -> io::Result<Vec<Handle>> {
-        // With --json, the time is quadratic, and some access rights crash the program.
-        let output = super::run("smbstatus", &["-L"])?;
+        // With --json, the time is quadratic, and some access rights crash the program. Without --fast, it checks a process for
+        // each handle, which doubles the time.
+        let output = super::run("smbstatus", &["-L", "--fast"])?;
         let is_whole = output.status.success() && !output.stderr.ends_with(b"truncated\n");
         let rows = locks_table::parse(&output.stdout).filter(|_| is_whole);
         let mut rows = rows.ok_or_else(|| super::failure("smbstatus", &output))?;
         self.count = rows.len();
         self.problems.clear();
-        rows.retain(|row| row.for_writing || row.denies_writing);
+        let mut running = BTreeMap::new();
+        rows.retain(|row| {
+            (row.for_writing || row.denies_writing)
+                && *running
+                    .entry(row.process)
+                    .or_insert_with(|| is_running(row.process))
+        });
 
         let mut earlier = std::mem::take(&mut self.targets);
         let (mut found, mut unknown, mut has_new_user) = (Vec::new(), BTreeMap::new(), false);
@@ -111,12 +118,19 @@ impl Lister {
     }
 }
 
+/// A process that was killed leaves its handles in the table. One that has no plain id is on another node of a cluster.
+fn is_running(process: &str) -> bool {
+    let is_server = |id| name_of(id).is_some_and(|name| name.starts_with("smbd"));
+    process.parse().ok().is_none_or(is_server)
+}
+
 fn resolve(row: &Row<'_>, folders: &[PathBuf]) -> Target {
     let path = |bytes| Path::new(OsStr::from_bytes(bytes));
     let real = |(share, name)| path(share).join(path(name)).canonicalize().ok();
     let may_be_ours = |(share, name): (&[u8], &[u8])| {
         let share = Path::new(OsStr::from_bytes(share)).canonicalize();
-        !name.ends_with(b":$DATA")
+        // Only the name of a stream has a colon.
+        !name.contains(&b':')
             && share.is_ok_and(|share| folders.iter().any(|folder| super::overlap(&share, folder)))
     };
     match row.places().find_map(real) {

@@ -106,6 +106,13 @@ pub fn open_for_writing(dir: &Path) -> Vec<PathBuf> {
     written.collect()
 }
 
+/// Returns the name of a running process.
+#[doc(hidden)] // Internal.
+#[must_use]
+pub fn name_of(process: u32) -> Option<String> {
+    fs::read_to_string(format!("/proc/{process}/comm")).ok()
+}
+
 /// Returns the entries that a process has open for reading or writing, and whether each is open for writing.
 #[doc(hidden)] // Internal.
 pub fn open_files_of(process: u32) -> io::Result<Vec<(PathBuf, bool)>> {
