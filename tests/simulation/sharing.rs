@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{Command, CommandId, Editor, EngineInput, FolderInput, Input};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_sim::device::rules;
 use p2p_sync_sim::disk::Kind;
 use p2p_sync_sim::plan::Plan;
 use p2p_sync_sim::trace::Sink;
@@ -119,7 +120,7 @@ fn a_save_of_an_outdated_file_conflicts_and_is_writable() {
 #[test]
 fn an_unlocked_file_stays_writable_until_a_newer_version_is_known() {
     each_timing(|offices| {
-        let (top, mut files) = (path("d"), Vec::new());
+        let (top, mut files) = (path("d"), Ok(Vec::new()));
         let input = FolderInput::UnlockOutdated {
             path: Some(&top),
             files: &mut files,
@@ -129,7 +130,7 @@ fn an_unlocked_file_stays_writable_until_a_newer_version_is_known() {
             .give(1, input)
             .play("")
             .have(["new", "old", "old"]);
-        assert_eq!((files, offices.outdated(1)), (vec![path("d/a")], vec![]));
+        assert_eq!((files, offices.outdated(1)), (Ok(vec![path("d/a")]), vec![]));
         offices
             .play("1 stop; 1 start & 1 hold d/a; rest")
             .have(["new", "old", "old"]);
@@ -156,6 +157,21 @@ fn a_file_is_writable_again_when_nothing_is_left_to_wait_for() {
         offices.play(OUTDATED).give(1, Input::Command { id, command });
         offices.play("").have(["new", "old", "old"]);
     });
+}
+
+#[test]
+fn a_read_only_file_that_becomes_ignored_is_writable_again() {
+    for (cause, latest) in [(OUTDATED, "new"), ("0 lock d/a; rest", "old")] {
+        each_timing(|offices| {
+            assert_eq!(offices.play(cause).files(1), "old!");
+            offices.0.ignore(1, rules(&["/d/a"])).unwrap();
+            assert_eq!(offices.play("rest").files(1), "old");
+            offices.0.ignore(1, rules(&[])).unwrap();
+            offices
+                .play("0 unlock d/a; 1 release d/a; 2 release d/a; rest")
+                .have([latest; 3]);
+        });
+    }
 }
 
 /// A save with its old file under another name for some time.

@@ -32,16 +32,23 @@ pub(crate) async fn unlock_outdated(session: &mut Session<'_>, typed: &OsString)
     };
     let call = async |channel| OutdatedServiceClient::new(channel).unlock_outdated(request).await;
     let count = session.call_on(CALL_TIMEOUT, call).await?.count;
+    if count == 0 {
+        let failure = Failure::new(
+            Exit::No,
+            "NOT_OUTDATED",
+            "No outdated file is read-only at this path",
+        );
+        return Err(failure
+            .hint("list such files, and locks: syncctl status; syncctl locks")
+            .into());
+    }
     let json = UnlockedJson {
         schema: "p2psync.unlock-outdated/1",
         count,
     };
-    session.out.answer(&json, || match count {
-        0 => "No file there is read-only because it is outdated".to_owned(),
-        _ => format!(
-            "Unlocked {}; a save will conflict with the newer version",
-            counted(count, "outdated file", "outdated files")
-        ),
+    let files = counted(count, "outdated file", "outdated files");
+    session.out.answer(&json, || {
+        format!("Unlocked {files}; a save will conflict with the newer version")
     })
 }
 

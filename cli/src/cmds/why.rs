@@ -230,7 +230,8 @@ fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
             "check which devices are online: syncctl peers",
         ),
         v1::PathCause::Publishing => (
-            "a local change is about to be sent; a new file waits while a program writes it".to_owned(),
+            "a local change is about to be sent; it waits while a program is writing or saving the file"
+                .to_owned(),
             look,
         ),
         v1::PathCause::Leased => (

@@ -160,7 +160,10 @@ impl Parts {
         }
         // Before the retries, during which a path does not count as stuck.
         self.cancel_lost(cx);
-        self.folder.unpublished.saves.expire(cx.now.boot, &self.global);
+        self.folder
+            .unpublished
+            .saves_mut()
+            .expire(cx.now.boot, &self.global);
         self.folder.work_timeout(cx.now.boot, &self.peers);
         self.folder.apply_ignore_rules(&self.global, cx);
         let (auto_merge, deps) = self.folder.split_auto_merge();

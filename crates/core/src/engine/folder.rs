@@ -49,7 +49,7 @@ use self::join_progress::JoinProgress;
 use self::leases::Leasing;
 use self::local_only::LocalOnly;
 use self::mass::MassChanges;
-use self::outdated::Outdated;
+use self::outdated::OutdatedFiles;
 use self::pace::Pace;
 use self::reconcile::Reconciler;
 use self::renames::Renames;
@@ -81,7 +81,7 @@ pub(super) struct Folder {
     pub(super) mass: MassChanges,
     pub(super) work: Work,
     pub(super) reconciler: Reconciler,
-    pub(super) outdated: Outdated,
+    pub(super) outdated: OutdatedFiles,
     /// Whether a file server shares the folder.
     pub(super) is_shared: bool,
     successors: Successors,
@@ -127,7 +127,7 @@ impl Folder {
             mass: MassChanges::new(config.delete_guard, settings),
             work: Work::default(),
             reconciler: Reconciler::new(recovered.needs.clone()),
-            outdated: Outdated::recover(settings),
+            outdated: OutdatedFiles::recover(settings),
             is_shared: false,
             successors: Successors::default(),
             ignoring: Ignoring::recover(settings),

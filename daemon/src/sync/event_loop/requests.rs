@@ -47,12 +47,12 @@ impl EventLoop {
             LoopRequest::Vault(command) => super::vault::command(self, command)?,
             LoopRequest::OwnLockFiles(paths, reply) => drop(reply.send(self.own_lock_files(paths))),
             LoopRequest::UnlockOutdated(path, reply) => {
-                let (path, mut files) = (path.as_ref(), Vec::new());
+                let (path, mut files) = (path.as_ref(), Ok(Vec::new()));
                 self.input(FolderInput::UnlockOutdated {
                     path,
                     files: &mut files,
                 })?;
-                drop(reply.send(Ok(files.len())));
+                drop(reply.send(files.map(|files| files.len()).map_err(Into::into)));
             }
             LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
             LoopRequest::Files(command) => self.services.history.browse(command),

@@ -108,7 +108,7 @@ impl World {
                 wait: Duration::from_millis(ms("wait")?.unwrap_or(0)),
             },
             ["unlock", "outdated", "files"] => {
-                let files = &mut Vec::new();
+                let files = &mut Ok(Vec::new());
                 self.give(device, FolderInput::UnlockOutdated { path: None, files });
                 return self.drain(device);
             }

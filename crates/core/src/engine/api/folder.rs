@@ -43,7 +43,7 @@ pub enum FolderInput<'a> {
     /// Makes the [outdated files](SyncEngine::outdated_files) at and below a path writable; `None`: all.
     UnlockOutdated {
         path: Option<&'a RelPath>,
-        files: &'a mut Vec<RelPath>,
+        files: &'a mut Result<Vec<RelPath>, CommandError>,
     },
     /// Requests an [`Output::Reply`] with `id` for when the effects of all earlier inputs are durable.
     ReplyWhenDurable { id: CommandId },
@@ -90,7 +90,12 @@ impl FolderInput<'_> {
                 });
             }
             Self::UnlockOutdated { path, files } => engine.with(now, view, |parts, cx| {
-                *files = parts.folder.outdated.waive(path, &parts.global, cx);
+                *files = match parts.folder.state.is_suspended() {
+                    true => Err(CommandError::Invalid(
+                        "Cannot unlock files while sync is paused; run syncctl resume",
+                    )),
+                    false => Ok(parts.folder.outdated.waive(path, &parts.global, cx)),
+                };
             }),
             Self::ReplyWhenDurable { id } => engine.with(now, view, |_, cx| cx.reply(id, Ok(Reply::Done))),
         }

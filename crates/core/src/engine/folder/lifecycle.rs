@@ -70,7 +70,7 @@ impl Folder {
             self.leasing.deadline(may_publish.then(|| self.pace.next_at())),
             self.followers.deadline(&self.state, &self.pace),
             self.renames.deadline(),
-            self.unpublished.saves.deadline(),
+            self.unpublished.saves().deadline(),
             self.unpublished
                 .deadline()
                 .map(|at| (at, "publish files without what they were moved from")),

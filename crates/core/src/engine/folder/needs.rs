@@ -119,6 +119,9 @@ impl Folder {
                 self.overtaken
                     .extend(withdrawing::overtaken(path, global, cx.store()).map(|_| path.clone()));
                 if let Some(have) = have.filter(|have| !have.is_set_aside()) {
+                    if let Some(job) = global.give_bits_back(path, &have, cx.store()) {
+                        self.work.installs_mut().add_unrecorded(job);
+                    }
                     self.record_installed(path, Some(have.set_aside()), cx);
                 }
                 None

@@ -23,7 +23,7 @@ const SETTING: &str = "waived_versions";
 type Stored = (Format<1>, BTreeMap<RelPath, Dot>);
 
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Outdated {
+pub(in crate::engine) struct OutdatedFiles {
     was_shared: bool,
     /// The paths whose mode may have to change.
     due: BTreeSet<RelPath>,
@@ -36,7 +36,7 @@ pub(in crate::engine) struct Outdated {
     is_unsaved: bool,
 }
 
-impl Outdated {
+impl OutdatedFiles {
     pub(super) fn recover(settings: &BTreeMap<String, Vec<u8>>) -> Self {
         let stored = settings.get(SETTING).map(|bytes| codec::decode::<Stored>(bytes));
         Self {
@@ -170,7 +170,7 @@ mod tests {
             seq: 2,
             item: 3,
         };
-        let waived = Outdated::recover(&[(SETTING.to_owned(), bytes)].into()).waived;
+        let waived = OutdatedFiles::recover(&[(SETTING.to_owned(), bytes)].into()).waived;
         assert_eq!(waived, [(RelPath::parse("a").unwrap(), dot)].into());
     }
 }

@@ -91,7 +91,7 @@ pub(in crate::engine) struct Unpublished {
     reported: Vec<RelPath>,
     /// New files that a program is still writing.
     unfinished: BTreeSet<RelPath>,
-    pub(in crate::engine) saves: Saves,
+    saves: Saves,
     /// Paths with an installed entry, and when the engine learned that the store contains it: a scanner that looked earlier may
     /// not have found it there.
     recorded: Times<MAX_RECORDED>,
@@ -212,6 +212,14 @@ impl Unpublished {
         is_it(path)
             || path.ancestors().any(|dir| is_it(&dir))
             || (!is_dir && any_below(&self.unfinished, path))
+    }
+
+    pub(super) const fn saves(&self) -> &Saves {
+        &self.saves
+    }
+
+    pub(in crate::engine) const fn saves_mut(&mut self) -> &mut Saves {
+        &mut self.saves
     }
 
     pub(super) fn note_save_steps(&mut self, reports: &[LocalChange], cx: &Context<'_>) {

@@ -415,11 +415,6 @@ impl Work {
         self.installs.begin(path, want, move_from);
     }
 
-    /// Adds a job that does not meet the need of its path to the group that is about to start.
-    pub(super) fn begin_side_job(&mut self, path: RelPath) {
-        self.installs.begin(path, None, None);
-    }
-
     /// Returns the path that lacks this content and may be given the file at `from`. If several paths lack it, none may: the user
     /// could delete the moved file, not knowing of the others, before they have copied it.
     pub(super) fn in_want_of(&self, content: &ContentHash, from: &RelPath) -> Option<RelPath> {

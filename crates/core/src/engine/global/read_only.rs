@@ -38,20 +38,27 @@ impl GlobalState {
         }
         paths.sort_unstable();
         paths.dedup();
-        let jobs = paths.into_iter().filter_map(|path| {
-            let have = store.installed(&path)?;
-            let bits = self.removed_bits(&path, &have, store);
-            let entry = Entry {
-                mode: have.entry.mode | bits,
-                ..have.entry
-            };
-            (bits != 0).then_some(InstallJob {
-                path,
-                expect: Some(have.fingerprint),
-                action: InstallAction::SetMeta { entry },
-            })
-        });
-        jobs.collect()
+        let job = |path: &RelPath| self.give_bits_back(path, &store.installed(path)?, store);
+        paths.iter().filter_map(job).collect()
+    }
+
+    /// Returns the job that restores the write bits of a file which is no longer synced, if they were removed here.
+    pub(in crate::engine) fn give_bits_back(
+        &self,
+        path: &RelPath,
+        have: &Installed,
+        store: Store<'_>,
+    ) -> Option<InstallJob> {
+        let bits = self.removed_bits(path, have, store);
+        let entry = Entry {
+            mode: have.entry.mode | bits,
+            ..have.entry.clone()
+        };
+        (bits != 0).then(|| InstallJob {
+            path: path.clone(),
+            expect: Some(have.fingerprint),
+            action: InstallAction::SetMeta { entry },
+        })
     }
 
     /// Removes the write bits from a file that another device has locked, or that cannot be changed without a lock.

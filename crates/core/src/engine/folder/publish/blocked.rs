@@ -28,8 +28,9 @@ impl Folder {
         // In separate events, the moves of a swap would read as a move and its reversal.
         let ends: BTreeSet<_> = dirs.iter().flat_map(|moved| [&moved.from, &moved.to]).collect();
         // A directory's rename is no save.
-        let is_saving =
-            |path: &RelPath, is_dir| self.unpublished.saves.holds(path, is_dir) && !parts.contains_key(path);
+        let is_saving = |path: &RelPath, is_dir| {
+            self.unpublished.saves().holds(path, is_dir) && !parts.contains_key(path)
+        };
         move |path, change| {
             let other_end = || self.unpublished.pairs().other_end(path);
             lacks_lock(path, change.is_dir())
@@ -64,7 +65,7 @@ impl Folder {
         let leasing = &self.leasing;
         if leasing.is_idle()
             && !self.unpublished.has_unfinished()
-            && self.unpublished.saves.is_empty()
+            && self.unpublished.saves().is_empty()
             && self.unpublished.waiting(WaitsFor::Rename).is_empty()
         {
             return BTreeMap::new();

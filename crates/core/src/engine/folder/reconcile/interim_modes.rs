@@ -9,6 +9,8 @@ use crate::rel_path::RelPath;
 
 /// Starts a group of these jobs, unless another group is in progress.
 pub(super) fn start(folder: &mut Folder, global: &GlobalState, cx: &mut Context<'_>) {
+    // These restore the write bits of files that have become ignored.
+    folder.work.installs_mut().start_unrecorded(cx);
     if folder.work.installs().is_running() || folder.join.is_releasing() {
         return;
     }
@@ -20,7 +22,7 @@ pub(super) fn start(folder: &mut Folder, global: &GlobalState, cx: &mut Context<
     }
     let mut context = folder.install_context(&jobs, cx.store());
     for InstallJob { path, action, .. } in &jobs {
-        folder.work.begin_side_job(path.clone());
+        folder.work.installs_mut().begin(path.clone(), None, None);
         if matches!(action, InstallAction::SetMeta { entry } if entry.mode & WRITE_BITS == 0) {
             context.locked.insert(path.clone());
         }
@@ -44,9 +46,6 @@ pub(super) fn end(
     let (InstallOutcome::Done(Some(fingerprint)), Some(row)) = (outcome, cx.store().installed(path)) else {
         return matches!(outcome, InstallOutcome::Changed | InstallOutcome::Gone);
     };
-    // The path may have become ignored meanwhile.
-    if !row.is_set_aside() {
-        folder.replace_row(path, Some(with_mode(&row, mode, *fingerprint)), global, cx);
-    }
+    folder.replace_row(path, Some(with_mode(&row, mode, *fingerprint)), global, cx);
     false
 }

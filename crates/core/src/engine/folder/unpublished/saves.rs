@@ -16,14 +16,14 @@ use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
 #[derive(Debug, Clone)]
-struct Step {
+struct SaveStep {
     until: BootInstant,
     /// The recorded file that has left its path: this one, or the one that was moved here.
     missing: Option<RelPath>,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::engine) struct Saves(BTreeMap<RelPath, Step>);
+pub(in crate::engine) struct Saves(BTreeMap<RelPath, SaveStep>);
 
 impl Saves {
     /// Notes the reports that may be steps of a save. `is_unfinished` names the new files that were still being written.
@@ -55,7 +55,7 @@ impl Saves {
             if !is_step {
                 self.end(path, until);
             } else if *found_by == FoundBy::Watcher && (!self.0.contains_key(path) || is_unfinished(path)) {
-                self.0.insert(path.clone(), Step { until, missing });
+                self.0.insert(path.clone(), SaveStep { until, missing });
             }
         }
         // The target of a move waits as long as its source.
@@ -71,10 +71,10 @@ impl Saves {
 
     /// If a document has returned, its old file gets the time to be removed.
     fn end(&mut self, path: &RelPath, until: BootInstant) {
-        let is_of_path = |step: &Step| step.missing.as_ref() == Some(path);
+        let is_of_path = |step: &SaveStep| step.missing.as_ref() == Some(path);
         if self.0.remove(path).is_some_and(|step| is_of_path(&step)) {
             for step in self.0.values_mut().filter(|step| is_of_path(step)) {
-                *step = Step { until, missing: None };
+                *step = SaveStep { until, missing: None };
             }
         }
     }

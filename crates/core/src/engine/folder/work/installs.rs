@@ -39,7 +39,7 @@ pub(in crate::engine) struct Installs {
     obstructed: Vec<Queued>,
     /// Whether a need has changed or a group has ended since `obstructed` was last queued.
     may_be_unobstructed: bool,
-    /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore modes after leaving the group.
+    /// Jobs whose results are not recorded: they move untracked entries, flush contents, or restore the modes of files that are no longer synced.
     unrecorded: Vec<InstallJob>,
     /// The group in progress, in the order of its jobs.
     running: Vec<Installing>,
@@ -103,7 +103,12 @@ impl Installs {
     }
 
     /// Adds a job to the group that is about to start.
-    pub(super) fn begin(&mut self, path: RelPath, want: Option<Want>, move_from: Option<RelPath>) {
+    pub(in crate::engine::folder) fn begin(
+        &mut self,
+        path: RelPath,
+        want: Option<Want>,
+        move_from: Option<RelPath>,
+    ) {
         self.busy.insert(path.clone());
         self.busy.extend(move_from.clone());
         self.running.push(Installing {
