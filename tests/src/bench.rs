@@ -1,6 +1,7 @@
 //! The benchmark: runs the same workloads with p2p-sync and its alternatives, over loopback and from a cold
 //! start. Compare ratios within one run; absolute figures depend on the machine.
 
+mod after_deletion;
 mod changes;
 mod contender;
 mod folders;
@@ -17,6 +18,7 @@ mod slow_link;
 mod ssh;
 mod stream;
 mod syncthing;
+mod timing;
 mod tiny;
 mod together;
 mod web;
@@ -28,11 +30,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use crate::harness::{
-    Binaries, Item, Random, SourceTree, Tree, Usage, Written, fill_file, wait_closely, wait_evenly,
-    wait_until,
+    Binaries, Item, Random, SourceTree, Tree, Written, fill_file, wait_closely, wait_evenly, wait_until,
 };
-use contender::{Contender, Program, sum};
+use contender::{Contender, Program};
 pub use report::{Report, Row};
+use timing::{Timed, timed, timed_until_idle, traffic};
 
 /// What to measure.
 #[derive(Debug, Clone, clap::Parser)]
@@ -57,6 +59,12 @@ pub struct Options {
     /// times, and the other folder the founder's
     #[arg(long)]
     pub with_roles: bool,
+    /// Measure the build of p2p-sync in this directory too
+    #[arg(long, value_name = "DIR")]
+    pub with_build: Option<PathBuf>,
+    /// Measure p2p-sync once more with `merge_texts = false`, which keeps no merge ancestors
+    #[arg(long)]
+    pub with_no_merges: bool,
     /// Measure Syncthing too (`syncthing` in PATH)
     #[arg(long)]
     pub with_syncthing: bool,
@@ -133,6 +141,8 @@ pub enum Work {
     SlowTree,
     /// 20 000 and 200 000 tiny files (`--quick`: 2 000 and 20 000) that are created, rewritten and deleted
     Scaling,
+    /// Saves and a restart among 200 000 files (`--quick`: 20 000), before and after 40 % of them are deleted
+    AfterDeletion,
 }
 
 /// What is measured if nothing is named.
@@ -144,7 +154,7 @@ const WORK_DIR: &str = "/var/tmp";
 /// A guard against a program that hangs.
 const PATIENCE: Duration = Duration::from_secs(900);
 
-/// How long after a piece of work its memory is looked at.
+/// The time for which a program must be idle to count as finished. Its memory is read afterwards.
 const SETTLING: Duration = Duration::from_secs(4);
 
 /// The amount of work.
@@ -222,18 +232,25 @@ fn in_turns(
 ) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for program in Program::chosen(options) {
+        let other = options
+            .with_build
+            .as_deref()
+            .filter(|_| program == Program::OtherBuild);
+        let other = other.map(Binaries::in_dir).transpose()?;
+        let binaries = other.as_ref().unwrap_or(binaries);
         let found = |size| program.found(binaries, below, size);
         let measured = match (work, program) {
             (Work::Start, Program::Ours) => tiny::from_the_start(binaries, below, scale),
             // Its first device exists only once there is a pair.
             (Work::Start | Work::Group | Work::History, Program::OursWithRoles) => continue,
+            (Work::AfterDeletion, Program::OneShot(_) | Program::Syncthing) => continue,
             _ => measure(&found, work, scale, options),
         };
         match measured.with_context(|| format!("{work:?} with {program:?}")) {
             Ok(measured) => rows.extend(measured),
             // Another program's failure must not cost the rows that are already measured.
             #[expect(clippy::print_stderr, reason = "the benchmark's own warning")]
-            Err(error) if !matches!(program, Program::Ours | Program::OursWithRoles) => {
+            Err(error) if matches!(program, Program::OneShot(_) | Program::Syncthing) => {
                 eprintln!("bench: no result: {error:#}");
             }
             Err(error) => return Err(error),
@@ -259,6 +276,10 @@ fn measure(found: Found<'_>, work: Work, scale: Scale, options: &Options) -> Res
             let sizes = [scale.tiny_dirs / 50, scale.tiny_dirs / 5].into_iter();
             let rows = sizes.map(|tiny_dirs| tiny::life_cycle(found, Scale { tiny_dirs, ..scale }));
             Ok(rows.collect::<Result<Vec<_>>>()?.concat())
+        }
+        Work::AfterDeletion => {
+            let tiny_dirs = scale.tiny_dirs / 5;
+            after_deletion::rows(found, Scale { tiny_dirs, ..scale })
         }
         Work::Idle => groups::idle_small(found, scale),
         Work::History => [scale.saves / 10, scale.saves]
@@ -319,7 +340,6 @@ fn measure_pair(found: Found<'_>, work: Work, scale: Scale, tree: Option<&Path>)
         _ => return Ok(Vec::new()),
     };
     if matches!(work, Work::Tree | Work::Tiny) && contender.is_continuous() {
-        pass(SETTLING)?;
         row.rss_after = contender.usages()?.iter().map(|usage| usage.rss_bytes).collect();
     }
     Ok(vec![row])
@@ -330,7 +350,7 @@ fn large_file(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scal
     let staged = contender.staging().join("large");
     fill_file(&staged, scale.large_bytes, 1)?;
     let target = folders[1].join("large.bin");
-    let timed = timed(contender, |contender| {
+    let timed = timed_until_idle(contender, |contender| {
         fs::rename(&staged, folders[0].join("large.bin")).context("Moving the large file in")?;
         bring(contender, "the large file", [target], PATIENCE)
     })?;
@@ -360,7 +380,7 @@ fn small_files(
     }
     let target = folders[1].join("tree");
     let entries = Tree::read(&staged)?.items.into_keys();
-    let timed = timed(contender, |contender| {
+    let timed = timed_until_idle(contender, |contender| {
         fs::rename(&staged, folders[0].join("tree")).context("Moving the tree in")?;
         bring(
             contender,
@@ -479,68 +499,6 @@ fn pass(time: Duration) -> Result<()> {
         Ok(is_near.then_some(()).ok_or_else(String::new))
     })?;
     wait_closely("a moment", PATIENCE, || Ok(Instant::now() >= over))
-}
-
-/// What a piece of work took.
-#[derive(Debug, Clone, Copy)]
-struct Timed {
-    wall: Duration,
-    cpu: Duration,
-    rss_peak_bytes: u64,
-    traffic_bytes: u64,
-}
-
-/// Returns the bytes that have passed the loopback interface of this network namespace, with all headers.
-fn traffic() -> Result<u64> {
-    let table = fs::read_to_string("/proc/self/net/dev").context("Reading the traffic of the interfaces")?;
-    let loopback = table.lines().find_map(|line| line.trim().strip_prefix("lo:"));
-    let received = loopback.and_then(|fields| fields.split_whitespace().next());
-    received
-        .and_then(|bytes| bytes.parse().ok())
-        .context("The loopback interface does not say how much has passed it")
-}
-
-fn timed<C: Contender + ?Sized>(contender: &mut C, work: impl FnOnce(&mut C) -> Result<()>) -> Result<Timed> {
-    // Whoever syncs would otherwise write what was prepared for it, and what others have left in memory.
-    rustix::fs::syncfs(fs::File::open(contender.staging())?).context("Syncing the disk")?;
-    Timed::of(contender, |contender| Ok(sum(&contender.usages()?)), work)
-}
-
-impl Timed {
-    fn of<T: ?Sized>(
-        programs: &mut T,
-        usage: impl Fn(&T) -> Result<Usage>,
-        work: impl FnOnce(&mut T) -> Result<()>,
-    ) -> Result<Self> {
-        let before = usage(programs)?;
-        let traffic_before = traffic()?;
-        let began = Instant::now();
-        work(programs)?;
-        let wall = began.elapsed();
-        let after = usage(programs)?;
-        Ok(Self {
-            wall,
-            cpu: after.cpu.saturating_sub(before.cpu),
-            rss_peak_bytes: after.rss_peak_bytes,
-            traffic_bytes: traffic()?.saturating_sub(traffic_before),
-        })
-    }
-
-    fn row(&self, program: &str, work: &str, bytes: u64, files: usize) -> Row {
-        Row {
-            program: program.to_owned(),
-            work: work.to_owned(),
-            bytes,
-            files,
-            wall: self.wall,
-            cpu: self.cpu,
-            rss_peak_bytes: self.rss_peak_bytes,
-            figures: Vec::new(),
-            rss_after: Vec::new(),
-            traffic_bytes: Some(self.traffic_bytes),
-            latency: None,
-        }
-    }
 }
 
 /// Checks that both folders hold the same, apart from what other programs leave at the top for themselves.

@@ -64,6 +64,11 @@ pub(super) trait Contender {
         bail!("it cannot be limited while it runs")
     }
 
+    /// Stops and starts all devices.
+    fn restart(&mut self) -> Result<()> {
+        bail!("it cannot be restarted")
+    }
+
     /// Pauses the second device.
     fn pause(&self) -> Result<()> {
         bail!("it cannot be paused")
@@ -75,6 +80,8 @@ pub(super) trait Contender {
 pub(super) enum Program {
     Ours,
     OursWithRoles,
+    OursWithoutMerges,
+    OtherBuild,
     OneShot(Variant),
     Syncthing,
 }
@@ -85,6 +92,8 @@ impl Program {
         [
             (true, Self::Ours),
             (options.with_roles, Self::OursWithRoles),
+            (options.with_no_merges, Self::OursWithoutMerges),
+            (options.with_build.is_some(), Self::OtherBuild),
             (options.with_rsync, Self::OneShot(Variant::Rsync)),
             (options.with_rsync_fsync, Self::OneShot(Variant::RsyncFsync)),
             (options.with_rsync_z, Self::OneShot(Variant::RsyncCompress)),
@@ -99,8 +108,9 @@ impl Program {
     /// Starts the first device of a group that will have `size`.
     pub(super) fn found(self, binaries: &Binaries, below: &Path, size: usize) -> Result<Box<dyn Contender>> {
         Ok(match self {
-            Self::Ours => Box::new(p2p_sync::start(binaries, below, false)?),
-            Self::OursWithRoles => Box::new(p2p_sync::start(binaries, below, true)?),
+            Self::Ours | Self::OursWithRoles | Self::OursWithoutMerges | Self::OtherBuild => {
+                Box::new(p2p_sync::start(binaries, below, self)?)
+            }
             Self::OneShot(variant) => Box::new(one_shot::start(below, variant)?),
             Self::Syncthing => Box::new(syncthing::start(below, size)?),
         })

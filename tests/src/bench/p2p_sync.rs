@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use tempfile::TempDir;
 
-use super::contender::Contender;
+use super::contender::{Contender, Program};
 use super::{PATIENCE, pass};
 use crate::harness::{Binaries, Device, DeviceOptions, Group, Usage, wait_until};
 
@@ -21,18 +21,18 @@ const STABLE: Duration = Duration::from_millis(60);
 pub(super) struct P2pSync {
     group: Group,
     options: DeviceOptions,
-    has_roles: bool,
+    program: Program,
     staging: TempDir,
 }
 
-/// Starts the founder. With `has_roles`, the device that joins next becomes the first one: an editor of some paths, after
+/// Starts the founder. With roles, the device that joins next becomes the first one: an editor of some paths, after
 /// many other roles.
-pub(super) fn start(binaries: &Binaries, below: &Path, has_roles: bool) -> Result<P2pSync> {
+pub(super) fn start(binaries: &Binaries, below: &Path, program: Program) -> Result<P2pSync> {
     let options = DeviceOptions::of(binaries, below);
     Ok(P2pSync {
         group: Group::with_options(1, &options)?,
         options,
-        has_roles,
+        program,
         staging: TempDir::new_in(below).context("Making a staging directory")?,
     })
 }
@@ -52,9 +52,23 @@ fn change_roles(founder: &Device, editor: &Device) -> Result<()> {
     Ok(())
 }
 
+impl P2pSync {
+    fn configure(&mut self, text: &str) -> Result<()> {
+        for device in &self.group.devices {
+            device.configure(text)?;
+        }
+        self.restart()
+    }
+}
+
 impl Contender for P2pSync {
     fn name(&self) -> &'static str {
-        if self.has_roles { "with roles" } else { "p2p-sync" }
+        match self.program {
+            Program::OursWithRoles => "with roles",
+            Program::OursWithoutMerges => "no merges",
+            Program::OtherBuild => "other build",
+            _ => "p2p-sync",
+        }
     }
 
     fn folders(&self) -> Vec<PathBuf> {
@@ -75,7 +89,10 @@ impl Contender for P2pSync {
         device.start()?;
         device.ctl_ok(["join", &self.group[0].invite()?, "--timeout", "1h"])?;
         self.group.devices.push(device);
-        if self.has_roles && number == 1 {
+        if self.program == Program::OursWithoutMerges {
+            self.configure("[folder]\nmerge_texts = false\n")?;
+        }
+        if self.program == Program::OursWithRoles && number == 1 {
             change_roles(&self.group[0], &self.group[1])?;
             self.group.settle()?;
             self.group.devices.swap(0, 1);
@@ -106,10 +123,12 @@ impl Contender for P2pSync {
     }
 
     fn allow_mass_changes(&mut self) -> Result<()> {
-        for device in &mut self.group.devices {
-            device.configure("[folder]\ndelete_guard = false\n")?;
-            device.restart()?;
-        }
+        self.configure("[folder]\ndelete_guard = false\n")
+    }
+
+    fn restart(&mut self) -> Result<()> {
+        self.group.devices.iter_mut().try_for_each(Device::stop)?;
+        self.group.devices.iter_mut().try_for_each(Device::start)?;
         self.settle()
     }
 

@@ -21,7 +21,7 @@ pub struct Row {
     pub files: usize,
     /// From the change on one side until it was whole on the other.
     pub wall: Duration,
-    /// Processor time of both ends meanwhile.
+    /// CPU time of both ends meanwhile. For a bulk change, it counts until both are idle.
     pub cpu: Duration,
     /// Most resident memory of each end so far, added up, in bytes.
     pub rss_peak_bytes: u64,

@@ -7,7 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use super::contender::{Contender, sum};
-use super::{Found, Row, SETTLING, Scale, Timed, bring, pair, pass, timed, verify, wait_for_all};
+use super::{
+    Found, Row, SETTLING, Scale, Timed, bring, pair, pass, timed, timed_until_idle, verify, wait_for_all,
+};
 use crate::harness::{Binaries, Device, DeviceOptions, Usage, wait_closely, wait_evenly, wait_until};
 
 /// A guard, for a million files.
@@ -38,7 +40,7 @@ fn write(top: &Path, scale: Scale) -> Result<u64> {
 pub(super) fn moved_in(contender: &mut dyn Contender, folders: &[PathBuf; 2], scale: Scale) -> Result<Row> {
     let staged = contender.staging().join("tiny");
     let bytes = write(&staged, scale)?;
-    let timed = timed(contender, |contender| {
+    let timed = timed_until_idle(contender, |contender| {
         fs::rename(&staged, folders[0].join("tiny")).context("Moving the tiny files in")?;
         bring(
             contender,
@@ -61,7 +63,7 @@ pub(super) fn renamed(
 ) -> Result<Vec<Row>> {
     let first = moved_in(contender, folders, scale)?;
     contender.settle()?;
-    let timed = timed(contender, |contender| {
+    let timed = timed_until_idle(contender, |contender| {
         fs::rename(folders[0].join("tiny"), folders[0].join("renamed")).context("Renaming the tiny files")?;
         bring(
             contender,
@@ -86,7 +88,7 @@ pub(super) fn life_cycle(found: Found<'_>, scale: Scale) -> Result<Vec<Row>> {
     let created = moved_in(contender, &folders, scale)?;
     contender.settle()?;
     let mut bytes = 0;
-    let rewritten = timed(contender, |contender| {
+    let rewritten = timed_until_idle(contender, |contender| {
         for (number, path) in paths(&source, scale).enumerate() {
             let text = format!("edit {number}");
             bytes += text.len() as u64;
@@ -104,7 +106,7 @@ pub(super) fn life_cycle(found: Found<'_>, scale: Scale) -> Result<Vec<Row>> {
         contender.settle()
     })?;
     verify(&folders, contender.keeps_exact_times())?;
-    let deleted = timed(contender, |contender| {
+    let deleted = timed_until_idle(contender, |contender| {
         fs::remove_dir_all(&source).context("Deleting the tiny files")?;
         contender.push()?;
         wait_evenly("the deletion", PATIENCE, || {
