@@ -18,7 +18,14 @@ const LAST_ADMIN_KIND: u16 = 1;
 
 thread_local! {
     static VERSION_SCANS: Cell<u64> = const { Cell::new(0) };
+    static QUERIES: Cell<u64> = const { Cell::new(0) };
     static EVENT_READS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how often this thread has looked up a path's state or version, or the next live path, in any store.
+#[must_use]
+pub fn queries() -> u64 {
+    QUERIES.get()
 }
 
 /// Returns how often this thread has looked up a single event, in any store.
@@ -353,10 +360,12 @@ fn reindex<K: Ord>(index: &mut BTreeMap<K, BTreeSet<RelPath>>, path: &RelPath, [
 
 impl StateView for Tables {
     fn path_state(&self, path: &RelPath) -> Option<PathState> {
+        QUERIES.set(QUERIES.get() + 1);
         self.path_states.get(path).cloned()
     }
 
     fn version(&self, path: &RelPath, dot: Dot) -> Option<Version> {
+        QUERIES.set(QUERIES.get() + 1);
         self.versions.get(path)?.get(&dot).cloned()
     }
 
@@ -402,6 +411,7 @@ impl StateView for Tables {
     }
 
     fn next_live_below(&self, dir: Option<&RelPath>, after: Option<&RelPath>) -> Option<RelPath> {
+        QUERIES.set(QUERIES.get() + 1);
         next_below(&self.live, dir, after)
     }
 
@@ -411,6 +421,10 @@ impl StateView for Tables {
 
     fn copy_origin(&self, name: &RelPath) -> Option<RelPath> {
         self.copy_names.get(name).cloned()
+    }
+
+    fn has_copy_names(&self) -> bool {
+        !self.copy_names.is_empty()
     }
 
     fn event(&self, author: ShortId, seq: u64) -> Option<StoredEvent> {

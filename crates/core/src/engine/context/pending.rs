@@ -239,7 +239,10 @@ impl Pending {
                     self.recent.path_saved(path, state);
                 }
             }
-            Key::CopyName(name) => drop(self.copy_names.remove_if(name, |(of, _)| *of == no)),
+            Key::CopyName(name) => {
+                self.copy_names.remove_if(name, |(of, _)| *of == no);
+                self.recent.copy_name_saved();
+            }
             Key::Event(log, seq) => remove(&mut self.events, &(*log, *seq), no),
             Key::Replaced(path, node) => remove_of(&mut self.replaced, path, node, no),
             Key::Version(path, dot) => remove_of(&mut self.versions, path, dot, no),
@@ -317,7 +320,12 @@ impl Store<'_> {
     pub(in crate::engine) fn copy_origin(self, name: &RelPath) -> Option<RelPath> {
         match self.pending.copy_names.get(name) {
             Some((_, origin)) => origin.clone(),
-            None => self.ask(|v| v.copy_origin(name)),
+            None => self.ask(|v| {
+                self.pending
+                    .recent
+                    .has_copy_names(v)
+                    .then(|| v.copy_origin(name))?
+            }),
         }
     }
 
@@ -414,12 +422,20 @@ impl Store<'_> {
     /// Returns the live paths at and below `dir`.
     pub(in crate::engine) fn live_within(self, dir: &RelPath) -> BTreeSet<RelPath> {
         let next = |after: Option<&RelPath>| self.ask(|view| view.next_live_below(Some(dir), after));
-        let stored = std::iter::successors(next(None), |path| next(Some(path)));
+        let stored = self.caching_all(std::iter::successors(next(None), |path| next(Some(path))));
         let unsaved = self.pending.paths.below(dir).map(|(path, _)| path).chain([dir]);
         stored
             .chain(unsaved.cloned())
             .filter(|path| self.is_live(path))
             .collect()
+    }
+
+    /// Enlarges the cache of rows while a directory is listed: its move reads them several times, at both of their paths.
+    pub(super) fn caching_all(self, paths: impl Iterator<Item = RelPath>) -> impl Iterator<Item = RelPath> {
+        paths.zip(1..).map(move |(path, count)| {
+            self.pending.recent.make_room(2 * count);
+            path
+        })
     }
 
     fn finds_live_below(self, dir: &RelPath) -> bool {

@@ -3,10 +3,11 @@
 //! The same rows are read about six times between a file's event and the end of its install. Only the engine
 //! writes them, so a cached row stays valid until the engine's next write.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
 use super::path_map::PathMap;
+use crate::engine::io::StateView;
 use crate::fold::PathState;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -14,6 +15,8 @@ use crate::tree::Installed;
 /// The number of rows after which the older ones are dropped; twice as many are kept at most. No more paths are on their way
 /// from fetch to install.
 const GENERATION: usize = 4096;
+/// The same while a large directory moves.
+const MAX_GENERATION: usize = 1 << 16;
 
 /// The rows that were read or saved lately. Paths with unsaved writes are not looked up here.
 #[derive(Debug, Default)]
@@ -22,6 +25,7 @@ pub(super) struct Recent {
     installed: RefCell<Rows<Installed>>,
     /// Paths with nothing live below them, neither stored nor unsaved.
     barren: RefCell<PathMap<()>>,
+    has_copy_names: OnceCell<bool>,
 }
 
 /// Rows by path, in two generations; `None` stands for a row that does not exist.
@@ -29,6 +33,7 @@ pub(super) struct Recent {
 struct Rows<T> {
     newer: PathMap<Option<T>>,
     older: PathMap<Option<T>>,
+    generation: usize,
 }
 
 impl<T> Default for Rows<T> {
@@ -36,6 +41,7 @@ impl<T> Default for Rows<T> {
         Self {
             newer: PathMap::default(),
             older: PathMap::default(),
+            generation: GENERATION,
         }
     }
 }
@@ -46,7 +52,7 @@ impl<T: Clone> Rows<T> {
     }
 
     fn keep(&mut self, path: &RelPath, row: Option<T>) {
-        if self.newer.len() >= GENERATION {
+        if self.newer.len() >= self.generation {
             self.older = std::mem::take(&mut self.newer);
         }
         self.newer.insert(path, row);
@@ -86,6 +92,22 @@ impl Recent {
         read(&self.installed, path, stored)
     }
 
+    /// Returns whether any conflict copy is stored. Most folders have none, which saves a query for each missing path.
+    pub(super) fn has_copy_names(&self, view: &dyn StateView) -> bool {
+        *self.has_copy_names.get_or_init(|| view.has_copy_names())
+    }
+
+    pub(super) fn copy_name_saved(&mut self) {
+        self.has_copy_names.take();
+    }
+
+    /// Keeps at least this many rows from now on, up to a limit.
+    pub(super) fn make_room(&self, rows: usize) {
+        let generation = rows.clamp(self.paths.borrow().generation, MAX_GENERATION);
+        self.paths.borrow_mut().generation = generation;
+        self.installed.borrow_mut().generation = generation;
+    }
+
     /// Keeps a state that has just been saved.
     pub(super) fn path_saved(&mut self, path: &RelPath, state: Option<Arc<PathState>>) {
         self.paths.get_mut().keep(path, state);
@@ -104,7 +126,7 @@ impl Recent {
     /// Records that nothing is live below a path.
     pub(super) fn note_barren(&self, path: &RelPath) {
         let mut barren = self.barren.borrow_mut();
-        if barren.len() >= 2 * GENERATION {
+        if barren.len() >= 2 * self.paths.borrow().generation {
             barren.clear();
         }
         barren.insert(path, ());

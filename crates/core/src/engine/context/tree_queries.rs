@@ -125,7 +125,7 @@ impl Store<'_> {
     pub(in crate::engine) fn saved_below(self, dir: &RelPath) -> impl Iterator<Item = RelPath> {
         let next =
             move |after: Option<&RelPath>| self.ask(|view| view.next_installed_below(Some(dir), after));
-        std::iter::successors(next(None), move |path| next(Some(path)))
+        self.caching_all(std::iter::successors(next(None), move |path| next(Some(path))))
     }
 
     /// Returns another path at which a reported file's content is recorded, preferably with its inode.

@@ -55,6 +55,12 @@ pub trait StateView {
         Vec::new()
     }
 
+    /// Returns `false` if [`Self::copy_origin`] finds nothing for any name.
+    #[doc(hidden)] // Internal.
+    fn has_copy_names(&self) -> bool {
+        true
+    }
+
     /// Returns a stored setting of the engine. In a view without settings, history does not follow directory renames.
     fn setting(&self, _name: &str) -> Option<Vec<u8>> {
         None
