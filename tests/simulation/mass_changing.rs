@@ -1,5 +1,6 @@
 //! Other devices hold a mass change until a user answers, and one answer applies to the whole group.
 
+mod cost;
 mod extent;
 mod listing;
 mod moved;

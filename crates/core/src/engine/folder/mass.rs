@@ -162,10 +162,9 @@ impl MassChanges {
                     .replay(bounds, log, env);
             }
         }
-        for (name, (start, all)) in listing::decode(listings) {
+        for (name, stored) in listing::decode(listings) {
             let size = logs.get(&name).map_or(0, crate::ledger::LogState::size);
-            let mut listings = Listings::replay(all, name, (start, size), env);
-            listings.record(cx.now.wall_ms);
+            let listings = Listings::recover(stored, name, size, cx.now.wall_ms, env);
             self.listings.insert(name, listings);
         }
         self.selection_changed = true;

@@ -198,13 +198,7 @@ impl MassChanges {
                 else {
                     continue;
                 };
-                let old = std::mem::replace(
-                    tracker,
-                    Tracker {
-                        answered: size,
-                        ..Tracker::default()
-                    },
-                );
+                let old = std::mem::replace(tracker, Tracker::after_answer(size));
                 // After a confirmation the count starts at zero. After a restore the rest of the same operation is held too.
                 let start = if restore.is_none() { size } else { 0 };
                 old.bounds()

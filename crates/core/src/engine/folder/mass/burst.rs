@@ -1,10 +1,12 @@
 //! The contents that a stretch of one log removed from the tree. A burst reads only the ledger, never this device's folder or clock.
 
+mod later_saves;
 pub(super) mod reverts;
 mod selection;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use self::later_saves::Evaluated;
 use self::selection::select;
 use super::Env;
 use super::change::{LossKind, Replacement, content_of};
@@ -46,6 +48,8 @@ pub(in crate::engine) struct Burst {
     pub(super) last_selected: Option<(Hlc, u64)>,
     /// The paths that changed since the last evaluation.
     pub(super) unevaluated: BTreeSet<RelPath>,
+    /// Set while nothing has happened since the last evaluation that could change its result.
+    pub(super) evaluated: Option<Evaluated>,
     /// The paths of `changes`, with the time and number of their event, oldest first; the same for `written`.
     change_order: VecDeque<(Hlc, u64, RelPath)>,
     write_order: VecDeque<(Hlc, u64, RelPath)>,
@@ -85,6 +89,7 @@ impl Burst {
         while let Some((hlc, _, path)) = self.change_order.pop_front_if(is_old) {
             if self.changes.get(&path).is_some_and(|change| change.hlc == hlc) {
                 self.changes.remove(&path);
+                self.evaluated = None;
             }
         }
         self.forget_writes(
@@ -260,6 +265,7 @@ impl Burst {
                 .entry(path.clone())
                 .and_modify(|change| change.lost_copy = true);
         }
+        self.pass_over_saves(hlc, env);
         self.changes.len() <= EVALUATE_EACH || self.has_grown()
     }
 
@@ -463,9 +469,11 @@ impl Burst {
             run.iter_mut().for_each(|(_, change)| change.keep_both = !is_pass);
         }
         let writes = self.written.values().map(|written| written.hlc).collect();
-        self.selected = select(self, &copied, &writes, env);
-        if let Some(reverts) = self.select_reverts(limit) {
-            self.selected = reverts;
+        let (selected, spare_rewrites) = select(self, &copied, &writes, env);
+        self.selected = selected;
+        match self.select_reverts(limit) {
+            Some(reverts) => self.selected = reverts,
+            None => self.evaluated = Some(Evaluated::new(self, spare_rewrites)),
         }
         self.last_selected = self.selection().map(|change| (change.hlc, change.seq)).max();
         let results = self.selection().filter(|_| !self.counts_all);

@@ -46,8 +46,20 @@ pub(in crate::engine) struct Listing {
 pub(in crate::engine) struct Listings {
     pub(super) all: Vec<Listing>,
     pub(super) window: Burst,
+    /// The first event of a stored window, which is read when the log's next event arrives.
+    unread: Option<u64>,
     /// The number of events that were added.
     size: u64,
+}
+
+/// The stored form of [`Listings`].
+#[derive(Debug)]
+pub(super) struct StoredListings {
+    all: Vec<Listing>,
+    /// The first event of the window.
+    start: u64,
+    /// Whether the window has changes, and `all` accounts for them.
+    is_evaluated: bool,
 }
 
 impl Listing {
@@ -90,12 +102,52 @@ impl Listings {
             window.add(&event, log, env);
         }
         window.evaluate(env);
-        Self { all, window, size }
+        Self {
+            all,
+            window,
+            unread: None,
+            size,
+        }
+    }
+
+    /// Returns the listings of the previous run. The window is read now only if its last changes were not evaluated.
+    pub(super) fn recover(
+        stored: StoredListings,
+        log: ShortId,
+        size: u64,
+        wall_ms: u64,
+        env: Env<'_>,
+    ) -> Self {
+        let (all, start) = (stored.all, stored.start);
+        if stored.is_evaluated {
+            let unread = Some(start);
+            return Self {
+                unread,
+                ..Self::replay(all, log, (size, size), env)
+            };
+        }
+        let mut listings = Self::replay(all, log, (start, size), env);
+        listings.record(wall_ms);
+        listings
+    }
+
+    /// Rebuilds the unread window, without the last listing if that has ended before the log's next event.
+    fn read_before(&mut self, next: &VerifiedEvent, log: ShortId, wall_ms: u64, env: Env<'_>) {
+        let Some(start) = self.unread.take() else { return };
+        if let Some(open) = self.all.last_mut().filter(|open| open.pause_ms > 0)
+            && let Some(last) = work_events(log, (open.from..open.to).rev(), env).next()
+            && elapsed_ms(last.header.hlc, next.header.hlc) > open.pause_ms
+        {
+            open.pause_ms = 0;
+        }
+        *self = Self::replay(std::mem::take(&mut self.all), log, (start, next.header.seq), env);
+        self.record(wall_ms);
     }
 
     /// Adds the log's next work event.
     pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, wall_ms: u64, env: Env<'_>) {
         let now = event.header.hlc;
+        self.read_before(event, log, wall_ms, env);
         if self.window.pauses_at(now) || self.window.has_grown() {
             self.evaluate(wall_ms, env);
         }
@@ -129,7 +181,8 @@ impl Listings {
             open.pause_ms = 0;
             self.window.changes.retain(|_, change| !open.contains(change.seq));
         }
-        (self.window.selected, self.window.last_selected) = Default::default();
+        let window = &mut self.window;
+        (window.selected, window.last_selected, window.evaluated) = Default::default();
     }
 
     /// Records that a user has accepted the log's first `size` events. This ends their listing, so that a later change counts
@@ -149,7 +202,7 @@ impl Listings {
     }
 
     /// Makes the window's selection the last listing.
-    pub(super) fn record(&mut self, wall_ms: u64) {
+    fn record(&mut self, wall_ms: u64) {
         let old = self.all.pop_if(|open| open.pause_ms > 0).unwrap_or_default();
         let mut new = Listing {
             from: u64::MAX,
@@ -223,14 +276,16 @@ impl Listings {
     }
 }
 
-/// Encodes the listings. The first row of each log has only the start of its window.
+/// Encodes the listings. The first row of each log has the start of its window, and 1 in `from` if that is evaluated.
 pub(super) fn encode(logs: &BTreeMap<ShortId, Listings>) -> Option<Vec<u8>> {
     encode_rows(
         FORMAT,
         logs.iter().flat_map(|(log, listings)| {
-            let start = listings.window.start().unwrap_or(u64::MAX);
+            let Listings { window, unread, .. } = listings;
+            let is_evaluated = unread.is_some() || (!window.changes.is_empty() && window.deferred() == 0);
             let window = Listing {
-                start,
+                start: unread.or(window.start()).unwrap_or(u64::MAX),
+                from: is_evaluated.into(),
                 ..Listing::default()
             };
             let rows = std::iter::once(window).chain(listings.all.iter().copied());
@@ -239,16 +294,19 @@ pub(super) fn encode(logs: &BTreeMap<ShortId, Listings>) -> Option<Vec<u8>> {
     )
 }
 
-/// Returns the start of each log's window, and its listings.
-pub(super) fn decode(bytes: &[u8]) -> BTreeMap<ShortId, (u64, Vec<Listing>)> {
-    let mut logs = BTreeMap::<ShortId, (u64, Vec<Listing>)>::new();
+pub(super) fn decode(bytes: &[u8]) -> BTreeMap<ShortId, StoredListings> {
+    let mut logs = BTreeMap::new();
     let former = decode_rows::<10>(1, bytes).map(|(log, row)| (log, row.to_vec()));
     let current = decode_rows::<11>(FORMAT, bytes).map(|(log, row)| (log, row.to_vec()));
     for (log, row) in former.chain(current) {
         let mut listing = Listing::default();
         std::iter::zip(listing.fields(), row).for_each(|(field, value)| *field = value);
-        let (_, all) = logs.entry(log).or_insert((listing.start, Vec::new()));
-        all.extend((listing.end > 0).then_some(listing));
+        let stored = logs.entry(log).or_insert(StoredListings {
+            all: Vec::new(),
+            start: listing.start,
+            is_evaluated: listing.from == 1,
+        });
+        stored.all.extend((listing.end > 0).then_some(listing));
     }
     logs
 }
@@ -263,7 +321,7 @@ mod tests {
             let mut bytes = vec![version];
             bytes.extend([7; 8]);
             bytes.extend((1..=fields).flat_map(u64::to_le_bytes));
-            let (start, all) = &decode(&bytes)[&ShortId::new([7; 8])];
+            let StoredListings { start, all, .. } = &decode(&bytes)[&ShortId::new([7; 8])];
             assert_eq!(
                 (*start, all.len(), all[0].restored, all[0].reverts),
                 (1, 1, 10, reverts)

@@ -7,7 +7,7 @@ use super::burst::Burst;
 use super::change::Replacement;
 use super::window::{PAUSE_MS, WINDOW_MS, elapsed_ms};
 use crate::ids::ShortId;
-use crate::ledger::{EventKind, LogState, VerifiedEvent};
+use crate::ledger::{EventKind, Item, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 
 /// The version of the stored bounds.
@@ -34,6 +34,8 @@ pub(super) struct Relocated {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Tracker {
     pub(super) open: Burst,
+    /// The first event of a stored open burst without a mass change. It is read only if the log continues it.
+    unread: Option<u64>,
     /// Finished bursts with a mass change, each with its end.
     pub(super) closed: Vec<(Burst, u64)>,
     /// The number of events that answers cover.
@@ -46,13 +48,8 @@ impl Tracker {
     pub(super) fn replay(&mut self, [from, end, answered]: Bounds, log: &LogState, env: Env<'_>) {
         self.answered = answered;
         if end == HARMLESS {
-            for event in work_events(log.name, from..log.size(), env) {
-                self.open.pauses_at(event.header.hlc);
-                self.open.slide(event.header.hlc, WINDOW_MS);
-                self.open.add(&event, log.name, env);
-            }
-            self.open.unevaluated.clear();
-        } else if end > answered && self.open.start().is_none() {
+            self.unread = Some(from).filter(|from| *from < log.size());
+        } else if end > answered && self.open.start().or(self.unread).is_none() {
             for event in work_events(log.name, from..end.min(log.size()), env) {
                 self.add(&event, log.name, env);
             }
@@ -60,20 +57,45 @@ impl Tracker {
         }
     }
 
+    /// Rebuilds the part of the unread burst that is still within the window of the log's next event.
+    fn read_before(&mut self, next: &VerifiedEvent, log: ShortId, env: Env<'_>) {
+        let Some(from) = self.unread.take() else { return };
+        let newest_first = work_events(log, (from..next.header.seq).rev(), env);
+        let recent = newest_first.take_while(|it| elapsed_ms(it.header.hlc, next.header.hlc) <= WINDOW_MS);
+        let from = recent.last().map_or(next.header.seq, |it| it.header.seq);
+        for event in work_events(log, from..next.header.seq, env) {
+            self.open.pauses_at(event.header.hlc);
+            self.open.add(&event, log, env);
+        }
+        self.open.unevaluated.clear();
+    }
+
+    /// Returns the tracker that starts from nothing, after an answer that covers this many events.
+    pub(super) fn after_answer(answered: u64) -> Self {
+        Self {
+            answered,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn bounds(&self) -> impl Iterator<Item = Bounds> {
-        let closed = self.closed.iter().map(|(burst, end)| (burst, *end));
-        let open = &self.open;
+        let closed = self.closed.iter().map(|(burst, end)| (burst.start(), *end));
+        let (open, start) = (&self.open, self.unread.or(self.open.start()));
         let is_harmless = !open.changes.is_empty() && open.selected.is_empty() && open.deferred() == 0;
         let bursts = closed
-            .chain(is_harmless.then_some((open, HARMLESS)))
-            .chain([(open, OPEN)]);
-        bursts.filter_map(|(burst, end)| Some([burst.start()?, end, self.answered]))
+            .chain((is_harmless || self.unread.is_some()).then_some((start, HARMLESS)))
+            .chain([(start, OPEN)]);
+        bursts.filter_map(|(start, end)| Some([start?, end, self.answered]))
     }
 
     /// Adds the log's next work event; returns whether the selected changes may differ now.
     pub(super) fn add(&mut self, event: &VerifiedEvent, log: ShortId, env: Env<'_>) -> bool {
         let now = event.header.hlc;
+        self.read_before(event, log, env);
         let mut changed = self.open.pauses_at(now) && self.open.evaluate(env);
+        // A save at a new path decides whether the restored file becomes a conflict copy.
+        let mut paths = event.body.items.iter().filter_map(Item::path);
+        changed |= paths.any(|path| self.relocated.changes.contains_key(path));
         if let Some((last, seq)) = self.open.last_selected {
             let is_answered = seq < self.answered && event.header.seq >= self.answered;
             let timeout = if is_answered { PAUSE_MS } else { WINDOW_MS };

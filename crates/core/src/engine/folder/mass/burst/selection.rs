@@ -23,14 +23,14 @@ const BYTES_PER_MS: u64 = 5_000;
 
 type Changed<'c> = (&'c RelPath, &'c Replacement);
 
-/// Returns the paths of the changes that form a mass change. `copied` are paths whose former content exists elsewhere, and
-/// `writes` are the times at which files were written.
+/// Returns the paths of the changes that form a mass change, and the number of later rewrites that would be left out. `copied` are
+/// paths whose former content exists elsewhere, and `writes` are the times at which files were written.
 pub(super) fn select(
     burst: &Burst,
     copied: &BTreeSet<RelPath>,
     writes: &BTreeSet<Hlc>,
     env: Env<'_>,
-) -> BTreeSet<RelPath> {
+) -> (BTreeSet<RelPath>, usize) {
     let (changes, limit) = (&burst.changes, env.limit);
     let is_deleted = |path: &RelPath| changes.get(path).is_some_and(|it| it.kind == LossKind::Deletion);
     let destroyed = changes
@@ -47,6 +47,8 @@ pub(super) fn select(
         .iter()
         .filter(is_at_risk)
         .partition(|it| is_lost(it) && !is_own_work(it.1));
+    let rewrites = counted.iter().filter(|it| it.1.kind == LossKind::Rewrite).count();
+    let most = counted.len();
     let work_end = prelude(counted.iter().map(|(_, it)| it.hlc).collect(), WINDOW_MS, limit).pop();
     counted.retain(|(_, change)| Some(change.hlc) > work_end);
     let unrelated = separate_edits(&counted, limit);
@@ -56,7 +58,12 @@ pub(super) fn select(
         .iter()
         .filter(|it| is_lost(it) && it.1.kind == LossKind::Deletion);
     let own_times: BTreeSet<Hlc> = own.clone().map(|(_, change)| change.hlc).collect();
+    let most = most + own.clone().count();
     let all: Vec<_> = counted.iter().chain(own).copied().collect();
+    let deletions = all.iter().filter(|it| it.1.kind == LossKind::Deletion).count();
+    let spare_rewrites = limit.checked_sub(most);
+    let spare_rewrites =
+        spare_rewrites.unwrap_or_else(|| max_left_out(deletions, limit).saturating_sub(rewrites));
     let mut by_dir = BTreeMap::<Option<RelPath>, Vec<Changed<'_>>>::new();
     for changed in all.iter().filter(|_| !counted.is_empty() && all.len() > limit) {
         directories_of(changed.0).for_each(|dir| by_dir.entry(dir).or_default().push(*changed));
@@ -75,7 +82,7 @@ pub(super) fn select(
         .iter()
         .any(|(dir, it)| it.len() > limit && untouched(dir, it) < it.len())
     {
-        return BTreeSet::new();
+        return (BTreeSet::new(), spare_rewrites);
     }
     let swept = by_dir.iter().rev().map(|(dir, it)| (dir, it, untouched(dir, it)));
     let swept: Vec<_> = swept
@@ -85,7 +92,7 @@ pub(super) fn select(
     for kind in [LossKind::Deletion, LossKind::Rewrite] {
         // A few edits beside a mass deletion are unrelated, and so are a few deletions beside a mass rewrite.
         let count = all.iter().filter(|(_, change)| change.kind == kind).count();
-        if count <= limit && count * 4 < all.len() {
+        if count <= max_left_out(all.len() - count, limit) {
             continue;
         }
         // Each group of changes belongs to the deepest directory that explains it, so it does not implicate its neighbours.
@@ -149,7 +156,12 @@ pub(super) fn select(
         .collect();
     let is_inside = |path: &RelPath| dirs.contains(path) || path.ancestors().any(|dir| dirs.contains(&dir));
     selected.extend(changes.keys().filter(|path| is_deleted(path) && is_inside(path)));
-    without_partial_sets(&selected, &destroyed, env)
+    (without_partial_sets(&selected, &destroyed, env), spare_rewrites)
+}
+
+/// Returns how many changes of one kind are left out beside `others` of the other kind: less than a quarter of all.
+fn max_left_out(others: usize, limit: usize) -> usize {
+    limit.min(others.saturating_sub(1) / 3)
 }
 
 /// Leaves out the files of a database or repository that must not be restored by themselves. `destroyed` are the work trees of the
