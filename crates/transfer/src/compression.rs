@@ -18,6 +18,7 @@ mod decode;
 mod encode;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
+mod link_speed;
 #[cfg(test)]
 mod tests;
 

@@ -35,10 +35,6 @@ use super::{ContentIndex, OpenFolderError, TransferStats};
 const MAX_BUFFERS: usize = 64;
 /// Filled buffers that wait for sending on one stream.
 const READ_AHEAD: usize = 2;
-/// The first bytes of a stream, during which the fetcher's window is too small to cause a backlog even on a slow link.
-const RAMP_UP: usize = 4 << 20;
-/// A write that takes this long has waited for the link; the scheduler's delays are shorter.
-const SLOW_WRITE: Duration = Duration::from_millis(20);
 /// Requests taken off one stream before they are answered, what a fetcher asks at most at once; after that the stream
 /// is not read, so the peer waits.
 const MAX_QUEUED: usize = 1024 + 16;
@@ -260,13 +256,9 @@ impl Provider {
         mut writer: impl AsyncWrite + Unpin,
         budget: &Budget,
     ) -> Result<(), ServeError> {
-        let mut sent = 0_usize;
         while let Some(Outgoing { encoded, buffer }) = answers.recv().await {
             let plain = buffer.as_ref().map_or(&[][..], Buffer::filled);
-            sent = sent.saturating_add(plain.len());
-            let is_backlogged = !answers.is_empty() || sent <= RAMP_UP;
-            self.write(&mut writer, &encoded, plain, budget, is_backlogged)
-                .await?;
+            self.write(&mut writer, &encoded, plain, budget).await?;
             drop(buffer);
             if answers.is_empty() {
                 in_time(writer.flush()).await?;
@@ -276,16 +268,12 @@ impl Provider {
     }
 
     /// Writes encoded answers, and credits the budget for the time that it took. `plain` is the encoder's input.
-    ///
-    /// Compression has saved time only if the link limits the transfer: further answers were waiting, or the write was slow.
-    /// Otherwise the time mostly shows a busy CPU.
     async fn write(
         &self,
         writer: &mut (impl AsyncWrite + Unpin),
         encoded: &Encoded,
         plain: &[u8],
         budget: &Budget,
-        is_backlogged: bool,
     ) -> Result<(), ServeError> {
         let began = Instant::now();
         let tail = plain.get(encoded.plain_from..).unwrap_or_default();
@@ -300,13 +288,7 @@ impl Provider {
             }
         }
         let wire = encoded.head.len() + tail.len();
-        let took = began.elapsed();
-        let credited = if is_backlogged || took >= SLOW_WRITE {
-            encoded.plain_from + tail.len()
-        } else {
-            wire
-        };
-        budget.earn(credited, wire, took);
+        budget.earn(encoded.plain_from + tail.len(), wire, began.elapsed());
         Ok(())
     }
 }

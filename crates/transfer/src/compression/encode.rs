@@ -2,11 +2,13 @@
 
 use std::io;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use p2p_sync_platform::clock::thread_time;
 use zstd::stream::raw::{self, CParameter, InBuffer, Operation, OutBuffer};
 
+use super::link_speed::LinkSpeed;
 use super::{PLAIN, RESET, WINDOW_LOG, ZSTD};
 use crate::wire::HEADER_LEN;
 
@@ -25,14 +27,14 @@ const TRIAL_SHARE: f64 = 0.02;
 
 /// The CPU time, in nanoseconds, that a stream may spend on compression.
 ///
-/// It earns the sending time that compression has saved, plus [`TRIAL_SHARE`] of the time that it has spent sending. So a slow
+/// It earns the link's time that compression has saved, plus [`TRIAL_SHARE`] of the time that it has spent sending. So a slow
 /// link always compresses, and a fast link or incompressible data loses only that share.
 #[derive(Debug)]
-pub(crate) struct Budget(AtomicI64);
+pub(crate) struct Budget(AtomicI64, Mutex<LinkSpeed>);
 
 impl Default for Budget {
     fn default() -> Self {
-        Self(AtomicI64::new(nanos(INITIAL)))
+        Self(AtomicI64::new(nanos(INITIAL)), Mutex::default())
     }
 }
 
@@ -52,7 +54,8 @@ impl Budget {
     /// Records that `plain` bytes were sent as `wire` bytes in this time.
     pub(crate) fn earn(&self, plain: usize, wire: usize, time: Duration) {
         let saved = plain.saturating_sub(wire) as f64 / wire.max(1) as f64;
-        let earned = nanos(time.mul_f64(saved + TRIAL_SHARE).min(MAX));
+        let on_link = (self.1.lock().unwrap_or_else(PoisonError::into_inner)).record(wire, time);
+        let earned = nanos((on_link.mul_f64(saved) + time.mul_f64(TRIAL_SHARE)).min(MAX));
         let credit = self.0.fetch_add(earned, Ordering::Relaxed) + earned;
         self.0.fetch_sub((credit - nanos(MAX)).max(0), Ordering::Relaxed);
     }

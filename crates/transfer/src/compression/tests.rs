@@ -90,19 +90,19 @@ fn invalid_blocks_and_large_windows_are_refused() {
 }
 
 /// Returns the time and the wire bytes for 4 GiB, relative to sending them plain. The compressor does 300 MB/s, and is assumed not
-/// to overlap with sending.
-fn simulate(link: f64, ratio: usize) -> (f64, f64) {
+/// to overlap with sending. `stall` is the time for which the write of a block waits for a CPU.
+fn simulate(link: f64, ratio: usize, stall: impl Fn(usize) -> Duration) -> (f64, f64) {
     const BLOCK: usize = 128 << 10;
     const BLOCKS: usize = 32 << 10;
     let (budget, mut time, mut sent) = (Budget::default(), Duration::ZERO, 0);
-    for _ in 0..BLOCKS {
+    for block in 0..BLOCKS {
         let mut wire = BLOCK;
         if budget.has_credit() {
             let cost = Duration::from_secs_f64(BLOCK as f64 / 300e6);
             budget.spend(cost);
             (time, wire) = (time + cost, BLOCK / ratio);
         }
-        let sending = Duration::from_secs_f64(wire as f64 / link);
+        let sending = Duration::from_secs_f64(wire as f64 / link) + stall(block);
         budget.earn(BLOCK, wire, sending);
         (time, sent) = (time + sending, sent + wire);
     }
@@ -114,7 +114,7 @@ fn simulate(link: f64, ratio: usize) -> (f64, f64) {
 fn compression_never_costs_five_percent_and_stays_on_for_slow_links() {
     for link in [2.5e6, 1.25e8, 3e8, 1.25e9] {
         for ratio in [1, 2, 8] {
-            let (time, bytes) = simulate(link, ratio);
+            let (time, bytes) = simulate(link, ratio, |_| Duration::ZERO);
             assert!(time < 1.05, "{link} B/s, ratio {ratio}: {time}");
             assert!(
                 link > 1.25e8 || bytes < 1.01 / ratio as f64,
@@ -122,6 +122,16 @@ fn compression_never_costs_five_percent_and_stays_on_for_slow_links() {
             );
         }
     }
+}
+
+#[test]
+fn a_busy_cpu_is_not_taken_for_a_slow_link() {
+    // In every other stretch of 8 MiB, each write waits a millisecond for a CPU.
+    let stall = |block: usize| Duration::from_millis(u64::from(block % 128 < 64));
+    let (_, bytes) = simulate(1.25e9, 4, stall);
+    assert!(bytes > 0.85, "{bytes}");
+    let (_, bytes) = simulate(2.5e6, 4, stall);
+    assert!(bytes < 0.26, "{bytes}");
 }
 
 #[test]

@@ -63,8 +63,7 @@ impl Provider {
                 .transpose()
                 .map_err(ServeError::Stream)?
                 .unwrap_or_default();
-            // Requests are answered one at a time, so the next one always waits.
-            self.write(&mut writer, &encoded, &answer, &budget, true).await?;
+            self.write(&mut writer, &encoded, &answer, &budget).await?;
         }
     }
 }
