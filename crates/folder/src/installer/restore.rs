@@ -154,7 +154,8 @@ impl Installer {
     pub fn read_up_to(&self, path: &RelPath, max: u64) -> io::Result<Vec<u8>> {
         let dir = self.root.open_dir(path.parent().as_ref())?;
         let file = dir.open_file(path.file_name())?;
-        let mut bytes = Vec::new();
+        // Without room, the buffer would grow from 32 bytes, with a system call for each step.
+        let mut bytes = Vec::with_capacity(usize::try_from(max.min(file.stat()?.size)).unwrap_or_default());
         io::Read::take(&file, max).read_to_end(&mut bytes)?;
         Ok(bytes)
     }

@@ -39,7 +39,7 @@ const QUIET: Duration = Duration::from_secs(2);
 const REST_FACTOR: u32 = 9;
 /// Rows that one step of a sweep lists, and files that one copies.
 const LIST_STEP: usize = 4096;
-const COPY_STEP: usize = 256;
+const COPY_STEP: usize = 1024;
 /// The number of newest files that a sweep considers.
 const MAX_SWEPT: usize = 50_000;
 
@@ -200,10 +200,10 @@ impl History {
                 }
                 // A purge could not name bytes that were never published.
                 if let Ok(text) = self.installer.read_up_to(&file.path, file.size)
-                    && ContentHash::of(&text) == file.content
                     && (is_text(&text) || self.mergers.program(&file.path).is_some())
+                    && ContentHash::of(&text) == file.content
                 {
-                    cache.add(&text, file.changed, seconds(SystemTime::now()))?;
+                    cache.add(&file.content, &text, file.changed, seconds(SystemTime::now()))?;
                 }
             }
             Ok(true)

@@ -14,6 +14,7 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_platform::ext::DirBuilderExt as _;
 use rusqlite::{Connection, ErrorCode, OptionalExtension as _};
+use zstd::bulk::Compressor;
 
 use super::MAX_FILE;
 
@@ -30,6 +31,8 @@ const SCHEMA: &str = "
     CREATE INDEX IF NOT EXISTS texts_changed ON texts (changed);";
 /// The size limit of the database.
 const BUDGET: i64 = 64 << 20;
+/// The most that a row adds besides its data: its last page, and page splits in the table and both indexes.
+const ROW_OVERHEAD: i64 = 32 << 10;
 /// Nothing is added to a disk with less free space, because the store needs it.
 const MIN_FREE: u64 = 32 << 20;
 
@@ -45,6 +48,9 @@ pub(crate) struct AncestorCache {
 pub(super) struct Writer<'a> {
     db: &'a Connection,
     budget: i64,
+    /// An upper bound of the database's size, which is costly to ask for.
+    max_used: i64,
+    compressor: Compressor<'static>,
 }
 
 impl AncestorCache {
@@ -59,7 +65,7 @@ impl AncestorCache {
     /// Runs `add` in one transaction. It must read the files itself, so that it cannot bring back what a purge has just erased.
     pub(super) fn write<T: Default>(
         &self,
-        add: impl FnOnce(&Writer<'_>) -> rusqlite::Result<T>,
+        add: impl FnOnce(&mut Writer<'_>) -> rusqlite::Result<T>,
     ) -> io::Result<T> {
         // The daemon's umask is empty.
         DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
@@ -67,12 +73,7 @@ impl AncestorCache {
         if disk.total > 0 && disk.available < MIN_FREE {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        self.transact(|db| {
-            add(&Writer {
-                db,
-                budget: self.budget,
-            })
-        })
+        self.transact(|db| add(&mut Writer::new(db, self.budget)?))
     }
 
     pub(in crate::sync::history) fn read(&self, content: &ContentHash) -> Option<Vec<u8>> {
@@ -129,10 +130,7 @@ impl AncestorCache {
         plain.retain(|file| !file.file_name().to_string_lossy().starts_with(FILE));
         let result = Connection::open(self.dir.join(FILE)).and_then(|db| {
             db.execute_batch(SCHEMA)?;
-            let writer = Writer {
-                db: &db,
-                budget: self.budget,
-            };
+            let mut writer = Writer::new(&db, self.budget)?;
             plain.iter().try_for_each(|file| writer.import(file))?;
             let value = work(&db)?;
             db.execute_batch("COMMIT").map(|()| value)
@@ -150,22 +148,37 @@ impl AncestorCache {
     }
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    fn new(db: &'a Connection, budget: i64) -> rusqlite::Result<Self> {
+        Ok(Self {
+            db,
+            budget,
+            max_used: i64::MAX,
+            compressor: Compressor::new(1).map_err(zstd_error)?,
+        })
+    }
+
     /// Returns whether a content is cached, and if so notes that a file was changed to it at this time.
     pub(super) fn renew(&self, content: &ContentHash, changed: i64) -> rusqlite::Result<bool> {
-        let mut renew = self
+        let mut find = self
             .db
-            .prepare_cached("UPDATE texts SET changed = ?2 WHERE content = ?1 AND changed < ?2")?;
-        renew.execute((content.as_bytes(), changed))?;
-        self.db
-            .prepare_cached("SELECT 1 FROM texts WHERE content = ?1")?
-            .exists([content.as_bytes()])
+            .prepare_cached("SELECT changed FROM texts WHERE content = ?1")?;
+        let known: Option<i64> = find
+            .query_row([content.as_bytes()], |row| row.get(0))
+            .optional()?;
+        if known.is_some_and(|known| known < changed) {
+            let mut renew = self
+                .db
+                .prepare_cached("UPDATE texts SET changed = ?2 WHERE content = ?1")?;
+            renew.execute((content.as_bytes(), changed))?;
+        }
+        Ok(known.is_some())
     }
 
     /// Returns whether a content of this age is worth adding. The last quarter of the budget is left to newer ones, or the first
     /// edit of the oldest file would evict its own ancestor.
-    pub(super) fn has_room(&self, changed: i64) -> rusqlite::Result<bool> {
-        Ok(self.used()? < self.budget / 4 * 3
+    pub(super) fn has_room(&mut self, changed: i64) -> rusqlite::Result<bool> {
+        Ok(!self.exceeds(self.budget / 4 * 3)?
             || self
                 .db
                 .prepare_cached("SELECT 1 FROM texts WHERE changed < ?1")?
@@ -173,34 +186,53 @@ impl Writer<'_> {
     }
 
     /// Adds a content, and evicts the least recently changed ones that exceed the budget.
-    pub(super) fn add(&self, text: &[u8], changed: i64, seen: i64) -> rusqlite::Result<()> {
-        let data =
-            zstd::bulk::compress(text, 1).map_err(|e| rusqlite::Error::ToSqlConversionFailure(e.into()))?;
+    pub(super) fn add(
+        &mut self,
+        content: &ContentHash,
+        text: &[u8],
+        changed: i64,
+        seen: i64,
+    ) -> rusqlite::Result<()> {
+        let data = self.compressor.compress(text).map_err(zstd_error)?;
+        self.max_used = self
+            .max_used
+            .saturating_add(ROW_OVERHEAD)
+            .saturating_add_unsigned(data.len() as u64);
         let mut insert = self
             .db
             .prepare_cached("INSERT OR IGNORE INTO texts VALUES (?1, ?2, ?3, ?4)")?;
-        insert.execute((ContentHash::of(text).as_bytes(), changed, seen, data))?;
+        insert.execute((content.as_bytes(), changed, seen, data))?;
         let evict = "DELETE FROM texts WHERE rowid = (SELECT rowid FROM texts ORDER BY changed LIMIT 1)";
-        while self.used()? > self.budget && self.db.execute(evict, [])? > 0 {}
+        while self.exceeds(self.budget)? && self.db.execute(evict, [])? > 0 {}
         Ok(())
     }
 
-    fn used(&self) -> rusqlite::Result<i64> {
-        let sql = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-        self.db.prepare_cached(sql)?.query_row([], |row| row.get(0))
+    /// Returns whether the database uses more than this many bytes.
+    fn exceeds(&mut self, bytes: i64) -> rusqlite::Result<bool> {
+        if self.max_used > bytes {
+            let sql = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+            self.max_used = self.db.prepare_cached(sql)?.query_row([], |row| row.get(0))?;
+        }
+        Ok(self.max_used > bytes)
     }
 
     /// Adds an earlier release's file, unless it is partial.
-    fn import(&self, file: &fs::DirEntry) -> rusqlite::Result<()> {
+    fn import(&mut self, file: &fs::DirEntry) -> rusqlite::Result<()> {
         let seen = file
             .metadata()
             .and_then(|meta| meta.modified())
             .map_or(0, seconds);
-        match fs::read(file.path()) {
-            Ok(text) if file.file_name() == *ContentHash::of(&text).to_hex() => self.add(&text, seen, seen),
+        match fs::read(file.path()).map(|text| (ContentHash::of(&text), text)) {
+            Ok((content, text)) if file.file_name() == *content.to_hex() => {
+                self.add(&content, &text, seen, seen)
+            }
             _ => Ok(()),
         }
     }
+}
+
+fn zstd_error(error: io::Error) -> rusqlite::Error {
+    rusqlite::Error::ToSqlConversionFailure(error.into())
 }
 
 fn remove(db: &Connection, content: &ContentHash) -> rusqlite::Result<()> {
@@ -226,10 +258,11 @@ mod tests {
     }
 
     fn keep(cache: &AncestorCache, text: &[u8], changed: i64) -> ContentHash {
+        let (content, now) = (ContentHash::of(text), seconds(SystemTime::now()));
         cache
-            .write(|writer| writer.add(text, changed, seconds(SystemTime::now())))
+            .write(|writer| writer.add(&content, text, changed, now))
             .unwrap();
-        ContentHash::of(text)
+        content
     }
 
     /// Returns 32 KiB that do not compress.
