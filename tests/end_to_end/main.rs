@@ -12,6 +12,7 @@ mod command_line;
 mod compression;
 mod configuration;
 mod conflicts;
+mod costs;
 mod crash;
 mod departing;
 mod disks;

@@ -301,7 +301,9 @@ fn rot_found_after_a_mode_change_or_rename_becomes_a_conflict_copy() {
         let mode = rig.disk().lstat(&path(name)).unwrap().mode;
         rig.rest();
         if name.starts_with("e/") {
-            // Renaming a directory changes no time of its files, so a write is ruled out.
+            // Renaming a directory changes no time of its files. So they are not read, and a scrub rules out a write.
+            rig.expect_on(0, &[(name, GOOD)]);
+            rig.scrub();
             rig.expect(&[(name, GOOD)]);
             assert_eq!(rig.damage(), [(Corrupt, Repaired)]);
             continue;

@@ -2,9 +2,10 @@
 //! the watcher are only hints.
 //!
 //! A scan walks the folder and compares the `lstat` of each entry with the fingerprint in the index, with one index query per
-//! directory. Only files that differ are read and hashed, and the result counts only if the file is the same before and after. A
-//! file that changed a moment ago may change again within the same tick of the kernel's clock: its fingerprint is made so that it
-//! never matches, and its path is listed in [`ScanReport::retry`], so that it is hashed again.
+//! directory. Only files that differ are read and hashed, and the result counts only if the file is the same before and after.
+//! The files of a renamed directory keep their fingerprints, so they are not read. A file that changed a moment ago may change
+//! again within the same tick of the kernel's clock: its fingerprint is made so that it never matches, and its path is listed in
+//! [`ScanReport::retry`], so that it is hashed again.
 //!
 //! A path is reported as deleted only if the folder is verified to be the right one and the path to be absent; a path that cannot
 //! be examined is a problem, not a deletion. Deletions are verified twice, and reported after the additions of the same scan (up
@@ -34,6 +35,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use p2p_sync_core::engine::{FoundBy, LocalChange};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::{IgnoreRules as _, Sighting};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
@@ -75,6 +77,11 @@ pub trait InstalledIndex: Send + Sync {
     /// Returns whether a path in the daemon's own directory is that of a wanted conflict copy.
     fn is_hidden_copy(&self, _path: &RelPath) -> bool {
         false
+    }
+    /// Returns the content of the file that is expected, at any path, with exactly this fingerprint.
+    #[doc(hidden)] // Internal.
+    fn content_with(&self, _fingerprint: &Fingerprint) -> Option<ContentHash> {
+        None
     }
 }
 
@@ -176,6 +183,8 @@ pub struct Scanner {
     snapshots: Mutex<Snapshots>,
     /// Recently reported files with their fingerprints at that time; the index may not contain them yet.
     reported: BTreeMap<RelPath, Fingerprint>,
+    /// The entries that the last scans reported at new paths, by inode; the index may not contain them yet.
+    arrived: Mutex<BTreeMap<u64, RelPath>>,
     reports_births: bool,
     conventions: Conventions,
     sightings: Option<SightingSink>,
@@ -229,6 +238,7 @@ impl Scanner {
             checksums: Checksums::default(),
             snapshots: Mutex::default(),
             reported: BTreeMap::new(),
+            arrived: Mutex::default(),
             reports_births: false,
             conventions: Conventions::default(),
             sightings: None,
@@ -320,6 +330,16 @@ impl Scanner {
 
     fn snapshots(&self) -> MutexGuard<'_, Snapshots> {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forgets which entries were reported at new paths, to free their memory.
+    #[doc(hidden)] // Internal.
+    pub fn forget_arrivals(&self) {
+        self.arrived().clear();
+    }
+
+    fn arrived(&self) -> MutexGuard<'_, BTreeMap<u64, RelPath>> {
+        self.arrived.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes full scans skip files that are unchanged since they were reported, so that none is read twice.

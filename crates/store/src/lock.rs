@@ -6,6 +6,7 @@
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 
 use p2p_sync_folder::file_lock::FileLock;
 use p2p_sync_platform::ext::OpenOptionsExt;
@@ -22,6 +23,14 @@ pub(super) struct LockFile {
     _lock: FileLock,
     /// Whether any reader of the store has failed or found damage.
     pub(super) has_failed: watch::Sender<bool>,
+    /// The number of queries of all readers, plus the rows written for the engine.
+    pub(super) statements: AtomicU64,
+}
+
+impl Drop for LockFile {
+    fn drop(&mut self) {
+        tracing::debug!(statements = *self.statements.get_mut(), "Closed the store");
+    }
 }
 
 impl LockFile {
@@ -51,6 +60,7 @@ impl LockFile {
         Ok(Self {
             _lock: lock,
             has_failed: watch::Sender::new(false),
+            statements: AtomicU64::new(0),
         })
     }
 

@@ -6,6 +6,7 @@ mod log_ends;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::engine::{StateView, StoredEvent};
@@ -126,6 +127,18 @@ impl StoreView {
     #[must_use]
     pub fn paths_with_content(&self, content: &ContentHash, limit: usize) -> Vec<(RelPath, Installed)> {
         self.read("paths by content", |c| paths_with(c, content, limit))
+    }
+
+    /// Returns the rows of the non-empty files with an inode; of many hard links, only some.
+    #[doc(hidden)] // Internal.
+    pub fn files_with_inode(&self, ino: u64) -> Vec<Installed> {
+        self.read("files by inode", |c| {
+            let sql = "SELECT data FROM installed INDEXED BY installed_inode WHERE inode = ?1 LIMIT 32";
+            let read = |row: &rusqlite::Row<'_>| Ok(read_installed(row.get_ref(0)?.as_blob()?)?);
+            c.prepare_cached(sql)?
+                .query_and_then([ino.cast_signed()], read)?
+                .collect()
+        })
     }
 
     /// Returns what is installed directly in a directory (`None`: the folder itself), in byte order; with `None` a path
@@ -284,6 +297,7 @@ Ok(found)
         what: &'static str,
         read: impl FnOnce(&Connection) -> Result<T, RowError>,
     ) -> T {
+        self.lock.statements.fetch_add(1, Ordering::Relaxed);
         let result = self.try_read(read);
         // A nested read leaves the connection to the outer one.
         if self.is_pooled
@@ -455,6 +469,12 @@ impl StateView for StoreView {
         self.read("a copy's origin", |c| {
             let sql = "SELECT origin FROM copy_names WHERE name = ?1";
             optional(c, sql, [name.as_bytes()], |row| path_column(row, 0))
+        })
+    }
+
+    fn has_copy_names(&self) -> bool {
+        self.read("copy names", |c| {
+            Ok(c.prepare_cached("SELECT 1 FROM copy_names")?.exists([])?)
         })
     }
 

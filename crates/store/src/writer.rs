@@ -112,7 +112,7 @@ impl StoreWriter {
             on_persisted,
             lazy_due: None,
             has_started: false,
-            _lock: lock,
+            lock,
         };
         let (queue, worker) =
             worker::start("store-writer", |_| job).map_err(|source| StoreError::Thread { source })?;
@@ -249,7 +249,7 @@ struct Writer<F> {
     on_persisted: F,
     lazy_due: Option<Instant>,
     has_started: bool,
-    _lock: Arc<LockFile>,
+    lock: Arc<LockFile>,
 }
 
 /// The batches of one transaction.
@@ -363,6 +363,7 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Writer<F> {
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .map_err(write)?;
         for one in group.batches.iter().flat_map(|batch| &batch.writes) {
+            self.lock.statements.fetch_add(1, Ordering::Relaxed);
             apply(&transaction, one)?;
         }
         for settled in &group.settled {

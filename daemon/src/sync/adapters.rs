@@ -172,6 +172,12 @@ impl InstalledIndex for SharedStore {
         use p2p_sync_core::engine::StateView as _;
         self.read(|view| view.copy_origin(path)).is_some()
     }
+
+    fn content_with(&self, fingerprint: &Fingerprint) -> Option<ContentHash> {
+        let files = self.read(|view| view.files_with_inode(fingerprint.ino));
+        let file = files.into_iter().find(|file| file.fingerprint == *fingerprint)?;
+        file.entry.node.content()
+    }
 }
 
 impl SavedFiles for SharedStore {
@@ -180,9 +186,10 @@ impl SavedFiles for SharedStore {
     }
 
     fn has_file(&self, content: &ContentHash, ino: u64) -> bool {
-        use p2p_sync_core::engine::StateView as _;
-        let names = self.read(|view| view.paths_with_inode(ino));
-        names.iter().any(|name| self.content_at(name) == Some(*content))
+        let files = self.read(|view| view.files_with_inode(ino));
+        files
+            .iter()
+            .any(|file| file.entry.node.content() == Some(*content))
     }
 
     fn was_published(&self, path: &RelPath, node: &Node) -> bool {

@@ -56,6 +56,11 @@ fn renaming_a_rotten_file_spreads_nothing_in_any_order_of_reports() {
                 rig.play("0 write other x");
                 rig.disk().rot(&path(FILE));
                 rig.play(&script);
+                if name.starts_with("e/") {
+                    // The files of a renamed directory are not read, so the damage stays as unnoticed as it was.
+                    assert!(rig.files(0).iter().all(|(_, text)| text != ROTTEN), "{script}");
+                    rig.scrub();
+                }
                 if !rig.is_intact_at(name) || rig.damage().is_empty() {
                     failed.push(format!("{script}, locks: {has_locks}: {:?}", rig.files(0)));
                 }

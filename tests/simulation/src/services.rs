@@ -488,6 +488,16 @@ impl InstalledIndex for Believes {
     fn is_hidden_copy(&self, path: &RelPath) -> bool {
         self.copies().contains_key(path)
     }
+
+    fn content_with(&self, fingerprint: &Fingerprint) -> Option<ContentHash> {
+        let rows = self.rows();
+        let mut files = rows.values().filter(|row| row.file_inode().is_some());
+        files
+            .find(|row| row.fingerprint == *fingerprint)?
+            .entry
+            .node
+            .content()
+    }
 }
 
 /// Which directories were watched before; the world decides what a watcher hears.

@@ -301,8 +301,13 @@ impl World {
             }
         }
         self.scrub_everything()?;
+        // A scrub reads recorded paths, and the files of a held move are at others.
+        let has_held_move = !self.locks_holding_moves().is_empty();
         self.unignore_everything()?;
         self.run_to_rest()?;
+        if has_held_move {
+            self.scrub_everything()?;
+        }
         self.include_everything()?;
         self.run_to_rest()
     }

@@ -31,7 +31,7 @@ pub struct DeviceOptions {
     pub binaries: Option<Binaries>,
     /// Where its directories are made; the system's temporary directory by default.
     pub below: Option<PathBuf>,
-    /// The value of `RUST_LOG`.
+    /// The value of `P2P_SYNC_LOG`.
     pub log: Option<String>,
     /// Further arguments for the daemon.
     pub args: Vec<String>,
@@ -537,7 +537,7 @@ impl Device {
             command.env_remove(key);
         }
         if let Some(log) = &self.log {
-            command.env("RUST_LOG", log);
+            command.env("P2P_SYNC_LOG", log);
         }
         command
             .env("HOME", &home)

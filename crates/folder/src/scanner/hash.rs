@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use p2p_sync_core::content::{Manifest, ManifestHasher, chunk_count};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_platform::fs::FileType;
@@ -29,6 +30,8 @@ pub(super) enum Hashed {
     /// The file's manifest and fingerprint. If the file is so recent that a later change might not be visible in its times, the
     /// change time in the fingerprint is 0, which no file has: the next scan finds the file changed and hashes it again.
     Stable(Manifest, Fingerprint),
+    /// The file is recorded at another path with this content and fingerprint, and was not read.
+    Moved(ContentHash, Fingerprint),
     /// The file is a database, which must be read together with its sidecars.
     Database,
     /// The manifest of a database with the commits in its log, and a fingerprint that never matches.
@@ -45,10 +48,13 @@ pub(super) enum Hashed {
     Failed(io::Error),
 }
 
+/// Returns the recorded content of the file with an index and a fingerprint, if it need not be read.
+pub(super) type Recorded<'a> = &'a (dyn Fn(usize, &Fingerprint) -> Option<ContentHash> + Sync);
+
 /// Hashes files and returns the results in the order of `paths`. Each file is first synced with `disk`, if given.
 pub(super) fn hash_all(
     root: &Root,
-    paths: &[&RelPath],
+    (paths, recorded): (&[&RelPath], Recorded<'_>),
     in_use: &InUse,
     checksums: &Checksums,
     stop: &AtomicBool,
@@ -71,7 +77,7 @@ pub(super) fn hash_all(
             let at = next.fetch_add(1, Ordering::Relaxed);
             let Some(path) = paths.get(at) else { break };
             let using = in_use.begin([*path], Purpose::Hash);
-            let hashed = reader.hash(path);
+            let hashed = reader.hash(path, |fingerprint| recorded(at, fingerprint));
             drop(using);
             results
                 .lock()
@@ -107,8 +113,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn hash(&mut self, path: &RelPath) -> Hashed {
-        match self.read_stable(path) {
+    fn hash(&mut self, path: &RelPath, recorded: impl Fn(&Fingerprint) -> Option<ContentHash>) -> Hashed {
+        match self.read_stable(path, recorded) {
             Ok(hashed) => hashed,
             Err(e) if matches!(e.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 Hashed::Unstable
@@ -120,7 +126,11 @@ impl Reader<'_> {
         }
     }
 
-    fn read_stable(&mut self, path: &RelPath) -> io::Result<Hashed> {
+    fn read_stable(
+        &mut self,
+        path: &RelPath,
+        recorded: impl Fn(&Fingerprint) -> Option<ContentHash>,
+    ) -> io::Result<Hashed> {
         let root = self.root;
         let file = root.open_file(path)?;
         let (looked_at, before) = self.look_at(&file)?;
@@ -134,6 +144,9 @@ impl Reader<'_> {
         }
         if is_database(root, path, &file, before.size)? {
             return Ok(Hashed::Database);
+        }
+        if let Some(content) = recorded(&before) {
+            return Ok(Hashed::Moved(content, before));
         }
         if let Some(error) = self.disk.and_then(|disk| disk.sync(&file, root).err()) {
             return Ok(Hashed::Refused(error));
@@ -221,7 +234,14 @@ mod tests {
         let large = std::fs::File::create(root.full(&path)).unwrap();
         large.set_len(MIN_CHUNKS << 20).unwrap();
         let (in_use, checksums, stop, disk) = Default::default();
-        let hashed = hash_all(&root, &[&path], &in_use, &checksums, &stop, Some(&disk));
+        let hashed = hash_all(
+            &root,
+            (&[&path], &|_, _| None),
+            &in_use,
+            &checksums,
+            &stop,
+            Some(&disk),
+        );
         let [Hashed::Stable(_, remembered)] = hashed[..] else {
             panic!("{hashed:?}")
         };
@@ -238,8 +258,16 @@ mod tests {
         let (in_use, stop) = (InUse::default(), AtomicBool::new(false));
         let path = RelPath::parse("large").unwrap();
         let hashed = std::thread::scope(|scope| {
-            let reading =
-                scope.spawn(|| hash_all(&root, &[&path], &in_use, &Checksums::default(), &stop, None));
+            let reading = scope.spawn(|| {
+                hash_all(
+                    &root,
+                    (&[&path], &|_, _| None),
+                    &in_use,
+                    &Checksums::default(),
+                    &stop,
+                    None,
+                )
+            });
             while in_use.now().is_empty() {
                 assert!(!reading.is_finished());
                 std::thread::yield_now();

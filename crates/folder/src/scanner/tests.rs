@@ -58,6 +58,12 @@ impl InstalledIndex for Index {
     fn is_hidden_copy(&self, path: &RelPath) -> bool {
         self.1.lock().unwrap().contains(path)
     }
+
+    fn content_with(&self, fingerprint: &Fingerprint) -> Option<ContentHash> {
+        let all = self.0.lock().unwrap();
+        let file = all.values().find(|row| row.fingerprint == *fingerprint)?;
+        file.entry.node.content()
+    }
 }
 
 #[derive(Default)]

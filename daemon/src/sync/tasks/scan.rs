@@ -288,6 +288,7 @@ impl ScanWorker {
             self.root_at = Instant::now() + ROOT_INTERVAL;
             self.check_root(scanner);
             scanner.expire_snapshots();
+            scanner.forget_arrivals();
         }
         self.report_looked(scanner);
         if self.full_at <= Instant::now() {
@@ -399,6 +400,8 @@ impl ScanWorker {
 
     /// Scans the requested paths, without a full scan; `hinted` is how changes at hints count as found.
     fn look_at(&mut self, scanner: &Scanner, mut asked: Asked, hinted: FoundBy) {
+        // A missing path has nothing below it that the scan for its hint leaves out.
+        (asked.paths).retain(|path| !asked.hints.contains(path) || !scanner.is_gone(path));
         self.paths(scanner, asked.hints, Below::Changed, hinted);
         // A file that is missing where another device's version was to be installed may just have been renamed. The
         // watcher reports both ends of that in a moment; a deletion reported before would turn it into a copy.

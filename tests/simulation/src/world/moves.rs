@@ -154,8 +154,8 @@ impl World {
         })
     }
 
-    /// Breaks the locks that a device's status names as the reason for a held move; returns whether there were any.
-    pub(super) fn unlock_for_moves(&mut self) -> Result<bool, String> {
+    /// Returns the locks that a device's status names as the reason for a held move.
+    pub(super) fn locks_holding_moves(&self) -> Vec<Resource> {
         let stuck = self
             .insiders()
             .into_iter()
@@ -164,7 +164,12 @@ impl World {
             let (resource, _) = reason.split_once(" has locked ")?.1.split_once(';')?;
             Resource::parse(resource.as_bytes()).ok()
         };
-        let locked: Vec<Resource> = stuck.filter_map(named).collect();
+        stuck.filter_map(named).collect()
+    }
+
+    /// Breaks those locks; returns whether there were any.
+    pub(super) fn unlock_for_moves(&mut self) -> Result<bool, String> {
+        let locked = self.locks_holding_moves();
         for resource in &locked {
             // On a trusted network any device may have founded the group.
             let is_owner = |device: &usize| self.devices[*device].status().role == Some(Role::Owner);

@@ -187,3 +187,56 @@ fn a_hinted_database_is_reported_with_the_commits_in_its_log() {
     assert_eq!(names(&changes), ["+db"]);
     assert_ne!(content(&changes), before);
 }
+
+#[test]
+fn a_renamed_directory_is_reported_once_and_only_its_changed_files_are_read() {
+    let rig = Rig::new();
+    for name in ["old/edited", "old/same"] {
+        rig.write(name, "before");
+    }
+    std::thread::sleep(Duration::from_millis(60));
+    rig.scan();
+    // A content that the file does not have shows that it was not read.
+    let unread = Node::File {
+        content: ContentHash::of(b"unread"),
+        size: 6,
+    };
+    rig.index
+        .0
+        .lock()
+        .unwrap()
+        .get_mut(&rel("old/same"))
+        .unwrap()
+        .entry
+        .node = unread.clone();
+    let time = fs::metadata(rig.path("old/edited")).unwrap().modified().unwrap();
+    fs::write(rig.path("old/edited"), "edited").unwrap();
+    let file = fs::File::options().write(true).open(rig.path("old/edited"));
+    file.unwrap().set_modified(time).unwrap();
+    fs::rename(rig.path("old"), rig.path("new")).unwrap();
+
+    let scanner = rig.scanner();
+    let scan = |path| {
+        let mut changes = Vec::new();
+        let mut emit = |portion| changes.extend(portion);
+        scanner
+            .scan_paths(&[rel(path)], Below::Changed, &rig.stop, &mut emit)
+            .unwrap();
+        changes
+    };
+    let arrived = scan("new");
+    assert_eq!(names(&arrived), ["+new", "+new/edited", "+new/same"]);
+    let node = |at: usize| &arrived[at].after.as_ref().unwrap().entry.node;
+    assert_eq!(
+        (node(1).content(), node(2)),
+        (Some(ContentHash::of(b"edited")), &unread)
+    );
+    assert_eq!(names(&scan("old")), ["-old", "-old/edited", "-old/same"]);
+
+    // Once it has moved on, it is searched for.
+    fs::rename(rig.path("new"), rig.path("newer")).unwrap();
+    assert_eq!(
+        names(&scan("old"))[..3],
+        ["+newer", "+newer/edited", "+newer/same"]
+    );
+}

@@ -4,8 +4,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use p2p_sync_core::content::CHUNK_SIZE;
-use p2p_sync_core::engine::LocalChange;
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::engine::{LocalChange, Observed};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
@@ -32,18 +31,33 @@ impl Walk<'_> {
 
     fn flush_part(&mut self, part: Vec<Found>) -> Result<(), ScanError> {
         let (hashed_since, retried) = (self.scanner.now(), self.report.retry.len());
-        let to_hash: Vec<_> = part
+        let (to_hash, rows): (Vec<_>, Vec<_>) = part
             .iter()
             .filter_map(|f| match f {
-                Found::Hash(path, _) => Some(path),
+                Found::Hash(path, row) => Some((path, row)),
                 Found::Ready(_) => None,
             })
-            .collect();
-        let (root, disk) = (&self.scanner.root, &self.scanner.disk);
+            .unzip();
+        let (root, disk, index) = (&self.scanner.root, &self.scanner.disk, &self.scanner.index);
+        let is_trusted = !self.reads_unchanged && root.volume().keeps_inodes;
+        let recorded = |at: usize, file: &Fingerprint| {
+            let is_arrival = rows[at]
+                .as_ref()
+                .is_none_or(|row| row.fingerprint.ino != file.ino);
+            (is_trusted && is_arrival).then(|| index.content_with(file))?
+        };
         let mut synced = disk.before_reading(root, to_hash.len());
         let one_by_one = synced.is_one_by_one().then_some(disk);
         let (in_use, checksums) = (&self.scanner.in_use, &self.scanner.checksums);
-        let mut hashed = hash_all(root, &to_hash, in_use, checksums, self.stop, one_by_one).into_iter();
+        let mut hashed = hash_all(
+            root,
+            (&to_hash, &recorded),
+            in_use,
+            checksums,
+            self.stop,
+            one_by_one,
+        )
+        .into_iter();
         // From here on, spellings come from listings that are newer than everything read for this part.
         let listed_since = root.volume().ignores_case.then(|| self.scanner.now());
         root.forget_listings();
@@ -79,6 +93,7 @@ impl Walk<'_> {
         self.send_sightings(&mut changes);
         self.postpone_deletions(&mut changes, retried);
         if !changes.is_empty() && !self.stopped() {
+            self.remember_arrivals(&changes);
             (self.emit)(changes);
         }
         Ok(())
@@ -130,28 +145,15 @@ impl Walk<'_> {
                 return self.file_change(path, installed, hashed, seen_at);
             }
             Hashed::Stable(manifest, fingerprint) | Hashed::Snapshot(manifest, fingerprint) => {
-                let content: ContentHash = manifest.content();
-                let node = Node::File {
-                    content,
-                    size: manifest.size(),
-                };
-                self.has_hidden_write |= installed.is_some_and(|row| {
-                    row.fingerprint.mtime_ns == fingerprint.mtime_ns && row.entry.node != node
-                });
-                // An install may have written the file after the walk found it. Its values are taken from the current index, or
-                // the change would look like a revert of the install.
-                let repeats = installed.is_some() || self.scanner.repeats_new_entries();
-                let installed = repeats.then(|| self.scanner.index.installed(&path)).flatten();
-                let mut after = observe(node, fingerprint, installed.as_ref(), self.scanner.habits());
-                if manifest.size() > CHUNK_SIZE {
-                    after.manifest = Some(Arc::new(manifest));
-                }
-                return Some(LocalChange {
-                    path,
-                    seen_at,
-                    after: Some(after),
-                    found_by: self.found_by,
-                });
+                let (content, size) = (manifest.content(), manifest.size());
+                let manifest = (size > CHUNK_SIZE).then(|| Arc::new(manifest));
+                let after = self.observe_file(&path, installed, Node::File { content, size }, fingerprint);
+                return Some(self.change(path, Observed { manifest, ..after }, seen_at));
+            }
+            Hashed::Moved(content, fingerprint) => {
+                let size = fingerprint.size;
+                let after = self.observe_file(&path, installed, Node::File { content, size }, fingerprint);
+                return Some(self.change(path, after, seen_at));
             }
             Hashed::Refused(why) => self.not_durable(path, Some(&why.to_string())),
             Hashed::Unstable => self.report.retry.push(path),
@@ -168,6 +170,31 @@ impl Walk<'_> {
             Hashed::Failed(e) => self.problem(path, &e),
         }
         None
+    }
+
+    fn observe_file(
+        &mut self,
+        path: &RelPath,
+        installed: Option<&Installed>,
+        node: Node,
+        fingerprint: Fingerprint,
+    ) -> Observed {
+        self.has_hidden_write |= installed
+            .is_some_and(|row| row.fingerprint.mtime_ns == fingerprint.mtime_ns && row.entry.node != node);
+        // An install may have written the file after the walk found it. Its values are taken from the current index, or the
+        // change would look like a revert of the install.
+        let repeats = installed.is_some() || self.scanner.repeats_new_entries();
+        let installed = repeats.then(|| self.scanner.index.installed(path)).flatten();
+        observe(node, fingerprint, installed.as_ref(), self.scanner.habits())
+    }
+
+    const fn change(&self, path: RelPath, after: Observed, seen_at: BootInstant) -> LocalChange {
+        LocalChange {
+            path,
+            seen_at,
+            after: Some(after),
+            found_by: self.found_by,
+        }
     }
 
     /// Returns whether a file has its recorded inode, size, time and mode, like one that was installed unreadable.

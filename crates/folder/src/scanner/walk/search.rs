@@ -2,7 +2,7 @@
 //!
 //! A hint names only one step of a rename. If the entry has moved on by the time it is scanned, or the scan was not caused by
 //! that hint, the old path would be published as deleted long before the new one is known. So the new path is looked up by
-//! inode, and reported first. An entry that the watcher did not see move needs no search.
+//! inode, and reported first. An entry needs no search if the watcher did not see it move, or an earlier scan has reported it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -72,7 +72,7 @@ impl Walk<'_> {
         let dirs = self.moved_inodes(&missing);
         self.scan_new_paths(&dirs.keys().copied().collect())?;
         for (ino, dir) in dirs {
-            if self.arrivals.paths.contains_key(&ino) {
+            if self.arrivals.paths.contains_key(&ino) || self.was_reported_moved(ino) {
                 self.hold_deletion(dir, true);
             }
         }
@@ -92,9 +92,32 @@ impl Walk<'_> {
         .collect()
     }
 
+    /// Remembers the arrivals among the changes that are about to be reported, for later scans.
+    pub(super) fn remember_arrivals(&self, changes: &[LocalChange]) {
+        let mut arrived = self.scanner.arrived();
+        if arrived.len() >= ARRIVED_MAX {
+            arrived.clear();
+        }
+        for change in changes {
+            let ino = change.after.as_ref().map(|after| after.fingerprint.ino);
+            let ino = ino.filter(|ino| self.arrivals.paths.get(ino) == Some(&change.path));
+            arrived.extend(ino.map(|ino| (ino, change.path.clone())));
+        }
+    }
+
+    /// Returns whether an entry is still at the new path at which an earlier scan reported it.
+    fn was_reported_moved(&self, ino: u64) -> bool {
+        let arrived = self.scanner.arrived();
+        let stat = arrived
+            .get(&ino)
+            .and_then(|path| self.scanner.root.lstat(path).ok()?);
+        stat.is_some_and(|stat| stat.ino == ino)
+    }
+
     /// Scans the paths at which these inodes are now.
     fn scan_new_paths(&mut self, missing: &BTreeSet<u64>) -> Result<(), ScanError> {
         let mut wanted = missing.clone();
+        wanted.retain(|ino| self.arrivals.paths.contains_key(ino) || !self.was_reported_moved(*ino));
         for _ in 0..ROUNDS {
             let arrived = &self.arrivals.paths;
             wanted.retain(|ino| arrived.get(ino).is_none_or(|path| self.scanner.is_gone(path)));
