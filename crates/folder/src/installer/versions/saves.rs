@@ -10,9 +10,11 @@
 //! | `index` | the records (`table`) |
 //! | `<hash>` | a plain copy, named after its content |
 //! | `<hash>+` | the recipe of a packed copy, whose chunks are in `chunks/` |
-//! | `<hash>.new` | a copy that is not durable yet |
+//! | `<number>.bundle` | the copies of many new files (`bundle`) |
+//! | `*.new` | a copy that is not durable yet |
 //! | `since` | nothing; files that are older than it were found by a first scan |
 
+mod bundle;
 mod copy;
 mod store;
 mod table;
@@ -30,6 +32,7 @@ use p2p_sync_core::tree::Node;
 use p2p_sync_platform::ext::FileExt;
 use p2p_sync_platform::fs::OFlags;
 
+use self::bundle::BundledFile;
 use self::store::Store;
 use self::table::{Form, Reach, Save, Table};
 use super::chunks::{CHUNKS, ChunkStore, PackedFile, Recipe};
@@ -298,7 +301,11 @@ impl Saves {
         &self,
         content: &ContentHash,
     ) -> io::Result<(Box<dyn FileExt + Send + Sync>, u64)> {
-        let dir = self.dir()?;
+        let (dir, form) = (self.dir()?, self.table().get(content).map(|save| save.form));
+        if let Some(Form::Bundled(span)) = form {
+            let file = dir.open_file(bundle::name(span.bundle))?;
+            return Ok((Box::new(BundledFile(file, span)), span.len.into()));
+        }
         if let Some(file) = if_present(dir.open_file(content.to_hex()))? {
             let size = file.stat()?.size;
             return Ok((Box::new(file), size));

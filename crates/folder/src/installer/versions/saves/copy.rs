@@ -8,6 +8,7 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_platform::fs::{FileType, OFlags, clone_file};
 
 use super::Saves;
+use super::bundle::MAX_COPIES;
 use super::store::{NEW, Writer};
 use super::table::{Form, Save};
 use crate::file_set::snapshots::open_snapshot;
@@ -21,7 +22,7 @@ const LEVEL: i32 = 1;
 /// Above this number of files, one `syncfs` is faster than an `fsync` for each.
 const MANY_FILES: usize = 16;
 /// The space that the smallest file takes on most file systems.
-const BLOCK: u64 = 4096;
+pub(super) const BLOCK: u64 = 4096;
 
 /// The copying of one save.
 struct Job<'a> {
@@ -75,6 +76,9 @@ impl Writer<'_> {
     ) -> io::Result<()> {
         let saves = self.saves;
         self.evict(self.excess(0), Some(&|_| true))?;
+        if let Err(error) = self.bundle_new_files(contents, may_displace, stop) {
+            tracing::debug!(%error, "Cannot bundle the copies of saves");
+        }
         let mut staged = Vec::new();
         for content in BTreeSet::from_iter(contents.iter().copied()) {
             let save = saves.table().get(&content).cloned();
@@ -111,6 +115,43 @@ impl Writer<'_> {
         self.commit(&staged)
     }
 
+    /// Copies the small new files into bundles, if there are many. What it leaves out is copied by itself.
+    fn bundle_new_files(
+        &mut self,
+        contents: &[ContentHash],
+        may_displace: bool,
+        stop: &dyn Fn() -> bool,
+    ) -> io::Result<()> {
+        let saves = self.saves;
+        let job = |content: &ContentHash| {
+            let save = saves.table().get(content)?.clone();
+            let is_wanted = !save.form.is_stored() && !save.is_obsolete();
+            (is_wanted && !save.is_edit && save.size <= CHUNK_SIZE).then_some(Job {
+                content: *content,
+                save,
+                may_displace,
+                stop,
+            })
+        };
+        let contents = BTreeSet::from_iter(contents);
+        let mut jobs: Vec<_> = contents.into_iter().filter_map(job).collect();
+        // Members confirm files in this order, so that whole bundles can go.
+        jobs.sort_by(|a, b| a.save.path.cmp(&b.save.path));
+        for jobs in jobs
+            .chunks(MAX_COPIES)
+            .filter(|jobs| jobs.len() > MANY_FILES && !stop())
+        {
+            let space = jobs.iter().map(|job| job.save.size.next_multiple_of(BLOCK));
+            self.make_room(space.sum(), may_displace)?;
+            self.write_bundle(jobs.len(), |index, bytes| {
+                let job = &jobs[index];
+                copy_verified(job, &saves.root.open_file(&job.save.path).ok()?, bytes).ok()?;
+                Some(job.content)
+            })?;
+        }
+        Ok(())
+    }
+
     /// Writes a copy under its temporary name.
     fn stage(&mut self, job: &Job<'_>) -> io::Result<Form> {
         let (root, size) = (&self.saves.root, job.save.size);
@@ -142,7 +183,7 @@ impl Writer<'_> {
             self.write_packed(job, &source, &target)?;
             Form::Packed
         } else {
-            self.make_room(size.next_multiple_of(BLOCK), job)?;
+            self.make_room(size.next_multiple_of(BLOCK), job.may_displace)?;
             if is_clone {
                 target.truncate(size)?;
                 copy_verified(job, &target, &mut io::sink())?;
@@ -154,10 +195,10 @@ impl Writer<'_> {
         Ok(form(self.dir.allocated_at(name.as_bytes())))
     }
 
-    fn make_room(&mut self, bytes: u64, job: &Job<'_>) -> io::Result<()> {
+    fn make_room(&mut self, bytes: u64, may_displace: bool) -> io::Result<()> {
         let excess = self.excess(bytes);
         let any: &dyn Fn(&Save) -> bool = &|_| true;
-        if excess > self.used() || self.evict(excess, job.may_displace.then_some(any))? < excess {
+        if excess > self.used() || self.evict(excess, may_displace.then_some(any))? < excess {
             return Err(io::ErrorKind::StorageFull.into());
         }
         Ok(())
@@ -170,7 +211,7 @@ impl Writer<'_> {
         };
         let result = self.write_chunks(job, source, &mut recipe.chunks).and_then(|()| {
             let bytes = recipe.to_bytes();
-            self.make_room((bytes.len() as u64).next_multiple_of(BLOCK), job)?;
+            self.make_room((bytes.len() as u64).next_multiple_of(BLOCK), job.may_displace)?;
             target.write_all(&bytes)
         });
         if result.is_err() {
@@ -199,7 +240,7 @@ impl Writer<'_> {
             retained.push((chunk, bytes.len() as u32));
             if !self.retain_chunk(chunk) {
                 let (frame, name) = (compressor.compress(bytes)?, chunk.to_hex());
-                self.make_room((frame.len() as u64).next_multiple_of(BLOCK), job)?;
+                self.make_room((frame.len() as u64).next_multiple_of(BLOCK), job.may_displace)?;
                 chunks.write(&chunk, &frame)?;
                 self.set_chunk_size(
                     chunk,

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_platform::fs::OFlags;
 
+use super::bundle;
 use super::table::{Form, Save, recipe_name, stored_forms};
 use super::{DIR, Saves};
 use crate::free_space::size_of;
@@ -34,6 +35,8 @@ pub(super) struct Store {
     unused: BTreeSet<ContentHash>,
     pub(super) unsynced: BTreeSet<ContentHash>,
     chunk_bytes: u64,
+    /// The removed copies whose bytes are still in their bundles.
+    pub(super) thinned: BTreeMap<u64, BTreeSet<ContentHash>>,
 }
 
 /// Exclusive access to the directory.
@@ -84,8 +87,12 @@ impl Writer<'_> {
     /// Counts the references to chunks, and removes what a crash has left.
     fn recount(&mut self) -> io::Result<()> {
         self.reset();
-        for name in self.dir.names()?.iter().filter(|it| it.ends_with(NEW.as_bytes())) {
-            self.dir.remove(name)?;
+        for name in self.dir.names()? {
+            if name.ends_with(NEW.as_bytes()) {
+                self.dir.remove(name)?;
+            } else if let Some(bundle) = bundle::parse_name(&name) {
+                self.store.thinned.entry(bundle).or_default();
+            }
         }
         let packed = self
             .saves
@@ -111,7 +118,10 @@ impl Writer<'_> {
 
     /// Makes the next writer count the chunks again. After a failed `fsync`, the new ones must not be used.
     pub(super) fn reset(&mut self) {
-        *self.store = Store::default();
+        *self.store = Store {
+            thinned: std::mem::take(&mut self.store.thinned),
+            ..Store::default()
+        };
     }
 
     fn chunks_of(&self, content: &ContentHash) -> io::Result<Vec<ContentHash>> {
@@ -158,6 +168,7 @@ impl Writer<'_> {
     }
 
     pub(super) fn remove_all_unused(&mut self) -> io::Result<()> {
+        self.thin_bundles()?;
         let unused = self.store.unused.clone();
         unused.into_iter().try_for_each(|chunk| self.remove_unused(chunk))
     }
@@ -186,7 +197,7 @@ impl Writer<'_> {
         Ok(bytes + released.into_iter().filter_map(freed).sum::<u64>())
     }
 
-    /// Removes a copy, but not its record.
+    /// Removes a copy, but not its record. The bytes of a bundled one stay until [`Self::thin_bundles`].
     pub(super) fn remove_copy(&mut self, content: &ContentHash, form: Form) -> io::Result<()> {
         let Some(name) = form.name(content) else {
             return Ok(());
@@ -195,7 +206,16 @@ impl Writer<'_> {
             Form::Packed(_) => self.chunks_of(content)?,
             _ => Vec::new(),
         };
-        if_present(self.dir.remove(name))?;
+        match form {
+            Form::Bundled(span) => drop(
+                self.store
+                    .thinned
+                    .entry(span.bundle)
+                    .or_default()
+                    .insert(*content),
+            ),
+            _ => drop(if_present(self.dir.remove(name))?),
+        }
         self.saves
             .table()
             .update(content, |save| save.form = Form::Missing);
@@ -227,6 +247,7 @@ impl Writer<'_> {
                 (_, None) => break,
             }
         }
+        self.thin_bundles()?;
         Ok(before.saturating_sub(self.used()))
     }
 
@@ -258,6 +279,7 @@ impl Writer<'_> {
                 table.set(*content, None);
             }
         }
+        self.thin_bundles()?;
         let left = self.saves.table().iter().len();
         index.take_if(|(_, records)| *records + changed.len() > 2 * left + SPARE_RECORDS);
         self.store.index = Some(match index {

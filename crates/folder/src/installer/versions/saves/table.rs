@@ -10,6 +10,8 @@ use std::io;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
+use super::bundle::{self, Span};
+use super::copy::BLOCK;
 use crate::installer::versions::INDEX;
 use crate::installer::versions::chunks::Recipe;
 use crate::installer::versions::index::{Record, Records};
@@ -29,16 +31,19 @@ pub(super) enum Form {
     Missing,
     Plain(u64),
     Packed(u64),
+    /// It counts as much as a plain copy, since it may come to be the only one in its blocks.
+    Bundled(Span),
 }
 
 impl Form {
     pub(super) const fn is_stored(self) -> bool {
-        matches!(self, Self::Plain(_) | Self::Packed(_))
+        matches!(self, Self::Plain(_) | Self::Packed(_) | Self::Bundled(_))
     }
 
     pub(super) const fn disk(self) -> u64 {
         match self {
             Self::Plain(bytes) | Self::Packed(bytes) => bytes,
+            Self::Bundled(span) => (span.len as u64).next_multiple_of(BLOCK),
             Self::Due { .. } | Self::Outdated | Self::Missing => 0,
         }
     }
@@ -47,6 +52,7 @@ impl Form {
         match self {
             Self::Plain(_) => Some(content.to_hex()),
             Self::Packed(_) => Some(recipe_name(content)),
+            Self::Bundled(span) => Some(bundle::name(span.bundle)),
             Self::Due { .. } | Self::Outdated | Self::Missing => None,
         }
     }
@@ -140,17 +146,21 @@ impl Save {
         Some((record.content?, save))
     }
 
-    /// Describes a copy whose record is lost. A plain one gets its hash as its path.
-    fn from_file(dir: &Handle, name: &str, form: Form) -> Option<Self> {
-        let file = dir.open_file(name).ok()?;
+    /// Describes a copy whose record is lost. Unless it is packed, it gets its hash as its path.
+    fn from_file(dir: &Handle, content: &ContentHash, form: Form) -> Option<Self> {
+        let file = dir.open_file(form.name(content)?).ok()?;
         if matches!(form, Form::Packed(_)) {
             return Some(Self::from_record(Recipe::read(&file).ok()?.record?)?.1);
         }
         let stat = file.stat().ok()?;
         Some(Self {
-            path: RelPath::parse(name).ok()?,
+            path: RelPath::parse(content.to_hex()).ok()?,
             saved_ms: u64::try_from(stat.mtime_ns / 1_000_000).unwrap_or_default(),
-            size: stat.size,
+            size: if let Form::Bundled(span) = form {
+                span.len.into()
+            } else {
+                stat.size
+            },
             mtime_ns: stat.mtime_ns,
             mode: stat.mode,
             is_edit: false,
@@ -194,7 +204,7 @@ impl Table {
             self.update(&content, |save| save.form = Form::Missing);
         }
         for (content, form) in forms {
-            let lost = || Save::from_file(dir, &form.name(&content)?, form);
+            let lost = || Save::from_file(dir, &content, form);
             let save = self.saves.get(&content).cloned().or_else(lost);
             self.set(content, save.map(|save| Save { form, ..save }));
         }
@@ -297,13 +307,25 @@ impl Table {
 
 /// Lists the complete copies in the directory.
 pub(super) fn stored_forms(dir: &Handle) -> io::Result<BTreeMap<ContentHash, Form>> {
-    let form = |name: Vec<u8>| {
+    let bundled = |name: &Vec<u8>| {
+        let bundle = bundle::parse_name(name)?;
+        let slots = bundle::slots(&dir.open_file(name).ok()?, bundle).ok()?;
+        Some(
+            slots
+                .into_iter()
+                .flatten()
+                .map(|(content, span)| (content, Form::Bundled(span))),
+        )
+    };
+    let form = |name: &Vec<u8>| {
         let (hash, form): (_, fn(u64) -> Form) = match name.strip_suffix(b"+") {
             Some(hash) => (hash, Form::Packed),
             None => (&name[..], Form::Plain),
         };
         let content = ContentHash::from_hex(str::from_utf8(hash).ok()?).ok()?;
-        Some((content, form(dir.allocated_at(&name))))
+        Some((content, form(dir.allocated_at(name))))
     };
-    Ok(dir.names()?.into_iter().filter_map(form).collect())
+    let names = dir.names()?;
+    let bundled = names.iter().filter_map(bundled).flatten();
+    Ok(bundled.chain(names.iter().filter_map(form)).collect())
 }

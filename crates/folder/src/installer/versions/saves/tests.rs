@@ -262,6 +262,80 @@ fn copies_survive_a_lost_index_and_resume_after_their_directory_is_deleted() {
     assert!(rig.has(&next) && !rig.has(&saves[1]));
 }
 
+/// Saves 100 new files in one scan.
+fn save_many(rig: &mut Rig) -> Vec<ContentHash> {
+    let scan = |seed| rig.scan(&format!("new{seed:03}"), Some(&random(seed, 9000 + seed)));
+    let due: Vec<_> = (0..100).flat_map(scan).collect();
+    fs::write(rig.dir.path().join("new099"), "changed before its copy").unwrap();
+    rig.saves().copy(&due, &|| false);
+    due
+}
+
+fn bundles(rig: &Rig) -> Vec<std::path::PathBuf> {
+    let files = fs::read_dir(rig.dir.path().join(".p2p-sync/versions/saves")).unwrap();
+    let files = files.map(|file| file.unwrap().path());
+    files.filter(|path| !path.ends_with("index")).collect()
+}
+
+#[test]
+fn many_new_files_share_one_file_from_which_each_can_be_erased() {
+    let mut rig = Rig::new(8 * MIB);
+    let saves = save_many(&mut rig);
+    let [bundle] = &bundles(&rig)[..] else {
+        panic!("{:?}", bundles(&rig))
+    };
+    let has_traces = |seed: u64| {
+        let (stored, file) = (fs::read(bundle).unwrap(), random(seed, 9000 + seed));
+        let ends = [
+            &file[..16],
+            &file[file.len() - 16..],
+            &saves[seed as usize].as_bytes()[..16],
+        ];
+        stored.windows(16).any(|window| ends.contains(&window))
+    };
+    // A golden vector: it changes only together with the version.
+    let head = fs::read(bundle).unwrap();
+    assert!(head.starts_with(b"p2p-sync saves 1\x64\0\0\0"));
+    assert_eq!(
+        head[64..104],
+        [&saves[0].as_bytes()[..], b"\x40\x19\0\0\x28\x23\0\0"].concat()
+    );
+    assert!(has_traces(7) && !has_traces(99));
+
+    rig.saves().erase(&[saves[7]].into()).unwrap();
+    rig.saves().note_held(saves[10..99].iter().copied());
+    rig.saves().flush();
+    assert!(![7, 10, 98].into_iter().any(has_traces));
+    assert!(512 * std::os::unix::fs::MetadataExt::blocks(&fs::metadata(bundle).unwrap()) < 128 << 10);
+    for has_index in [true, false] {
+        if !has_index {
+            fs::remove_file(bundle.with_file_name("index")).unwrap();
+        }
+        rig.reopen();
+        rig.saves().usage().unwrap();
+        let kept = (0..100).filter(|seed| rig.has(&saves[*seed]));
+        assert_eq!(kept.collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5, 6, 8, 9]);
+    }
+    rig.saves().note_held(saves.iter().copied());
+    rig.saves().flush();
+    assert!(bundles(&rig).is_empty());
+}
+
+#[test]
+fn bundled_copies_give_way_one_by_one_and_a_damaged_bundle_is_copied_again() {
+    let mut rig = Rig::new(2 * MIB);
+    let saves = save_many(&mut rig);
+    let kept = |rig: &Rig| saves.iter().filter(|it| rig.has(it)).count() as u64;
+    fs::write(&bundles(&rig)[0], "damaged").unwrap();
+    rig.reopen();
+    assert_eq!((kept(&rig), rig.saves().unkept().unwrap().0), (0, 100));
+    rig.maintain(Duration::ZERO);
+    assert_eq!((kept(&rig), bundles(&rig).len()), (99, 1));
+    let large = rig.save("large", &random(100, MIB));
+    assert!(rig.has(&large) && (80..99).contains(&kept(&rig)));
+    assert!(rig.saves().usage().unwrap().0.bytes <= 2 * MIB);
+}
+
 /// A golden vector: it changes only together with the version.
 #[test]
 fn records_name_their_version_and_flags() {
