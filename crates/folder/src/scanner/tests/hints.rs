@@ -191,7 +191,7 @@ fn a_hinted_database_is_reported_with_the_commits_in_its_log() {
 #[test]
 fn a_renamed_directory_is_reported_once_and_only_its_changed_files_are_read() {
     let rig = Rig::new();
-    for name in ["old/edited", "old/same"] {
+    for name in ["old/edited", "old/same", "single"] {
         rig.write(name, "before");
     }
     std::thread::sleep(Duration::from_millis(60));
@@ -232,6 +232,11 @@ fn a_renamed_directory_is_reported_once_and_only_its_changed_files_are_read() {
         (Some(ContentHash::of(b"edited")), &unread)
     );
     assert_eq!(names(&scan("old")), ["-old", "-old/edited", "-old/same"]);
+
+    // The move of a single file is reported whole each time, in case the engine has discarded one of its ends.
+    fs::rename(rig.path("single"), rig.path("moved")).unwrap();
+    scan("moved");
+    assert_eq!(names(&scan("single")), ["+moved", "-single"]);
 
     // Once it has moved on, it is searched for.
     fs::rename(rig.path("new"), rig.path("newer")).unwrap();

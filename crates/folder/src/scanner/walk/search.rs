@@ -2,7 +2,8 @@
 //!
 //! A hint names only one step of a rename. If the entry has moved on by the time it is scanned, or the scan was not caused by
 //! that hint, the old path would be published as deleted long before the new one is known. So the new path is looked up by
-//! inode, and reported first. An entry needs no search if the watcher did not see it move, or an earlier scan has reported it.
+//! inode, and reported first. An entry that the watcher did not see move needs no search. Nor does a renamed directory that an
+//! earlier scan has reported: the engine keeps its entries until the old path is reported.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -50,7 +51,7 @@ impl Walk<'_> {
             return Ok(());
         }
         self.hold_moved_parents()?;
-        let missing = self.moved_inodes(&self.held).into_keys().collect();
+        let missing = self.without_reported_dirs(&self.moved_inodes(&self.held));
         self.scan_new_paths(&missing)?;
         let targets = missing.iter().filter_map(|ino| self.arrivals.paths.get(ino));
         self.arrivals.targets = targets.cloned().collect();
@@ -72,7 +73,7 @@ impl Walk<'_> {
         let dirs = self.moved_inodes(&missing);
         self.scan_new_paths(&dirs.keys().copied().collect())?;
         for (ino, dir) in dirs {
-            if self.arrivals.paths.contains_key(&ino) || self.was_reported_moved(ino) {
+            if self.arrivals.paths.contains_key(&ino) {
                 self.hold_deletion(dir, true);
             }
         }
@@ -105,19 +106,32 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns whether an entry is still at the new path at which an earlier scan reported it.
-    fn was_reported_moved(&self, ino: u64) -> bool {
+    /// Returns the inodes of missing entries, except for renamed directories and their files if an earlier scan has reported them
+    /// where they are now.
+    fn without_reported_dirs(&self, missing: &BTreeMap<u64, RelPath>) -> BTreeSet<u64> {
         let arrived = self.scanner.arrived();
-        let stat = arrived
-            .get(&ino)
-            .and_then(|path| self.scanner.root.lstat(path).ok()?);
-        stat.is_some_and(|stat| stat.ino == ino)
+        let is_dir_now = |ino: &u64| {
+            let path = arrived
+                .get(ino)
+                .filter(|_| !self.arrivals.paths.contains_key(ino))?;
+            let stat = self.scanner.root.lstat(path).ok()??;
+            (stat.ino == *ino).then(|| stat.is_dir())
+        };
+        let reported: BTreeMap<&RelPath, bool> = missing
+            .iter()
+            .filter_map(|(ino, path)| Some((path, is_dir_now(ino)?)))
+            .collect();
+        let is_reported = |path: &RelPath| {
+            let is_in_dir = || path.parent().is_some_and(|dir| reported.contains_key(&dir));
+            reported.get(path).is_some_and(|is_dir| *is_dir || is_in_dir())
+        };
+        let rest = missing.iter().filter(|(_, path)| !is_reported(path));
+        rest.map(|(ino, _)| *ino).collect()
     }
 
     /// Scans the paths at which these inodes are now.
     fn scan_new_paths(&mut self, missing: &BTreeSet<u64>) -> Result<(), ScanError> {
         let mut wanted = missing.clone();
-        wanted.retain(|ino| self.arrivals.paths.contains_key(ino) || !self.was_reported_moved(*ino));
         for _ in 0..ROUNDS {
             let arrived = &self.arrivals.paths;
             wanted.retain(|ino| arrived.get(ino).is_none_or(|path| self.scanner.is_gone(path)));
