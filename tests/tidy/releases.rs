@@ -11,7 +11,7 @@ fn every_release_has_stored_state_and_is_documented() -> Result<()> {
         let short = &release[..7];
         for (file, text) in [
             ("tests/end_to_end/released.rs", format!("released/{short}.tar.gz")),
-            ("docs/upgrading.md", short.to_owned()),
+            ("docs/internals/formats.md", short.to_owned()),
         ] {
             if !source::read(file.as_ref())?.contains(&text) {
                 findings.push(format!("{file}: {text}"));
