@@ -78,7 +78,7 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         (
             "tab-locking",
             "Locking",
-            section("Locking", "web-ui.md#locks", locking),
+            section("Locking", "locks.md", locking),
         ),
         (
             "tab-versions",

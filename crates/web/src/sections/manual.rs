@@ -23,6 +23,7 @@ pub(crate) const PAGES: &[(&str, &str)] = pages![
     "getting-files-back.md",
     "getting-started.md",
     "glossary.md",
+    "guarantees.md",
     "ignoring.md",
     "install.md",
     "ledger.md",
@@ -44,7 +45,6 @@ pub(crate) const PAGES: &[(&str, &str)] = pages![
     "upgrading.md",
     "vault.md",
     "versions.md",
-    "web-files.md",
     "web-tasks.md",
     "web-ui.md"
 ];
@@ -59,23 +59,24 @@ pub(crate) fn link(visitor: &Visitor, page: &str) -> String {
 /// Returns the page that explains a view.
 pub(super) fn topic(place: &str) -> &'static str {
     match place {
-        "/files" => "web-files.md",
-        "/questions" => "web-ui.md#pending",
-        "/members" => "web-ui.md#members",
+        "/files" => "web-ui.md#files",
+        "/questions" => "web-tasks.md#decide-about-held-changes",
+        "/members" => "web-tasks.md#add-a-device-such-as-a-laptop-or-share-a-folder-with-someone",
         "/this-device" => "web-ui.md#device-settings",
-        "/locks" => "web-ui.md#locks",
+        "/locks" => "web-tasks.md#lock-a-file-so-that-others-cannot-edit-it",
         "/settings" => "web-ui.md#folder-settings",
-        "/log" => "web-files.md#log",
-        "/health" => "web-ui.md#health",
-        "/" | "/folders" => "web-ui.md#dashboard-and-overview",
+        "/log" => "web-ui.md#log",
+        "/health" => "troubleshooting.md",
+        "/" | "/folders" => "web-ui.md#checking-the-state",
         _ => "web-ui.md",
     }
 }
 
 pub(crate) fn find(name: &str) -> Option<&'static str> {
-    PAGES
-        .iter()
-        .find_map(|(known, text)| (*known == name).then_some(*text))
+    // Earlier releases served this page, so its URL keeps working.
+    let name = name.replace("web-files.md", "web-ui.md");
+    let page = PAGES.iter().find(|(known, _)| *known == name.as_str());
+    page.map(|(_, text)| *text)
 }
 
 /// Returns whether a text has every word of a query, in any form.
