@@ -28,7 +28,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use clap::{Args, Parser, Subcommand, ValueHint};
+use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueHint};
 use p2p_sync_manual::Shell;
 
 pub(crate) use self::choose::ChooseCommand;
@@ -76,6 +76,16 @@ pub(crate) struct Cli {
     pub(crate) global: Global,
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
+}
+
+impl Cli {
+    /// Returns the parser for a command line. clap has one template for both help flags, so the arguments choose it.
+    pub(crate) fn parser(args: &[OsString]) -> clap::Command {
+        match args.iter().any(|arg| arg == "-h") {
+            true => Self::command().help_template(groups::short_template()),
+            false => Self::command(),
+        }
+    }
 }
 
 /// Options that every command accepts.

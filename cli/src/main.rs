@@ -39,7 +39,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::error::ErrorKind;
-use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
+use clap::{ArgMatches, FromArgMatches as _};
 use p2p_sync_platform::ext::{AsFd as _, BorrowedFd};
 use tokio::time::Instant;
 
@@ -95,7 +95,8 @@ async fn run<'a>(
     pipe: Option<BorrowedFd<'a>>,
     err: &'a mut dyn Write,
 ) -> Exit {
-    let matches = Cli::command().try_get_matches_from(args);
+    let args = Vec::from_iter(args);
+    let matches = Cli::parser(&args).try_get_matches_from(&args);
     let (cli, path) =
         match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, path_argument(&matches)))) {
             Ok(parsed) => parsed,

@@ -1,4 +1,4 @@
-//! Groups the commands by topic in `syncctl --help`; clap itself prints a flat list.
+//! Groups the commands by topic in `syncctl --help` and `-h`; clap itself prints a flat list.
 
 use clap::Subcommand as _;
 
@@ -6,10 +6,8 @@ use super::Command;
 
 /// Each heading with the names of its commands, in display order.
 const GROUPS: &[(&str, &str)] = &[
-    (
-        "Everyday commands",
-        "status peers lock unlock edit locks open web",
-    ),
+    ("Check and manage", "status peers open web"),
+    ("Lock files", "lock unlock edit locks policy voters samba"),
     (
         "Share folders",
         "folder invite join approve member device recovery leave",
@@ -24,7 +22,6 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     ("Back up", "vault"),
     ("Read files on demand", "mount cat"),
-    ("Configure locking", "policy voters samba"),
     (
         "Monitor and troubleshoot",
         "doctor progress why watch wait scrub journal ledger",
@@ -32,22 +29,40 @@ const GROUPS: &[(&str, &str)] = &[
     ("Other commands", "version completions manual"),
 ];
 
+/// The commands of a first day, for `-h`.
+const EVERYDAY: &[(&str, &str)] = &[
+    ("Check", "status doctor open"),
+    ("Share folders", "folder invite join peers ignore"),
+    ("Work together", "lock unlock conflict"),
+    ("Get files back", "log history restore undo vault"),
+];
+
 fn commands() -> clap::Command {
     Command::augment_subcommands(clap::Command::new("syncctl"))
 }
 
-/// Returns clap's template for the top-level help.
+/// Returns clap's template for `--help`.
 pub(super) fn template() -> String {
+    listing(GROUPS) + "\nOptions:\n{options}{after-help}"
+}
+
+/// Returns clap's template for `-h`.
+pub(super) fn short_template() -> String {
+    listing(EVERYDAY)
+        + "\nFor all commands and options:  syncctl --help\nFor details and examples:      syncctl help COMMAND"
+}
+
+fn listing(groups: &[(&str, &str)]) -> String {
     let commands = commands();
     let mut text = String::from("{about}\n\n{usage-heading} {usage}\n");
-    for (heading, names) in GROUPS {
+    for (heading, names) in groups {
         text.push_str(&format!("\n{heading}:\n"));
         for command in names.split(' ').filter_map(|name| commands.find_subcommand(name)) {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
             text.push_str(&format!("  {:<17}{about}\n", command.get_name()));
         }
     }
-    text + "\nOptions:\n{options}{after-help}"
+    text
 }
 
 #[cfg(test)]

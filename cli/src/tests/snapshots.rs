@@ -50,6 +50,18 @@ fn top_level_help() {
     expect_file!["../../snapshots/help.txt"].assert_eq(&help);
 }
 
+#[tokio::test]
+async fn the_short_help_has_only_everyday_commands() {
+    let ((_, short, _), (_, full, _)) = (run("-h").await, run("--help").await);
+    expect_file!["../../snapshots/short-help.txt"].assert_eq(&short);
+    assert_eq!(short.lines().filter(|line| line.starts_with("  ")).count(), 16);
+    assert!(
+        full.contains("  quarantine ") && full.contains("Exit codes:"),
+        "{full}"
+    );
+    assert!(run("lock -h").await.1.contains("--wait"));
+}
+
 #[test]
 fn command_reference_is_current() {
     let text = format!("{REFERENCE_INTRO}\n{}", p2p_sync_manual::markdown(Cli::command()));
