@@ -12,6 +12,7 @@ mod hooks;
 mod layer;
 mod ledger;
 mod limit;
+mod listen;
 mod merge_with;
 mod mistakes;
 mod monitoring;

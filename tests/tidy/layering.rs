@@ -9,13 +9,17 @@ use serde_json::Value;
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 19] = [
+const CRATE_ARROWS: [(&str, &[&str]); 20] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
-    ("p2p_sync_folder", &["p2p_sync_core", "p2p_sync_platform"]),
+    (
+        "p2p_sync_folder",
+        &["p2p_sync_core", "p2p_sync_platform", "p2p_sync_units"],
+    ),
     ("p2p_sync_vault", &["p2p_sync_core", "p2p_sync_platform"]),
     ("p2p_sync_platform", &[]),
     ("p2p_sync_manual", &[]),
     ("p2p_sync_texts", &[]),
+    ("p2p_sync_units", &[]),
     ("p2p_sync_proto", &[]),
     ("p2p_sync_item_messages", &["p2p_sync_core", "p2p_sync_proto"]),
     (
@@ -82,6 +86,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 19] = [
             "p2p_sync_platform",
             "p2p_sync_proto",
             "p2p_sync_texts",
+            "p2p_sync_units",
             "p2p_sync_vault",
         ],
     ),
@@ -94,6 +99,7 @@ const CRATE_ARROWS: [(&str, &[&str]); 19] = [
             "p2p_sync_platform",
             "p2p_sync_proto",
             "p2p_sync_texts",
+            "p2p_sync_units",
         ],
     ),
     ("p2p_sync_sim", &["p2p_sync_core", "p2p_sync_folder"]),

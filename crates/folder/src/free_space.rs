@@ -31,32 +31,20 @@ pub enum Reserve {
 }
 
 impl Reserve {
-    /// Parses `1GiB`, `500 MiB`, `2%` or `0`.
+    /// Parses `1.5GiB`, `500 MB`, `2%` or `0`.
     ///
     /// # Errors
     /// A message that describes the expected format.
     pub fn parse(text: &str) -> Result<Self, String> {
         let wrong =
             || format!("expected a size like \"1GiB\", a percentage like \"2%\", or \"0\", found {text:?}");
-        let text = text.trim();
-        let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-        let (number, unit) = text.split_at(digits);
-        let number: u64 = number.parse().map_err(|_| wrong())?;
-        let shift = match unit.trim() {
-            "%" => {
-                let percent = u8::try_from(number)
-                    .ok()
-                    .filter(|percent| *percent <= MAX_PERCENT);
-                return percent.map(Self::Percent).ok_or_else(wrong);
-            }
-            "" | "B" => 0,
-            "KiB" => 10,
-            "MiB" => 20,
-            "GiB" => 30,
-            "TiB" => 40,
-            _ => return Err(wrong()),
+        let reserve = match text.trim().strip_suffix('%') {
+            Some(percent) => (percent.trim_end().parse().ok())
+                .filter(|percent| *percent <= MAX_PERCENT)
+                .map(Self::Percent),
+            None => p2p_sync_units::size(text).map(Self::Bytes),
         };
-        number.checked_mul(1 << shift).map(Self::Bytes).ok_or_else(wrong)
+        reserve.ok_or_else(wrong)
     }
 
     /// Returns the bytes to leave free on a file system of `total` bytes.
@@ -257,17 +245,9 @@ mod tests {
         check("4096", Some((Reserve::Bytes(4096), "4KiB")));
         check("1GiB", Some((Reserve::Bytes(1 << 30), "1GiB")));
         check(" 500 MiB ", Some((Reserve::Bytes(500 << 20), "500MiB")));
+        check("1.5GiB", Some((Reserve::Bytes(3 << 29), "1536MiB")));
         check("2%", Some((Reserve::Percent(2), "2%")));
-        for text in [
-            "",
-            "GiB",
-            "1.5GiB",
-            "-1",
-            "1GB",
-            "100%",
-            "99999999999999999999",
-            "99999999TiB",
-        ] {
+        for text in ["", "GiB", "-1", "100%", "99999999999999999999", "99999999TiB"] {
             check(text, None);
         }
     }

@@ -51,8 +51,8 @@ pub struct Cli {
     /// Path of the control socket [default: $XDG_RUNTIME_DIR/p2p-sync/control.sock]
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
-    /// Listen on this address; may be repeated [default: port 22010, TCP, all interfaces]
-    #[arg(long, value_name = "MULTIADDR")]
+    /// Listen on this address, like 0.0.0.0:22012; may be repeated [default: port 22010, TCP, all interfaces]
+    #[arg(long, value_name = "ADDR")]
     pub listen: Vec<String>,
     /// Stay connected to this address, like 192.0.2.7, 2001:db8::7 or nas.local:22010; may be repeated
     #[arg(long, value_name = "ADDR")]
@@ -112,11 +112,11 @@ can use it, up to 512 folders at a time. It sees which devices communicate,
 when and how much, but cannot read their traffic.
 
 Example:
-  p2p_sync_daemon relay --listen /ip4/0.0.0.0/tcp/443"
+  p2p_sync_daemon relay --listen 0.0.0.0:443"
     )]
     Relay {
         /// Listen on this address; may be repeated [default: port 22011, TCP, all interfaces]
-        #[arg(long, value_name = "MULTIADDR")]
+        #[arg(long, value_name = "ADDR", value_parser = super::listen::multiaddress)]
         listen: Vec<libp2p::Multiaddr>,
         /// Directory for the relay's key [default: $XDG_STATE_HOME/p2p-sync/relay]
         #[arg(long, value_name = "DIR")]

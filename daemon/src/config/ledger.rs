@@ -1,7 +1,6 @@
 //! `[ledger]`: the ledger size per author above which a warning is shown.
 
 use super::ConfigError;
-use super::retention::bytes;
 
 /// The quota by default: 4 GiB, at 100 bytes of ledger for a file some forty million changes.
 const DEFAULT_AUTHOR_QUOTA: u64 = 4 << 30;
@@ -11,7 +10,7 @@ pub(super) fn author_quota(text: Option<&str>) -> Result<u64, ConfigError> {
     let Some(text) = text else {
         return Ok(DEFAULT_AUTHOR_QUOTA);
     };
-    bytes(text).ok_or_else(|| ConfigError::Value {
+    p2p_sync_units::size(text).ok_or_else(|| ConfigError::Value {
         key: "ledger.author_quota",
         why: format!("{text:?} is not a size like \"4GiB\", or \"0\" for no warning"),
     })

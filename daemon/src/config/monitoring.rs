@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::ConfigError;
+use super::listen::socket_address;
 
 /// The default of `notify.absent_after`: a long weekend does not reach it.
 pub(crate) const DEFAULT_ABSENT_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -16,8 +17,8 @@ pub(super) fn listen(text: Option<&str>) -> Result<Option<SocketAddr>, ConfigErr
     let Some(text) = text.filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
-    match text.parse::<SocketAddr>() {
-        Ok(address) if address.port() != 0 => Ok(Some(address)),
+    match socket_address(text) {
+        Some(address) if address.port() != 0 => Ok(Some(address)),
         _ => Err(ConfigError::Value {
             key: "metrics.listen",
             why: format!("{text:?} is not an IP address and port like \"127.0.0.1:9464\""),
@@ -32,13 +33,7 @@ pub(super) fn absent_after(text: Option<&str>) -> Result<Duration, ConfigError> 
         Some("0") => return Ok(Duration::ZERO),
         Some(text) => text,
     };
-    let seconds = UNITS.iter().find_map(|(unit, seconds)| {
-        text.strip_suffix(unit)?
-            .parse::<u64>()
-            .ok()?
-            .checked_mul(*seconds)
-    });
-    seconds
+    p2p_sync_units::seconds(text)
         .map(Duration::from_secs)
         .ok_or_else(|| ConfigError::Value {
             key: "notify.absent_after",
@@ -64,7 +59,7 @@ mod tests {
     fn metrics_are_off_unless_a_complete_address_is_given() {
         assert_eq!((listen(None).unwrap(), listen(Some("")).unwrap()), (None, None));
         assert!(listen(Some("[::1]:9464")).unwrap().is_some());
-        for bad in ["9464", ":9464", "localhost:9464", "127.0.0.1", "127.0.0.1:0"] {
+        for bad in ["9464", ":9464", "nas:9464", "127.0.0.1", "127.0.0.1:0"] {
             assert!(listen(Some(bad)).is_err(), "{bad}");
         }
     }
@@ -75,7 +70,7 @@ mod tests {
             assert_eq!(duration_text(absent_after(Some(text)).unwrap()), text);
         }
         assert!(absent_after(Some("0")).unwrap().is_zero());
-        for bad in ["", "7", "-1d", "1w", "999999999999999999d"] {
+        for bad in ["", "7", "-1d", "6M", "999999999999999999d"] {
             assert!(absent_after(Some(bad)).is_err(), "{bad}");
         }
     }

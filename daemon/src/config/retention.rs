@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use p2p_sync_units::{seconds, size};
+
 use super::ConfigError;
 
 /// How much room old versions may take.
@@ -18,26 +20,11 @@ const DEFAULT_KEEP: &str = "30d";
 const DEFAULT_MAX_SIZE: &str = "25%";
 pub(crate) const DEFAULT_OWN_SAVES: u64 = 2 << 30;
 
-const DAY: u64 = 24 * 3600;
-
-/// Reads `versions.keep`.
+/// Reads `versions.keep`, in whole minutes.
 pub(super) fn keep(text: Option<&str>) -> Result<Duration, ConfigError> {
     let text = text.unwrap_or(DEFAULT_KEEP);
-    let (number, unit) = split(text);
-    let seconds = match unit {
-        "m" => Some(60),
-        "h" | "hour" | "hours" => Some(3600),
-        "d" | "day" | "days" => Some(DAY),
-        // The longest month and year, so that no version goes early.
-        "mo" | "month" | "months" => Some(31 * DAY),
-        "y" | "year" | "years" => Some(366 * DAY),
-        _ => None,
-    };
-    let number: Option<u64> = number.parse().ok();
-    let product = number
-        .zip(seconds)
-        .and_then(|(number, seconds)| number.checked_mul(seconds));
-    product
+    seconds(text)
+        .filter(|seconds| seconds.is_multiple_of(60))
         .map(Duration::from_secs)
         .ok_or_else(|| ConfigError::Value {
             key: "versions.keep",
@@ -58,13 +45,13 @@ pub(super) fn time(time: Duration) -> String {
 /// Reads `versions.max_size`.
 pub(super) fn max_size(text: Option<&str>) -> Result<MaxSize, ConfigError> {
     let text = text.unwrap_or(DEFAULT_MAX_SIZE);
-    let (number, unit) = split(text);
-    let percent = number.parse().ok().filter(|n: &u8| *n <= 100);
-    let size = match (unit, percent) {
-        ("%", Some(percent)) => Some(MaxSize::Percent(percent)),
-        _ => bytes(text).map(MaxSize::Bytes),
+    let limit = match text.trim().strip_suffix('%') {
+        Some(percent) => (percent.trim_end().parse().ok())
+            .filter(|percent| *percent <= 100)
+            .map(MaxSize::Percent),
+        None => size(text).map(MaxSize::Bytes),
     };
-    size.ok_or_else(|| ConfigError::Value {
+    limit.ok_or_else(|| ConfigError::Value {
         key: "versions.max_size",
         why: format!("{text:?} is not a size like \"10GiB\" or a percentage of the disk like \"25%\""),
     })
@@ -73,32 +60,11 @@ pub(super) fn max_size(text: Option<&str>) -> Result<MaxSize, ConfigError> {
 /// Reads `versions.own_saves`.
 pub(super) fn own_saves(text: Option<&str>) -> Result<u64, ConfigError> {
     text.map_or(Ok(DEFAULT_OWN_SAVES), |text| {
-        bytes(text).ok_or_else(|| ConfigError::Value {
+        size(text).ok_or_else(|| ConfigError::Value {
             key: "versions.own_saves",
             why: format!("{text:?} is not a size like \"2GiB\", or \"0\" for no copies"),
         })
     })
-}
-
-/// Reads a number of bytes, with a unit or without.
-pub(super) fn bytes(text: &str) -> Option<u64> {
-    let (number, unit) = split(text);
-    let shift = match unit {
-        "" | "B" => 0,
-        "KiB" => 10,
-        "MiB" => 20,
-        "GiB" => 30,
-        "TiB" => 40,
-        _ => return None,
-    };
-    let number: u64 = number.parse().ok()?;
-    number.checked_mul(1 << shift)
-}
-
-fn split(text: &str) -> (&str, &str) {
-    let at = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(at);
-    (number, unit.trim_start())
 }
 
 #[cfg(test)]
@@ -126,13 +92,13 @@ mod tests {
             "d",
             "30",
             "-1d",
-            "1w",
+            "30s",
             "99999999999999999999d",
             "999999999999999999d",
         ] {
             assert!(keep(Some(bad)).is_err(), "{bad}");
         }
-        for bad in ["", "GiB", "101%", "10GB", "1.5GiB", "99999999999TiB"] {
+        for bad in ["", "GiB", "101%", "1.5%", "10 GB free", "99999999999TiB"] {
             assert!(max_size(Some(bad)).is_err(), "{bad}");
         }
     }

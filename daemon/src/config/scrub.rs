@@ -19,11 +19,7 @@ pub(super) fn interval(text: Option<&str>) -> Result<Option<Duration>, ConfigErr
     if text == OFF {
         return Ok(None);
     }
-    let seconds = UNITS.iter().find_map(|(unit, seconds)| {
-        let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
-        number.checked_mul(*seconds)
-    });
-    match seconds {
+    match p2p_sync_units::seconds(text) {
         Some(seconds @ 1..=MAX) => Ok(Some(Duration::from_secs(seconds))),
         _ => Err(ConfigError::Value {
             key: "folder.scrub_interval",
@@ -52,7 +48,7 @@ mod tests {
         for text in ["off", "7d", "36h", "90s"] {
             assert_eq!(show(interval(Some(text)).unwrap()), text);
         }
-        for bad in ["", "0d", "30", "-1d", "1w", "3651d", "999999999999999999d"] {
+        for bad in ["", "0d", "30", "-1d", "6M", "3651d", "999999999999999999d"] {
             assert!(interval(Some(bad)).is_err(), "{bad}");
         }
     }

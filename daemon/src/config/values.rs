@@ -58,7 +58,7 @@ impl Values {
         let min_free = mistakes.take(min_free(folder.min_free.as_deref()));
         let scan_interval = mistakes.take(scan_interval(folder.scan_interval.as_deref()));
         let scrub_interval = mistakes.take(scrub::interval(folder.scrub_interval.as_deref()));
-        let listen = mistakes.take(addresses("network.listen", listen));
+        let listen = mistakes.take(listen_addresses(listen));
         let peers = mistakes.take(peers(network.peers.as_deref().unwrap_or_default()));
         let relays = mistakes.take(relays(network.relays.as_deref().unwrap_or_default()));
         let keep_versions = mistakes.take(retention::keep(versions.keep.as_deref()));
@@ -138,12 +138,7 @@ fn patterns(list: &[String]) -> Result<(), ConfigError> {
 /// Reads a time from a second to an hour, which is how often every folder is scanned.
 pub(super) fn scan_interval(text: Option<&str>) -> Result<Duration, ConfigError> {
     let text = text.unwrap_or(DEFAULT_SCAN_INTERVAL);
-    let units = [("s", 1), ("m", 60), ("h", 3600)];
-    let seconds = units.iter().find_map(|(unit, seconds)| {
-        let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
-        number.checked_mul(*seconds)
-    });
-    seconds
+    p2p_sync_units::seconds(text)
         .filter(|seconds| (1..=3600).contains(seconds))
         .map(Duration::from_secs)
         .ok_or_else(|| ConfigError::Value {
@@ -193,21 +188,13 @@ pub(super) fn relays(list: &[String]) -> Result<Vec<String>, ConfigError> {
     })
 }
 
-fn addresses(key: &'static str, list: &[String]) -> Result<Vec<String>, ConfigError> {
-    for text in list {
-        match text.parse::<libp2p::Multiaddr>() {
-            Ok(address) if !address.is_empty() => {}
-            Ok(_) => {
-                return Err(ConfigError::Value {
-                    key,
-                    why: "an address is empty".to_owned(),
-                });
-            }
-            Err(e) => {
-                let why = format!("{text:?} is not a multiaddress like /ip4/192.0.2.7/tcp/22010 ({e})");
-                return Err(ConfigError::Value { key, why });
-            }
-        }
-    }
-    Ok(list.to_vec())
+fn listen_addresses(list: &[String]) -> Result<Vec<String>, ConfigError> {
+    let each = list.iter().map(|text| super::listen::multiaddresses(text));
+    let all = each
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|why| ConfigError::Value {
+            key: "network.listen",
+            why,
+        })?;
+    Ok(all.concat())
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_daemon_web::{Network, Origin, Web};
 
+use super::listen::socket_address;
 use super::mistakes::Mistakes;
 use super::paths::Environment;
 use super::{ConfigError, layer};
@@ -48,8 +49,8 @@ pub(super) fn listen(text: Option<&str>) -> Result<Option<SocketAddr>, ConfigErr
     let Some(text) = text.map(str::trim).filter(|text| !text.is_empty()) else {
         return Ok(None);
     };
-    match text.parse::<SocketAddr>() {
-        Ok(address) if address.port() != 0 => Ok(Some(address)),
+    match socket_address(text) {
+        Some(address) if address.port() != 0 => Ok(Some(address)),
         _ => Err(ConfigError::Value {
             key: "web.listen",
             why: format!(

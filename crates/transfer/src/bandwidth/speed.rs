@@ -27,7 +27,7 @@ const UNITS: [(&str, f64); 11] = [
 pub struct Speed(pub(super) u64);
 
 impl Speed {
-    /// Reads a speed like `1MB/s`, `1.5 MiB/s` or `8Mbit/s`.
+    /// Reads a speed like `1MB/s`, `1.5 MiB/s`, `8Mbit/s` or `8Mbps`.
     ///
     /// # Errors
     /// What is wrong, for people.
@@ -38,13 +38,17 @@ impl Speed {
             .find(|c: char| !c.is_ascii_digit() && c != '.')
             .unwrap_or(plain.len());
         let (number, unit) = plain.split_at(end);
-        let unit = unit.trim_start();
+        let unit = match unit.trim_start().strip_suffix("ps") {
+            Some(unit) if unit.ends_with('b') => format!("{unit}it"),
+            Some(unit) => unit.to_owned(),
+            None => unit.trim_start().to_owned(),
+        };
         let number: f64 = number
             .parse()
             .map_err(|_| format!("{text:?} is not a speed like \"1MB/s\" or \"8Mbit/s\""))?;
         let is_meant = |(name, _): &&(&str, f64)| {
             let is_clear = name.ends_with("bit") || name.ends_with("iB");
-            *name == unit || (is_clear && name.eq_ignore_ascii_case(unit))
+            *name == unit || (is_clear && name.eq_ignore_ascii_case(&unit))
         };
         let Some((_, bits)) = UNITS.iter().find(is_meant) else {
             let prefix = match unit.chars().next() {
@@ -109,6 +113,9 @@ mod tests {
             ("1 MB/s", 1_000_000, "1MB/s"),
             ("10Mbit/s", 1_250_000, "1.25MB/s"),
             ("10 mbit", 1_250_000, "1.25MB/s"),
+            ("10Mbps", 1_250_000, "1.25MB/s"),
+            ("800 kbps", 100_000, "100kB/s"),
+            ("10MBps", 10_000_000, "10MB/s"),
             ("2.5MB", 2_500_000, "2.5MB/s"),
             ("1MiB/s", 1 << 20, "1MiB/s"),
             ("500kB/s", 500_000, "500kB/s"),

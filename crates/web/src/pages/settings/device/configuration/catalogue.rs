@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn a_key_is_described_by_its_own_section() {
         let meaning = |key| reference(key).map(|(_, text)| first_clause(&text).to_owned());
-        assert_eq!(meaning("network.listen").unwrap(), "Multiaddresses to listen on");
+        assert_eq!(meaning("network.listen").unwrap(), "Addresses to listen on");
         assert_eq!(
             meaning("web.listen").unwrap(),
             "Fixed IP address and port of the web UI"
