@@ -1,4 +1,4 @@
-//! Runs `doctor`, `pause`, `resume`, `wait` and `scrub` on every folder of a daemon.
+//! Runs `doctor`, `pause`, `resume`, `wait`, `scrub` and the listing commands on every folder of a daemon.
 //!
 //! With `--json`, the answers are combined into one of the command's usual schema, so that a script keeps working when a second
 //! folder is added.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use p2p_sync_proto::reason;
 
 use crate::args::{
-    ChooseCommand, Command, ConflictCommand, DeviceCommand, IgnoreCommand, InviteCommand, MemberCommand,
-    PeersCommand, PolicyCommand, QuarantineCommand, VaultCommand, VotersCommand,
+    ChooseCommand, Command, ConflictCommand, DeviceCommand, IgnoreCommand, InviteCommand, LedgerCommand,
+    MemberCommand, PeersCommand, PolicyCommand, QuarantineCommand, VaultCommand, VotersCommand,
 };
 use crate::client::Ambiguity;
 use crate::output::escape;
@@ -94,6 +94,32 @@ pub(crate) fn ambiguity(command: Option<&Command>) -> Ambiguity {
         Some(Command::Wait { .. } | Command::Doctor { .. }) => Ambiguity::Fail,
         Some(command) if !only_reads(command) => Ambiguity::Fail,
         _ => Ambiguity::UseDefault,
+    }
+}
+
+/// Returns whether a command only prints a list, which can be repeated for each folder.
+pub(crate) fn only_lists(command: &Command) -> bool {
+    match command {
+        Command::Log(args)
+        | Command::Ledger {
+            command: LedgerCommand::Log(args),
+        } => !args.follow && args.path.is_none() && args.device.is_none(),
+        Command::Progress { follow } => !follow,
+        Command::Conflict { command } => matches!(command, None | Some(ConflictCommand::List)),
+        Command::Ignore { command } => matches!(command, None | Some(IgnoreCommand::List)),
+        Command::Choose { command } => command.is_none(),
+        Command::Exclude { .. }
+        | Command::Invite { .. }
+        | Command::Journal
+        | Command::Locks { .. }
+        | Command::Member { .. }
+        | Command::Peers { .. }
+        | Command::Policy { .. }
+        | Command::Quarantine { .. }
+        | Command::Vault { .. }
+        | Command::Versions { .. }
+        | Command::Voters { .. } => only_reads(command),
+        _ => false,
     }
 }
 

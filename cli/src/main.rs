@@ -44,8 +44,8 @@ use p2p_sync_platform::ext::{AsFd as _, BorrowedFd};
 use tokio::time::Instant;
 
 use crate::args::{
-    ChooseCommand, Cli, Command, DeviceCommand, Global, InviteCommand, LedgerCommand, MemberCommand,
-    PeersCommand, QuarantineCommand, RecoveryCommand, VaultCommand,
+    AllFolders, ChooseCommand, Cli, Command, DeviceCommand, Global, InviteCommand, LedgerCommand,
+    MemberCommand, PeersCommand, QuarantineCommand, RecoveryCommand, VaultCommand,
 };
 use crate::client::{
     Ambiguity, CONNECT_PATIENCE, Channel, Client, Environment, LedgerClient, MAX_RESPONSE, Purpose,
@@ -97,15 +97,14 @@ async fn run<'a>(
 ) -> Exit {
     let args = Vec::from_iter(args);
     let matches = Cli::parser(&args).try_get_matches_from(&args);
-    let (cli, path) =
-        match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, path_argument(&matches)))) {
-            Ok(parsed) => parsed,
-            Err(error) => return show_usage(&error, out, err),
-        };
+    let (cli, matches) = match matches.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches))) {
+        Ok(parsed) => parsed,
+        Err(error) => return show_usage(&error, out, err),
+    };
     let (json, folder) = (cli.global.json, cli.global.folder.clone());
     let mut session = Session {
         ambiguity: announce::ambiguity(cli.command.as_ref()),
-        path,
+        path: path_argument(&matches),
         global: cli.global,
         environment,
         input,
@@ -118,8 +117,21 @@ async fn run<'a>(
         },
         err,
     };
-    announce::folder(cli.command.as_ref(), &mut session).await;
-    match dispatch(cli.command, &mut session).await {
+    // With --json, a script gets the default folder's list, as in all releases.
+    let lists_all = !json
+        && cli.command.as_ref().is_some_and(announce::only_lists)
+        && all_folders::is_unselected(&session).await;
+    let result = if lists_all {
+        all_folders::run(&mut session, AllFolders::default(), async |session| {
+            let command = Cli::from_arg_matches(&matches).ok().and_then(|cli| cli.command);
+            Box::pin(dispatch(command, session)).await
+        })
+        .await
+    } else {
+        announce::folder(cli.command.as_ref(), &mut session).await;
+        dispatch(cli.command, &mut session).await
+    };
+    match result {
         Ok(()) | Err(Stop::ReaderGone) => Exit::Ok,
         Err(Stop::Failed(failure)) => {
             show_failure(&failure, &mut session);

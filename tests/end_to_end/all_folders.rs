@@ -46,6 +46,36 @@ fn commands_outside_any_folder_act_on_all() -> Result<()> {
 }
 
 #[test]
+fn lists_outside_any_folder_cover_all() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let work = add(&anna, "work")?;
+    fs::write(work.join("plan.odt"), "new")?;
+    let locked = anna.ctl_in(&work, ["lock", "plan.odt"])?;
+    ensure!(
+        locked.code == Some(0) && !locked.stderr.contains("does not exist"),
+        "{locked:?}"
+    );
+    ensure!(anna.ctl_ok(["locks"])?.contains("plan.odt"));
+    ensure!(
+        !anna
+            .ctl_in(&anna.folder(), ["locks"])?
+            .stdout
+            .contains("plan.odt")
+    );
+    ensure!(anna.ctl_json(["locks", "--json"])?["locks"] == serde_json::json!([]));
+    let lists = "conflict,peers,member,invite list,quarantine list,log,vault,versions,voters list,policy list,\
+        ignore list,exclude,journal,progress";
+    for list in lists.split(',') {
+        let text = anna.ctl_ok(list.split(' '))?;
+        ensure!(
+            text.starts_with("folder (") && text.contains("\nwork ("),
+            "{list}: {text}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn a_failed_folder_fails_the_check_and_hides_no_other() -> Result<()> {
     let anna = Device::started("anna")?;
     let usb = add(&anna, "usb")?;

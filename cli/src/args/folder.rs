@@ -132,7 +132,7 @@ pub(crate) enum Mode {
     ReceiveOnly,
 }
 
-#[derive(Debug, Clone, Copy, clap::Args)]
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub(crate) struct AllFolders {
     /// Act on all folders; the default outside any folder
     #[arg(long)]

@@ -5,7 +5,8 @@ Run `syncctl help COMMAND` for details and examples.
 
 Inside the synced folder, paths are relative to the current directory. Outside
 it, give a path relative to the folder root or one that leads into the folder.
-Write unprintable bytes as \\xNN.
+Write unprintable bytes as \\xNN. Outside any folder, lists cover all folders;
+with --json they cover the default folder.
 
 Exit codes:
   0   success, or nothing to do

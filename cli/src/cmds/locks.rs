@@ -2,7 +2,7 @@
 
 pub(crate) mod edit;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -93,9 +93,17 @@ pub(crate) async fn lock(session: &mut Session<'_>, wanted: LockOptions) -> Resu
     session.out.answer(&json, || text)
 }
 
-/// Returns whether the daemon knows no entry at a path; if it does not report that, there is one.
+/// Returns whether a path is neither on the disk nor known to the daemon, which may not have scanned it yet.
 async fn is_nowhere(session: &Session<'_>, path: Vec<u8>) -> bool {
     use v1::PathCause::{Deleted, Unknown};
+    let folder = queries::status(session)
+        .await
+        .ok()
+        .and_then(|status| status.folder);
+    let on_disk = [&folder.unwrap_or_default().path[..], &path].join(&b'/');
+    if std::fs::symlink_metadata(OsStr::from_bytes(&on_disk)).is_ok() {
+        return false;
+    }
     let call = async |mut client: Client| client.why(v1::WhyRequest { path }).await;
     let answer = session.call(CALL_TIMEOUT, call).await;
     answer.is_ok_and(|answer| !answer.present && matches!(answer.cause(), Unknown | Deleted))

@@ -1,12 +1,15 @@
 //! Describes locks and lock policies, and releases a lock.
 
+use std::ffi::OsStr;
+
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, LockPolicy};
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
 
-use crate::state::{Site, empty};
+use crate::state::{Site, blocking, empty};
 use crate::ui;
 
 pub(crate) const POLICIES: [(LockPolicy, &str, &str); 3] = [
@@ -57,10 +60,14 @@ pub(crate) async fn is_missing(site: &Site, path: &[u8]) -> bool {
     let Ok(path) = RelPath::parse(path) else {
         return false;
     };
+    // A new file may not be scanned yet.
+    let on_disk = site.rpcs.root().join(OsStr::from_bytes(path.as_bytes()));
+    let is_on_disk = blocking(move || on_disk.symlink_metadata().is_ok()).await;
     let why = site.rpcs.path_state(path).await;
-    why.is_ok_and(|why| {
-        !why.present && matches!(why.cause(), v1::PathCause::Unknown | v1::PathCause::Deleted)
-    })
+    is_on_disk.is_ok_and(|is_there| !is_there)
+        && why.is_ok_and(|why| {
+            !why.present && matches!(why.cause(), v1::PathCause::Unknown | v1::PathCause::Deleted)
+        })
 }
 
 pub(crate) fn label(policy: LockPolicy) -> &'static str {
