@@ -408,7 +408,7 @@ pub fn print_first_start(settings: &Settings, device: &str, socket: &Path) -> St
     format!(
         "This device is \"{name}\", {device}.\nSynced folder:   {folder}\nControl socket:  {socket}\n\nTo \
          share the folder with another machine:\n  1. here:   {syncctl} invite create\n  2. there:  \
-         p2p_sync_daemon --join TICKET\n             (if it is already running: syncctl join TICKET)\n",
+         syncctl join TICKET\n             (to start it first: p2p_sync_daemon --sync-dir ~/Sync)\n",
         name = settings.name,
         folder = settings.folder.display(),
         socket = socket.display(),

@@ -239,7 +239,7 @@ fn advice(
         "Invite{whose}: {role}{writes}, {uses}, {ends}\n\
          Anyone with this ticket can join, so share it privately.\n\n\
          On the other device, run:           syncctl join TICKET\n\
-         Or, if its daemon is not running:   p2p_sync_daemon --join TICKET{versions}{reach}",
+         If p2p-sync is not running there:   systemctl --user enable --now p2p-sync{versions}{reach}",
         writes = match (invite.role(), scopes) {
             (v1::Role::Viewer, _) => " (read-only)".to_owned(),
             (_, []) => " (read-write)".to_owned(),

@@ -24,7 +24,7 @@ use crate::transfer::bandwidth::Rule;
 Examples:
   p2p_sync_daemon
   p2p_sync_daemon --sync-dir ~/Sync --name laptop
-  p2p_sync_daemon --join p2ps1…
+  p2p_sync_daemon --sync-dir ~/Sync --join p2ps1…
   p2p_sync_daemon --config /etc/p2p-sync/config.toml --check-config
   p2p_sync_daemon demo
 

@@ -323,7 +323,7 @@ fn the_first_start_names_folder_device_socket_and_next_steps() {
         "0a0a0a",
         "control.sock",
         " syncctl invite create",
-        "p2p_sync_daemon --join TICKET",
+        "syncctl join TICKET",
     ] {
         assert!(text.contains(part), "{part} in {text}");
     }
