@@ -179,6 +179,9 @@ pub fn state(status: &v1::Status) -> String {
                 held_changes(&folder.mass_changes)
             )
         }
+        FolderState::Starting if status.has_warning(crate::findings::Code::JOIN_UNAPPROVED) => {
+            "waiting for approval on the other device".to_owned()
+        }
         FolderState::InSync if peers.total == 0 => {
             "not shared yet; to add a device: syncctl invite create".to_owned()
         }

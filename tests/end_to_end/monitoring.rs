@@ -196,16 +196,20 @@ fn doctor_fails_for_real_problems_and_not_for_warnings() -> Result<()> {
 
     group[0].stop()?;
     ensure!(doctor(&group[0])? == "exit 69\nerror daemon NOT_RUNNING\n");
-    let cut_off = [
-        "exit 1",
-        "error peers ALL_PEERS_OFFLINE",
-        "error voters LOCKS_UNAVAILABLE",
+    let switched_off = [
+        "exit 0",
+        "warning peers ALL_PEERS_OFFLINE",
+        "warning voters LOCKS_UNAVAILABLE",
     ];
-    wait_for(&cut_off, || doctor(&group[1]))?;
+    wait_for(&switched_off, || doctor(&group[1]))?;
     let text = group[1].ctl(["doctor"])?.stdout;
     ensure!(text.contains(&group[0].name) && text.contains("fix: "), "{text}");
 
-    group[1].configure("[folder]\nmin_free = '1000TiB'\n")?;
+    group[1].configure("[notify]\nabsent_after = '1 second'\n")?;
+    group[1].reload()?;
+    wait_for(&["exit 1", "error peers ALL_PEERS_OFFLINE"], || doctor(&group[1]))?;
+
+    group[1].configure("[folder]\nmin_free = '1000.5 TB'\n")?;
     group[1].reload()?;
     wait_for(&["error disk DISK_FULL"], || doctor(&group[1]))?;
 

@@ -71,6 +71,7 @@ fn two_devices_pair_by_name_and_digits() -> Result<()> {
             warnings.contains("ben") && !warnings.contains(&code),
             "{warnings}"
         );
+        crate::monitoring::wait_for(&["waiting for approval"], || ben.ctl_ok(["status"]))?;
         for screen in [
             anna.ctl_ok(["status"])?,
             anna.ctl_ok(["approve"])?,

@@ -172,6 +172,11 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
         }
     }
     let emptied = published(&device)?;
+    let log = device.ctl_ok(["log", "-n", "2"])?;
+    ensure!(
+        log.contains("300 changes") && !log.contains("write many"),
+        "{log}"
+    );
     let browser = Browser::open(&device)?;
     let link = browser.get("/deleted")?;
     let link = link

@@ -6,6 +6,6 @@ mod json;
 mod tests;
 mod text;
 
-pub(super) use self::bursts::summarized;
+pub(super) use self::bursts::{end_of_burst, summarized};
 pub(super) use self::json::{EventJson, ItemJson, items, kind};
 pub(super) use self::text::{author, heading, judged, lines, render, role_then, time};

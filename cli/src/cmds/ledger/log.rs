@@ -4,7 +4,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::follow_events_response::Change;
 use serde::Serialize;
 
-use super::event::{EventJson, heading, lines, summarized};
+use super::event::{EventJson, end_of_burst, heading, lines, summarized};
 use crate::args::LogArgs;
 use crate::exit::Failure;
 use crate::output::{Stop, table};
@@ -37,6 +37,8 @@ struct LogRow {
 struct Listed {
     group: String,
     events: Vec<v1::Event>,
+    /// Empty after the last event.
+    next_page_token: String,
     more: bool,
 }
 
@@ -60,7 +62,10 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         max_items: if session.out.json { 0 } else { ALL_ITEMS },
         ..Default::default()
     };
-    let listed = pages(session, request, args.limit.unwrap_or(DEFAULT_LIMIT)).await?;
+    let mut listed = pages(session, request.clone(), args.limit.unwrap_or(DEFAULT_LIMIT)).await?;
+    if request.brief && args.path.is_none() {
+        finish_last_burst(session, request, &mut listed).await?;
+    }
     let json = Json {
         schema: "p2psync.ledger_log/1",
         group: listed.group.clone(),
@@ -81,6 +86,7 @@ async fn pages(
     let mut listed = Listed {
         group: String::new(),
         events: Vec::new(),
+        next_page_token: String::new(),
         more: false,
     };
     loop {
@@ -94,11 +100,35 @@ async fn pages(
         listed.group = page.group_id;
         listed.events.extend(page.events);
         listed.more = !page.next_page_token.is_empty();
+        listed.next_page_token.clone_from(&page.next_page_token);
         if !listed.more {
             return Ok(listed);
         }
         request.page_token = page.next_page_token;
     }
+}
+
+/// Adds the rest of the last burst, so that its row counts all of it.
+async fn finish_last_burst(
+    session: &Session<'_>,
+    mut request: v1::ListEventsRequest,
+    listed: &mut Listed,
+) -> Result<(), Failure> {
+    let (wanted, mut count) = (listed.events.len(), 1);
+    while listed.more {
+        request.page_token = listed.next_page_token.clone();
+        let next = pages(session, request.clone(), count).await?;
+        listed.events.extend(next.events);
+        (listed.next_page_token, listed.more) = (next.next_page_token, next.more);
+        let end = end_of_burst(&listed.events, wanted);
+        if end < listed.events.len() {
+            listed.events.truncate(end);
+            listed.more = true;
+            break;
+        }
+        count = count.saturating_mul(2);
+    }
+    Ok(())
 }
 
 fn render(listed: &Listed, all: bool, has_path: bool) -> String {

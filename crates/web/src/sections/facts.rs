@@ -47,7 +47,8 @@ pub(crate) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
     html! {
         @if let Some(facts) = &now.facts {
             @let has_all = (facts.local.files, facts.local.bytes) == (facts.files, facts.bytes);
-            @if !has_all { dt { "All files" } dd { (amount(facts.files, facts.bytes)) } }
+            @let total = if folder.mass_changes.is_empty() { "All files" } else { "After the held changes" };
+            @if !has_all { dt { (total) } dd { (amount(facts.files, facts.bytes)) } }
             dt { @if folder.failure.is_empty() { "Synced here" } @else { "Last synced here" } }
             dd {
                 (amount(facts.local.files, facts.local.bytes))

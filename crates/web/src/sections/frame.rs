@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::http::Response;
 use maud::{DOCTYPE, Markup, html};
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 
@@ -140,11 +141,13 @@ fn count(count: usize) -> Markup {
     html! { @if count > 0 { " " span.count { (count) } } }
 }
 
-/// Returns how many of the folder's problems are answered in the Pending view.
+/// Returns how many questions the Pending view has. Each conflict is one.
 fn pending_count(site: &Site) -> usize {
-    let warnings = site.rpcs.last_status().warnings;
-    warnings
+    let status = site.rpcs.last_status();
+    let conflicts = status.folder.map_or(0, |folder| folder.conflicts) as usize;
+    let questions = status
+        .warnings
         .iter()
-        .filter(|it| attention::is_question(&it.code))
-        .count()
+        .filter(|it| attention::is_question(&it.code));
+    questions.filter(|it| it.code != Code::CONFLICTS).count() + conflicts
 }

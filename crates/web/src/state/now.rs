@@ -308,6 +308,9 @@ impl Now {
                 ),
             ),
             _ if !folder.mass_changes.is_empty() => (Mood::Look, "Waiting for your decision".to_owned()),
+            FolderState::Starting if self.status.has_warning(Code::JOIN_UNAPPROVED) => {
+                (Mood::Idle, "Waiting for approval".to_owned())
+            }
             _ if self.needs_attention() => {
                 (Mood::Look, headline(Kind::Problem.count(&self.overview.findings)))
             }

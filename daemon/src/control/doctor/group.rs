@@ -40,14 +40,22 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
         (_, 0) if report.vault.as_ref().is_some_and(VaultReport::is_shared) => {
             check.ok("No other device is connected; changes go through the vault")
         }
-        (_, 0) => check.error(
-            Code::ALL_PEERS_OFFLINE,
-            format!(
-                "No other device is connected, so changes stay on this one: {}",
-                listed(offline.map(|peer| with_absence(peer, report)).collect()).unwrap_or_default()
-            ),
-            "if one is switched on, see why: syncctl peers",
-        ),
+        (_, 0) => {
+            // Devices are switched off every day. It is an error once all have been absent for `[notify] absent_after`.
+            let absent = status.warnings.iter().filter(|it| it.code == Code::DEVICE_ABSENT);
+            let is_cut_off =
+                absent.count() >= offline.clone().filter(|peer| !is_paused(peer, paused)).count();
+            let report_as = if is_cut_off { Check::error } else { Check::warning };
+            report_as(
+                check,
+                Code::ALL_PEERS_OFFLINE,
+                format!(
+                    "No other device is connected, so changes stay on this one: {}",
+                    listed(offline.map(|peer| with_absence(peer, report)).collect()).unwrap_or_default()
+                ),
+                "if one is switched on, see why: syncctl peers",
+            )
+        }
         _ => check.ok(format!(
             "{connected} of {} connected",
             counted(total.into(), "other device", "other devices")
@@ -209,7 +217,7 @@ pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
                 ),
             }
         };
-        check.error(
+        check.warning(
             Code::LOCKS_UNAVAILABLE,
             message,
             "if a device is gone for good, an owner can run: syncctl voters auto --force",

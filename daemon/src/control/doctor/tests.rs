@@ -98,7 +98,7 @@ fn locks_need_a_majority_of_voters_that_are_still_members() {
     let (online, offline, removed) = ((true, false), (false, false), (true, true));
     assert_eq!(check([online, online, offline]), "ok");
     assert_eq!(check([online, online, removed]), "warning VOTER_REMOVED");
-    assert_eq!(check([online, offline, removed]), "error LOCKS_UNAVAILABLE");
+    assert_eq!(check([online, offline, removed]), "warning LOCKS_UNAVAILABLE");
 }
 
 #[test]

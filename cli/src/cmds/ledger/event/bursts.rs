@@ -15,10 +15,7 @@ const FEW: usize = 3;
 /// Returns the rows of the events, and whether any is a summary.
 pub(in crate::cmds::ledger) fn summarized(events: &[v1::Event]) -> (Vec<Vec<String>>, bool) {
     let (mut rows, mut has_summary) = (Vec::new(), false);
-    let mut splitter = Splitter::default();
-    for burst in events
-        .chunk_by(|a, b| splitter.continues([(a, &a.items), (b, &b.items)]) && can_join(a) && can_join(b))
-    {
+    for burst in bursts(events) {
         let items = || burst.iter().flat_map(|event| &event.items);
         let changes: Vec<_> = items().filter_map(routine).collect();
         if changes.len() <= FEW || !burst.iter().all(is_complete) {
@@ -40,6 +37,18 @@ pub(in crate::cmds::ledger) fn summarized(events: &[v1::Event]) -> (Vec<Vec<Stri
         has_summary = true;
     }
     (rows, has_summary)
+}
+
+/// Returns how many events the first `count` are, together with the rest of their last burst.
+pub(in crate::cmds::ledger) fn end_of_burst(events: &[v1::Event], count: usize) -> usize {
+    bursts(events).fold(0, |end, burst| if end < count { end + burst.len() } else { end })
+}
+
+fn bursts(events: &[v1::Event]) -> impl Iterator<Item = &[v1::Event]> {
+    let mut splitter = Splitter::default();
+    events.chunk_by(move |a, b| {
+        splitter.continues([(a, &a.items), (b, &b.items)]) && can_join(a) && can_join(b)
+    })
 }
 
 const fn is_complete(event: &v1::Event) -> bool {
