@@ -202,7 +202,7 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         reason::NO_QUORUM => (
             Exit::TempFail,
             Some(
-                "check which lock voters are online: syncctl voters list\nto wait for a lock: syncctl lock --wait 1h PATH",
+                "to lock once the voter is back: syncctl lock --wait 1d PATH\nthen an owner can move the vote to a device that stays on: syncctl voters set DEVICE",
             ),
         ),
         reason::VOTER_UNREACHABLE => (

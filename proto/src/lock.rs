@@ -1,6 +1,6 @@
-//! Tells automatic locks from manual ones, by their reserved notes.
+//! Tells automatic locks from manual ones, and says whom locking depends on.
 
-use crate::v1::Lock;
+use crate::v1::{ListLocksResponse, Lock, Voter};
 
 impl Lock {
     /// The note of a lock that a save has taken.
@@ -16,5 +16,25 @@ impl Lock {
         ]
         .contains(&self.note.as_str())
             || (self.note.starts_with("[opened through Samba by ") && self.note.ends_with(']'))
+    }
+}
+
+impl ListLocksResponse {
+    /// Returns the voter if there is only one, so that no device can lock without it.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn sole_voter(&self) -> Option<&Voter> {
+        self.voters
+            .first()
+            .filter(|voter| self.voters.len() == 1 && !voter.removed)
+    }
+
+    /// Returns whether locking fails now, but works again once offline voters return.
+    #[doc(hidden)] // Internal.
+    #[must_use]
+    pub fn awaits_voters(&self) -> bool {
+        let members = self.voters.iter().filter(|voter| !voter.removed);
+        let half = self.voters.len() / 2;
+        members.clone().count() > half && members.filter(|voter| voter.reachable).count() <= half
     }
 }

@@ -2,6 +2,7 @@
 //! trees, nothing temporary left, and no conflict copy that it did not expect.
 
 mod absence;
+mod absent_voter;
 mod accidents;
 mod all_folders;
 mod availability;

@@ -73,7 +73,7 @@ impl Browser {
     }
 
     /// Submits a form, and returns the response.
-    fn send(&self, action: &str, fields: &str) -> Result<String> {
+    pub(crate) fn send(&self, action: &str, fields: &str) -> Result<String> {
         // A device without folders has no questions.
         let token = field(&self.get("/questions")?, "form").or_else(|_| field(&self.get("/add")?, "form"))?;
         self.request("POST", action, &format!("form={token}&{fields}"))

@@ -190,7 +190,9 @@ While you hold the lock, changes from other devices become conflict copies. The
 lock lasts until you unlock it, even while this device is offline. A directory's
 lock covers everything in it; if it does not exist yet, add a trailing slash.
 
-A majority of the lock voters must be online; see `syncctl voters list`.
+A majority of the lock voters must be online; see `syncctl voters list`. With
+two devices, that is at first the one that created the folder. If it is offline,
+you are asked on a terminal whether to wait for it.
 
 Examples:
   syncctl lock plan.odt

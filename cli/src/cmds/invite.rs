@@ -112,6 +112,17 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
             *ticket != invite.ticket,
         );
         session.note(&format!("\n{advice}"));
+        let locks = crate::queries::locks(session).await.unwrap_or_default();
+        if let Some(voter) = locks.sole_voter().filter(|_| invite.role() != v1::Role::Viewer) {
+            session.note(&format!(
+                "\nLocking a file needs {} to be online; to change that: syncctl help voters",
+                voter
+                    .device
+                    .as_ref()
+                    .map(crate::view::device_text)
+                    .unwrap_or_default()
+            ));
+        }
     }
     Ok(())
 }

@@ -6,17 +6,22 @@ use std::ffi::{OsStr, OsString};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::reason::{BEHIND, NO_QUORUM};
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::client::{Channel, Locks};
-use crate::output::{Stop, escape, table};
+use crate::exit::Failure;
+use crate::output::{Stop, escape, prose, table};
 use crate::view::lock::{self, OneJson, one, since, what};
 use crate::view::{DeviceJson, device_text};
-use crate::{CALL_TIMEOUT, Client, Session, place, queries, when};
+use crate::{CALL_TIMEOUT, Client, Session, confirm, place, queries, when};
 
 /// What the daemon may take beside the waiting: it has the newest version first, or publishes the last change.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// The pause between attempts while the voters are offline.
+const RETRY: Duration = Duration::from_secs(2);
 
 /// The arguments of `lock`.
 #[derive(Debug)]
@@ -60,16 +65,24 @@ pub(crate) async fn lock(session: &mut Session<'_>, wanted: LockOptions) -> Resu
     let again = place::again(&wanted.path);
     let mut path = resource(session, &wanted.path).await?;
     path.directory = path.directory || is_directory(session, path.path.clone()).await;
-    let request = v1::AcquireLockRequest {
-        path: Some(path.clone()),
-        until: wanted.lasts.map(|lasts| (SystemTime::now() + lasts).into()),
-        note: wanted.note,
-        wait: wanted.wait.try_into().ok(),
-    };
-    let call = async |channel: Channel| Locks::new(channel).acquire_lock(request).await;
-    let mut result = session.call_on(LOCK_TIMEOUT + wanted.wait, call).await;
+    let mut result = acquire(session, &path, &wanted).await;
+    if let Err(failure) = &result
+        && failure.reason == NO_QUORUM
+        && wanted.wait.is_zero()
+        && wants_to_wait(session, failure).await?
+    {
+        session.note("Waiting; to give up, press Ctrl-C");
+        // A request that waited in the daemon would outlive Ctrl-C.
+        while result
+            .as_ref()
+            .is_err_and(|it| [NO_QUORUM, BEHIND].contains(&&*it.reason))
+        {
+            tokio::time::sleep(RETRY).await;
+            result = acquire(session, &path, &wanted).await;
+        }
+    }
     if let Err(failure) = &mut result
-        && failure.reason == p2p_sync_proto::reason::NO_QUORUM
+        && failure.reason == NO_QUORUM
         && matches!(queries::vault(session).await, Ok(Some(_)))
     {
         failure.message += ". A vault cannot grant locks";
@@ -91,6 +104,38 @@ pub(crate) async fn lock(session: &mut Session<'_>, wanted: LockOptions) -> Resu
         lock: one(lock),
     };
     session.out.answer(&json, || text)
+}
+
+async fn acquire(
+    session: &Session<'_>,
+    path: &v1::LockedPath,
+    wanted: &LockOptions,
+) -> Result<v1::AcquireLockResponse, Failure> {
+    let request = v1::AcquireLockRequest {
+        path: Some(path.clone()),
+        until: wanted.lasts.map(|lasts| (SystemTime::now() + lasts).into()),
+        note: wanted.note.clone(),
+        wait: wanted.wait.try_into().ok(),
+    };
+    let call = async |channel: Channel| Locks::new(channel).acquire_lock(request).await;
+    session.call_on(LOCK_TIMEOUT + wanted.wait, call).await
+}
+
+/// Offers to wait for offline voters, unless a script may be running the command.
+async fn wants_to_wait(session: &mut Session<'_>, failure: &Failure) -> Result<bool, Stop> {
+    let is_interactive = session.input.is_terminal && session.out.is_terminal && !session.out.json;
+    if !is_interactive
+        || session.global.timeout.is_some()
+        || !queries::locks(session).await.is_ok_and(|it| it.awaits_voters())
+    {
+        return Ok(false);
+    }
+    let question = format!(
+        "{}.\nWait, and take the lock as soon as possible? [y/N] ",
+        prose(&failure.message)
+    );
+    let answer = confirm::ask(session, &question)?.to_ascii_lowercase();
+    Ok(matches!(&*answer, "y" | "yes"))
 }
 
 /// Returns whether a path is neither on the disk nor known to the daemon, which may not have scanned it yet.

@@ -6,6 +6,7 @@ pub(crate) const JOIN: &str = "/join";
 pub(crate) const JOIN_HERE: &str = "/join-here";
 pub(crate) const MEMBERS: &str = "/members";
 pub(crate) const LOCKS: &str = "/locks";
+pub(crate) const LOCK_LATER: &str = "/locks/later";
 pub(crate) const HEALTH: &str = "/health";
 pub(crate) const SETTINGS: &str = "/settings";
 pub(crate) const REVERTED: &str = "/reverted";

@@ -6,6 +6,7 @@ pub(crate) mod folders;
 pub(crate) mod group;
 mod ledger_facts;
 pub(crate) mod listing;
+pub(crate) mod lock_queue;
 pub(crate) mod now;
 pub(crate) mod samples;
 pub(crate) mod site;

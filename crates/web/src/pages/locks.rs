@@ -1,6 +1,6 @@
 //! The Locks view: lists, takes, releases and breaks locks on files and directories.
 
-use std::time::{Duration, SystemTime};
+pub(crate) mod later;
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
@@ -73,6 +73,7 @@ pub(crate) async fn current(site: &Site, visitor: &Visitor) -> Result<Markup, St
             @if locks.is_empty() { (ui::empty("unlock", "Nothing is locked", "Lock a file before you edit it to avoid conflicts.")) }
             @else { ul.rows { @for lock in &locks { (row(visitor, lock, role)) } } }
         }
+        (later::section(site, visitor))
     })
 }
 
@@ -156,36 +157,29 @@ fn voter_row(voter: &v1::Voter) -> Markup {
     html! { li { strong { (voter.device.as_ref().map(device_text).unwrap_or_default()) } (ui::badge(mood, state)) } }
 }
 
-pub(crate) async fn acquire(site: &Site, form: &Query) -> Result<String, Status> {
+/// Returns the view to go back to, and the result.
+pub(crate) async fn acquire(site: &Site, form: &Query) -> (String, Result<String, Status>) {
     let (typed, root) = (form.text("path"), site.rpcs.root().join(""));
     let typed = typed.strip_prefix(&*root.to_string_lossy()).unwrap_or(&typed);
     let path = typed.trim_matches('/').as_bytes().to_vec();
     let is_missing = locks::is_missing(site, &path).await;
     let listing = Request::new(v1::ListPartsRequest { path: path.clone() });
     let directory = typed.ends_with('/') || site.rpcs.list_parts(listing).await.is_ok();
-    let hours = DURATIONS
-        .iter()
-        .map(|(hours, _)| *hours)
-        .find(|hours| *hours > 0 && *hours == form.number("hours"));
-    let request = v1::AcquireLockRequest {
-        path: Some(v1::LockedPath { path, directory }),
-        until: hours.map(|hours| (SystemTime::now() + Duration::from_secs(u64::from(hours) * 3_600)).into()),
-        note: form.text("note"),
-        wait: None,
+    let wanted = locks::wanted(v1::LockedPath { path, directory }, form);
+    let name = match site.rpcs.acquire_lock(wanted.request()).await {
+        Ok(granted) => paths(&granted.into_inner().lock.unwrap_or_default()),
+        Err(refusal) => {
+            let offer = locks::offer(site, &wanted, &refusal).await;
+            return (offer.unwrap_or_else(|| LOCKS.to_owned()), Err(refusal));
+        }
     };
-    let lock = site
-        .rpcs
-        .acquire_lock(Request::new(request))
-        .await?
-        .into_inner()
-        .lock;
-    let name = paths(&lock.unwrap_or_default());
-    Ok(match is_missing {
+    let notice = match is_missing {
         true => ui::warning(&format!(
             "{name} does not exist; the lock only reserves its name. If this was a typo, unlock it."
         )),
         false => format!("Locked {name}."),
-    })
+    };
+    (LOCKS.to_owned(), Ok(notice))
 }
 
 pub(crate) async fn release(site: &Site, query: &Query) -> Result<String, Status> {

@@ -5,15 +5,15 @@
 use crate::http::{Query, Refusal, Reply, page_of};
 use crate::pages::files::{self, parts};
 use crate::pages::folders::leaving;
-use crate::pages::locks;
+use crate::pages::locks::{self, later};
 use crate::pages::members::{self, backlog, invites};
 use crate::pages::overview::{controls, doctor, overriding};
 use crate::pages::pending::withheld;
 use crate::pages::settings::ignoring::{self, recorded, withdrawal};
 use crate::pages::settings::{self, lock_settings, recovery, storage, vault};
 use crate::paths::{
-    BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCKS, MEMBERS, QUESTIONS,
-    RELEASE, REVERTED, SETTINGS, WITHDRAW,
+    BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCK_LATER, LOCKS, MEMBERS,
+    QUESTIONS, RELEASE, REVERTED, SETTINGS, WITHDRAW,
 };
 use crate::sections::{Call, limits};
 use crate::state::Site;
@@ -37,6 +37,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         ),
         locks::LIVE => return Ok(Reply::Raw(page_of(&locks::current(site, visitor).await?))),
         LOCKS => ("Locks", LOCKS, locks::view(site, visitor).await?),
+        LOCK_LATER => ("Lock later", LOCKS, later::dialog(visitor, query)),
         "/locks/break" => (
             "Break a lock",
             LOCKS,
@@ -100,7 +101,8 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/connect" => (MEMBERS, members::connect(site, form).await),
         "/member" => (MEMBERS, members::change_role(site, query, form).await),
         "/member/remove" => (MEMBERS, members::remove(site, query, form).await),
-        LOCKS => (LOCKS, locks::acquire(site, form).await),
+        LOCK_LATER => (LOCKS, Ok(later::add(site, query, form))),
+        later::CANCEL => (LOCKS, Ok(later::cancel(site, query))),
         "/locks/release" => (LOCKS, locks::release(site, query).await),
         "/locks/break" => (LOCKS, locks::break_lock(site, query, form).await),
         lock_settings::POLICY => (SETTINGS, lock_settings::set_policy(site, query, form).await),

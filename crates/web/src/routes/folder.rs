@@ -13,7 +13,7 @@ use crate::pages::files::{self, locks, parts, restore};
 use crate::pages::log;
 use crate::pages::overview::{self, controls, pausing};
 use crate::pages::pending::{self, conflicts};
-use crate::paths::{DASHBOARD, QUESTIONS, REWIND};
+use crate::paths::{DASHBOARD, LOCKS, QUESTIONS, REWIND};
 use crate::sections::Call;
 use crate::state::site::HUNG_AFTER;
 use crate::state::{List, Now, Report, Site};
@@ -98,6 +98,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/resume" => ("/".to_owned(), pausing::resume(site).await),
         "/rescan" => ("/".to_owned(), controls::rescan(site).await),
         "/lock" => locks::lock(site, query, form).await,
+        LOCKS => crate::pages::locks::acquire(site, form).await,
         "/unlock" => (locks::back(query), locks::unlock(site, query).await),
         "/files/rename" => files::actions::rename(site, query, form).await,
         "/files/move" => files::actions::relocate(site, query, form).await,

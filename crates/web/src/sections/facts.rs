@@ -72,9 +72,16 @@ pub(crate) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
             dt { "Ignore rules" }
             dd { a href=(visitor.at(IGNORE_RULES)) { (patterns) } }
         }
-        @if let Some(locks) = abridged(now.locks.iter().flat_map(locked_paths)) {
+        @if let Some(locks) = abridged(now.locks.locks.iter().flat_map(locked_paths)) {
             dt { "Locked" }
             dd { a href=(visitor.at(LOCKS)) { (locks) } }
+        }
+        @if let Some(voter) = now.locks.sole_voter().filter(|_| !now.progress.devices.is_empty() && !is_removed) {
+            dt { "Locking" }
+            dd { a href=(visitor.at(LOCKS)) {
+                "Needs " (voter.device.as_ref().map(device_text).unwrap_or_default())
+                @if voter.reachable { " to be online" } @else { ", which is offline" }
+            } }
         }
         @if folder.conflicts > 0 {
             dt { "Conflicts" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }

@@ -1,14 +1,18 @@
 //! Describes locks and lock policies, and releases a lock.
 
 use std::ffi::OsStr;
+use std::time::Duration;
 
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, LockPolicy};
-use p2p_sync_proto::words::escape;
-use tonic::{Request, Status};
+use p2p_sync_proto::words::{device_text, escape};
+use tonic::{Code, Request, Status};
 
+use crate::http::{Query, link};
+use crate::paths::LOCK_LATER;
+use crate::state::lock_queue::WantedLock;
 use crate::state::{Site, blocking, empty};
 use crate::ui;
 
@@ -36,6 +40,47 @@ pub(crate) fn note(lock: &v1::Lock) -> String {
         v1::Lock::SAVE_NOTE => "ends 30 seconds after the last save".to_owned(),
         note if lock.is_automatic() => escape(note.trim_matches(['[', ']']).as_bytes()),
         note => escape(note.as_bytes()),
+    }
+}
+
+/// Reads a form with the fields `note` and `hours`.
+pub(crate) fn wanted(path: v1::LockedPath, form: &Query) -> WantedLock {
+    let hours = Some(form.number("hours")).filter(|hours| *hours > 0);
+    WantedLock {
+        path,
+        note: form.text("note"),
+        lasts: hours.map(|hours| Duration::from_secs(u64::from(hours) * 3_600)),
+        failure: None,
+    }
+}
+
+/// Returns the dialog that offers to take a refused lock later, if offline devices are the cause.
+pub(crate) async fn offer(site: &Site, wanted: &WantedLock, refusal: &Status) -> Option<String> {
+    let listed = site.rpcs.list_locks(empty()).await.ok()?.into_inner();
+    let hours = wanted.lasts.unwrap_or_default().as_secs() / 3_600;
+    let mut url = link(
+        &link(LOCK_LATER, "path", &wanted.path.path),
+        "note",
+        wanted.note.as_bytes(),
+    );
+    url += &format!(
+        "&hours={hours}{}",
+        if wanted.path.directory { "&directory=1" } else { "" }
+    );
+    (refusal.code() == Code::Unavailable && listed.awaits_voters()).then_some(url)
+}
+
+/// Returns the note for an invite that locking depends on one device.
+pub(crate) async fn dependence(site: &Site) -> Markup {
+    let listed = site
+        .rpcs
+        .list_locks(empty())
+        .await
+        .map(tonic::Response::into_inner);
+    html! {
+        @if let Some(device) = listed.unwrap_or_default().sole_voter().and_then(|it| it.device.as_ref()) {
+            p.faint { "Locking a file needs " (device_text(device)) " to be online. An owner can change that in Settings." }
+        }
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) struct Now {
     /// `None` until they are measured.
     pub(crate) facts: Option<Arc<LedgerFacts>>,
     has_current_facts: bool,
-    pub(crate) locks: Vec<v1::Lock>,
+    pub(crate) locks: v1::ListLocksResponse,
     pub(crate) limits: v1::Limits,
     pub(crate) vault: Option<v1::Vault>,
     /// Bytes received and sent per second, by device id.
@@ -134,7 +134,7 @@ impl Now {
             has_current_facts: current.is_some(),
             limits,
             vault: rpcs.vault(),
-            locks: locks.map(|listed| listed.into_inner().locks).unwrap_or_default(),
+            locks: locks.map(tonic::Response::into_inner).unwrap_or_default(),
             peer_rates: peer_rates.collect(),
             overview,
             facts,

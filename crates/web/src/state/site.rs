@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::Now;
 use super::ledger_facts::FactsCache;
+use super::lock_queue::LockQueue;
 use super::samples::Samples;
 use super::thumbnails::Thumbnails;
 
@@ -32,6 +33,7 @@ pub struct Site {
     pub(crate) peer_samples: Mutex<BTreeMap<String, Samples>>,
     pub(crate) facts: FactsCache,
     pub(crate) thumbnails: Thumbnails,
+    pub(crate) lock_queue: LockQueue,
     runtime: Handle,
     query: watch::Sender<StatusQuery>,
 }
@@ -79,6 +81,7 @@ impl Site {
             peer_samples: Mutex::default(),
             facts: FactsCache::default(),
             thumbnails: Thumbnails::default(),
+            lock_queue: LockQueue::default(),
             runtime,
             query: watch::Sender::default(),
         }

@@ -1,10 +1,12 @@
 //! Runs long-lived and interactive `syncctl` commands.
 
+use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
+use rustix::pty;
 
 use super::{Ctl, Device};
 
@@ -23,6 +25,24 @@ impl Device {
             .stderr(Stdio::null())
             .spawn()
             .context("Starting syncctl")
+    }
+
+    /// Starts `syncctl` on a terminal. Returns the process, and the end of the terminal at which a user sits.
+    ///
+    /// # Errors
+    /// Fails if there is no pseudo-terminal, or the program cannot be started.
+    pub fn spawn_on_terminal<'a>(&self, args: impl IntoIterator<Item = &'a str>) -> Result<(Child, File)> {
+        let flags = pty::OpenptFlags::RDWR | pty::OpenptFlags::NOCTTY | pty::OpenptFlags::CLOEXEC;
+        let user = pty::openpt(flags)?;
+        pty::unlockpt(&user)?;
+        let terminal = pty::ioctl_tiocgptpeer(&user, flags)?;
+        let mut command = self.isolated(&self.binaries.syncctl);
+        let command = command.arg("--socket").arg(self.socket()).args(args);
+        let command = command
+            .stdin(terminal.try_clone()?)
+            .stdout(terminal.try_clone()?)
+            .stderr(terminal);
+        Ok((command.spawn().context("Starting syncctl")?, user.into()))
     }
 
     /// Runs `syncctl` as somebody does who stands in this directory, whatever comes of it.

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -136,15 +136,12 @@ pub(crate) async fn lock(site: &Site, query: &Query, form: &Query) -> (String, R
         );
         return (back(query), Err(Status::failed_precondition(why)));
     }
-    let request = v1::AcquireLockRequest {
-        path: Some(target(query)),
-        note: form.text("note"),
-        ..Default::default()
-    };
-    let granted = site.rpcs.acquire_lock(Request::new(request)).await;
-    let back = match form.get("download") {
-        Some(_) if granted.is_ok() => link(&back(query), "download", path),
-        _ => back(query),
+    let wanted = locks::wanted(target(query), form);
+    let granted = site.rpcs.acquire_lock(wanted.request()).await;
+    let back = match &granted {
+        Ok(_) if form.get("download").is_some() => link(&back(query), "download", path),
+        Ok(_) => back(query),
+        Err(refusal) => (locks::offer(site, &wanted, refusal).await).unwrap_or_else(|| back(query)),
     };
     (back, granted.map(|_| format!("Locked {}.", escape(path))))
 }

@@ -12,7 +12,7 @@ use super::new_device::arrival;
 use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::paths::{MEMBERS, SHARE};
-use crate::sections::sharing;
+use crate::sections::{locks, sharing};
 use crate::state::Site;
 use crate::time;
 use crate::ui::{self, Mood, icon};
@@ -117,7 +117,9 @@ pub(super) fn request(form: &Query) -> Request<v1::CreateInviteRequest> {
 /// Creates an invite, and shows its ticket this once.
 pub(crate) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
     let invite = site.rpcs.create_invite(request(form)).await?.into_inner();
+    let dependence = locks::dependence(site).await;
     let back = html! {
+        @if invite.role() != v1::Role::Viewer { (dependence) }
         (arrival::watch(std::iter::once(&*invite.key)))
         div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } }
     };
