@@ -75,11 +75,7 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
                 Ok(selection(visitor, &status)),
             ),
         ),
-        (
-            "tab-locking",
-            "Locking",
-            section("Locking", "locks.md", locking),
-        ),
+        ("tab-locking", "Locking", section("Locking", "locks.md", locking)),
         (
             "tab-versions",
             "Storage",
