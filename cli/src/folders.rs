@@ -7,6 +7,7 @@ use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::eject_service_client::EjectServiceClient;
+use p2p_sync_proto::v1::recovery_reuse_service_client::RecoveryReuseServiceClient;
 
 use crate::args::{Mode, NewFolder};
 use crate::client::{self, Folders};
@@ -58,6 +59,7 @@ pub(crate) async fn add(
     directory: &Path,
     new: NewFolder,
     join: Option<&str>,
+    phrase: Option<[u8; 32]>,
 ) -> Result<v1::AddFolderResponse, Failure> {
     let mode = new.mode.map_or(v1::FolderMode::Unspecified, mode_to_proto);
     let ticket = join.filter(|join| lan::lan_name(join).is_none());
@@ -68,10 +70,15 @@ pub(crate) async fn add(
         ticket: ticket.unwrap_or_default().to_owned(),
         for_join: join.is_some(),
     };
-    let added = call(session, CHANGE_TIMEOUT, async |mut client| {
-        client.add_folder(request).await
-    })
-    .await?;
+    let added = match phrase {
+        Some(secret) => add_with_phrase(session, request, secret).await?,
+        None => {
+            call(session, CHANGE_TIMEOUT, async |mut client| {
+                client.add_folder(request).await
+            })
+            .await?
+        }
+    };
     if added.has_stignore && !session.out.json {
         session.note("The patterns of .stignore apply on this device; see: syncctl ignore list");
     }
@@ -79,6 +86,29 @@ pub(crate) async fn add(
         session.warn(&prose(problem));
     }
     Ok(added)
+}
+
+async fn add_with_phrase(
+    session: &mut Session<'_>,
+    folder: v1::AddFolderRequest,
+    secret: [u8; 32],
+) -> Result<v1::AddFolderResponse, Failure> {
+    let request = v1::AddFolderWithPhraseRequest {
+        folder: Some(folder),
+        secret: secret.into(),
+    };
+    let answer = async {
+        let mut client = RecoveryReuseServiceClient::new(session.device_channel().await?);
+        Ok(client.add_folder_with_phrase(request).await?.into_inner())
+    };
+    let answer = session
+        .in_time(CHANGE_TIMEOUT, answer)
+        .await
+        .map_err(with_remedies)?;
+    if !session.out.json {
+        session.note(&p2p_sync_proto::phrase::reuse_text(answer.also_opens));
+    }
+    Ok(answer.added.unwrap_or_default())
 }
 
 pub(crate) async fn remove(session: &Session<'_>, name: String) -> Result<v1::Folder, Failure> {

@@ -98,7 +98,7 @@ pub(crate) async fn join_at(
     let (folder, is_added) = match folders.find(is_meant) {
         Some(folder) => (folder, false),
         None => {
-            let added = folders::add(session, directory, new, Some(&ticket)).await?;
+            let added = folders::add(session, directory, new, Some(&ticket), None).await?;
             (added.folder.unwrap_or_default(), true)
         }
     };

@@ -138,6 +138,7 @@ impl Daemon {
         }
         engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
         engine.set_mode(shared.as_ref().map(|shared| shared.mode).unwrap_or_default());
+        engine.reuse_recovery_key(shared.as_ref().and_then(|shared| shared.recovery_key));
         let device = engine.device();
         let running = Running::start(
             &options,

@@ -14,6 +14,7 @@ pub(crate) mod last_failure;
 pub(crate) mod overrides;
 pub(crate) mod owner;
 mod pauses;
+mod phrase;
 mod plan;
 mod program;
 mod rebinding;

@@ -135,6 +135,7 @@ impl Node {
             mode: Some(mode),
             is_for_join: false,
             group: None,
+            recovery_key: None,
         };
         Ok(Folder(self.0.add(addition).await?.0))
     }

@@ -39,6 +39,7 @@ mod tests {
         "AcceptQuarantined",
         "AcquireLock",
         "AddFolder",
+        "AddFolderWithPhrase",
         "AddVault",
         "ApproveJoin",
         "BreakLock",

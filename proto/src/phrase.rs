@@ -2,7 +2,7 @@
 
 use bip39::{Language, Mnemonic};
 
-use crate::words::counted;
+use crate::words::{counted, listed};
 
 /// The number of words in a phrase.
 pub const WORDS: usize = 24;
@@ -35,4 +35,17 @@ pub fn read(text: &str) -> Result<[u8; 32], String> {
         .map_err(|_| "a word is wrong or out of order")?
         .to_entropy_array();
     Ok(std::array::from_fn(|at| bytes[at]))
+}
+
+/// Says which other folders a reused phrase opens.
+#[doc(hidden)] // Internal.
+#[must_use]
+pub fn reuse_text(folders: Vec<String>) -> String {
+    match listed(folders) {
+        Some(names) => format!("Its recovery phrase also opens {names}"),
+        None => {
+            "Its recovery phrase opens no other folder on this device; check that it is the one you meant"
+                .to_owned()
+        }
+    }
 }

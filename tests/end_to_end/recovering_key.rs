@@ -5,6 +5,8 @@ use bip39::{Language, Mnemonic};
 use p2p_sync_daemon::store::Store;
 use p2p_sync_tests::harness::{Device, settle};
 
+use crate::folders::{add, dir, share, status, text, until};
+use crate::page::Browser;
 use crate::removing::{nobody_misbehaved, wait_roles};
 use crate::roles::{expect, group, has, settle_all, ticket, wait_file, wait_role, wait_state};
 
@@ -112,4 +114,86 @@ fn with_a_thief_go_those_whom_only_he_let_in() -> Result<()> {
     let members = [&devices[0], &devices[2], &devices[4]];
     settle(&members)?;
     nobody_misbehaved(&members)
+}
+
+/// Returns whether a file below `dir` contains these bytes.
+fn is_stored(dir: &std::path::Path, secret: &[u8]) -> Result<bool> {
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        if bytes.windows(secret.len()).any(|it| it == secret) || path.is_dir() && is_stored(&path, secret)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[test]
+fn a_reused_phrase_outranks_the_founder_and_is_never_stored() -> Result<()> {
+    let (mut anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let secret: Vec<u8> = (101..133).collect();
+    let phrase = words_of(&secret)?;
+    let reuse = |name, typed: &str| {
+        anna.ctl_with_input(
+            ["folder", "add", text(&dir(&anna, name)), "--reuse-phrase"],
+            typed,
+        )
+    };
+    let mistyped = reuse("work", &phrase.replacen(' ', " zoo ", 1))?;
+    ensure!(
+        mistyped.code == Some(DATA) && !dir(&anna, "work").exists(),
+        "{mistyped:?}"
+    );
+    let first = reuse("work", &phrase)?;
+    ensure!(first.stderr.contains("opens no other folder"), "{first:?}");
+    share(&anna, &ben, "work")?;
+    let browser = Browser::open(&anna)?;
+    let fields = format!(
+        "path={}&phrase={}",
+        text(&dir(&anna, "notes")),
+        phrase.replace(' ', "+")
+    );
+    let sent = browser.send("/add", &fields)?;
+    ensure!(
+        browser.get("/folder/notes/")?.contains("also opens work."),
+        "{sent}"
+    );
+    add(&anna, "old")?;
+    anna.ctl_ok(["folder", "remove", "old"])?;
+    let resumed = reuse("old", &phrase)?;
+    ensure!(
+        resumed.code != Some(0) && resumed.stderr.contains("has its own"),
+        "{resumed:?}"
+    );
+
+    let is_unread = |device: &Device, name| {
+        Ok::<_, anyhow::Error>(status(device, name)?.to_string().contains("RECOVERY_UNREAD"))
+    };
+    anna.restart()?;
+    anna.wait_in_sync()?;
+    ensure!(is_unread(&anna, "folder")? && !is_unread(&anna, "work")? && !is_unread(&anna, "notes")?);
+    anna.stop()?;
+    ensure!(!is_stored(anna.state().parent().context("A home")?, &secret)?);
+    until("ben to have the ledger", || {
+        Ok(status(&ben, "work")?["role"] == "editor")
+    })?;
+    let used = ben.ctl_with_input(["--folder", "work", "recovery", "use"], &phrase)?;
+    ensure!(used.code == Some(0), "{used:?}");
+    ben.ctl_ok(["--folder", "work", "member", "remove", "anna", "--yes"])?;
+    Ok(())
+}
+
+#[test]
+fn the_group_after_a_reused_phrase_gets_a_new_one() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let work = dir(&anna, "work");
+    anna.ctl_with_input(
+        ["folder", "add", text(&work), "--reuse-phrase"],
+        &words_of(&[7; 32])?,
+    )?;
+    anna.wait_in_sync()?;
+    anna.ctl_ok(["--folder", "work", "leave", "--force", "--yes"])?;
+    until("a new phrase", || {
+        Ok(status(&anna, "work")?.to_string().contains("RECOVERY_UNREAD"))
+    })
 }

@@ -24,8 +24,12 @@ pub(crate) enum FolderCommand {
     #[command(
         after_help = "The directory is created if it is missing. One that was synced before resumes.
 
+A new folder gets its own recovery phrase. With --reuse-phrase, type one that
+you already have, or pass it on standard input.
+
 Examples:
   syncctl folder add ~/Work
+  syncctl folder add ~/Notes --reuse-phrase
   syncctl folder add ~/Pictures --name photos --mode send-only"
     )]
     Add {
@@ -34,6 +38,9 @@ Examples:
         directory: PathBuf,
         #[command(flatten)]
         new: NewFolder,
+        /// Use an existing recovery phrase for this folder
+        #[arg(long)]
+        reuse_phrase: bool,
     },
     /// Stop syncing a folder on this device and keep its files
     #[command(

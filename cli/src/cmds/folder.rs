@@ -16,8 +16,15 @@ use crate::{CALL_TIMEOUT, Session, last_copies, queries, roles};
 pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand>) -> Result<(), Stop> {
     match command.unwrap_or(FolderCommand::List) {
         FolderCommand::List => list(session).await,
-        FolderCommand::Add { directory, new } => {
-            let added = folders::add(session, &directory, new, None).await?;
+        FolderCommand::Add {
+            directory,
+            new,
+            reuse_phrase,
+        } => {
+            let phrase = reuse_phrase
+                .then(|| crate::phrase::read_phrase(session))
+                .transpose()?;
+            let added = folders::add(session, &directory, new, None, phrase).await?;
             let folder = added.folder.unwrap_or_default();
             let (name, path) = (&folder.name, escape(&folder.path));
             show(session, &folder, || match added.is_resumed {

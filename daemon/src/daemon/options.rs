@@ -94,6 +94,8 @@ pub(crate) struct Shared {
     pub(crate) offers: mpsc::Sender<ReceivedOffer>,
     pub(crate) notifications: broadcast::Sender<Notification>,
     pub(crate) mode: FolderMode,
+    /// The public key of the phrase with which a new folder founds its group.
+    pub(crate) recovery_key: Option<p2p_sync_core::ids::DeviceId>,
     /// The time between two scrubs; `None` disables them.
     pub(crate) scrub_interval: Option<Duration>,
     /// The budget for copies of own saves, in bytes.

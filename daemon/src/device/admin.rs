@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::engine::FolderMode;
-use p2p_sync_core::ids::GroupId;
+use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_daemon_web::IfMissing;
 use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::words::shell_word;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::plan::{self, Origin, Plan};
 use super::rebinding::{another_folder, check_download, check_not_replaced, removed_at};
 use super::registry::{Contents, Entry, Removed};
-use super::{Device, Folder, FolderError, START_PATIENCE, initial_rules, last_failure, locked};
+use super::{Device, Folder, FolderError, START_PATIENCE, initial_rules, last_failure, locked, phrase};
 use crate::config::Settings;
 use crate::config::folders::{check_name, name_of_path};
 use crate::config::paths::states;
@@ -49,6 +49,8 @@ pub(crate) struct Addition {
     /// Patterns for this device that apply from the first scan.
     pub(crate) ignore: Vec<String>,
     pub(crate) if_missing: IfMissing,
+    /// The public key of a recovery phrase to use instead of a new one.
+    pub(crate) recovery_key: Option<DeviceId>,
 }
 
 pub(super) fn refused<T>(why: String) -> Result<T, FolderError> {
@@ -127,7 +129,12 @@ impl Device {
         let _changing = self.begin_change().await?;
         let patterns = std::mem::take(&mut addition.ignore);
         initial_rules::check(&patterns)?;
-        let (plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
+        let (recovery_key, is_for_join) = (addition.recovery_key, addition.is_for_join);
+        let (mut plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
+        if recovery_key.is_some() {
+            block_in_place(|| phrase::check_is_new(&plan, is_for_join))?;
+            plan.recovery_key = recovery_key;
+        }
         if !patterns.is_empty() {
             block_in_place(|| initial_rules::write(&plan, &patterns))?;
         }

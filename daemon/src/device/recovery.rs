@@ -111,6 +111,7 @@ impl VaultRecoveryService for FolderRpcs {
             group: Some(found.archive.group()),
             ignore: Vec::new(),
             if_missing: IfMissing::Refuse,
+            recovery_key: None,
         };
         let (device, recovering) = (self.device()?, self.device()?);
         let (folder, skipped_count) =

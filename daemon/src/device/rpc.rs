@@ -72,6 +72,18 @@ impl FolderRpcs {
             .ok_or_else(|| from_error(&ControlError::Stopping))
     }
 
+    pub(super) async fn add(&self, addition: Addition) -> Result<v1::AddFolderResponse, Status> {
+        let (device, adding) = (self.device()?, self.device()?);
+        let (folder, is_resumed) = detached(async move { adding.add(addition).await }).await?;
+        let imported = tokio::task::block_in_place(|| stignore::imported(folder.plan.path()));
+        Ok(v1::AddFolderResponse {
+            folder: Some(self.describe(&device, &folder, Some(&*folder.status().await))),
+            is_resumed,
+            has_stignore: imported.is_some(),
+            stignore_problems: imported.unwrap_or_default(),
+        })
+    }
+
     /// Also returns whether the offer is queued.
     pub(super) async fn share(
         &self,
@@ -139,6 +151,7 @@ pub(super) fn addition(request: v1::AddFolderRequest) -> Result<Addition, Status
     Ok(Addition {
         ignore: Vec::new(),
         if_missing: IfMissing::Refuse,
+        recovery_key: None,
         path: path_of(request.path),
         name: Some(request.name).filter(|name| !name.is_empty()),
         mode,
@@ -186,16 +199,7 @@ impl FolderService for FolderRpcs {
         request: Request<v1::AddFolderRequest>,
     ) -> Result<Response<v1::AddFolderResponse>, Status> {
         require_own_user(&request, "add folders")?;
-        let addition = addition(request.into_inner())?;
-        let (device, adding) = (self.device()?, self.device()?);
-        let (folder, is_resumed) = detached(async move { adding.add(addition).await }).await?;
-        let imported = tokio::task::block_in_place(|| stignore::imported(folder.plan.path()));
-        Ok(Response::new(v1::AddFolderResponse {
-            folder: Some(self.describe(&device, &folder, Some(&*folder.status().await))),
-            is_resumed,
-            has_stignore: imported.is_some(),
-            stignore_problems: imported.unwrap_or_default(),
-        }))
+        Ok(Response::new(self.add(addition(request.into_inner())?).await?))
     }
 
     async fn remove_folder(

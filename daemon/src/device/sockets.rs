@@ -11,6 +11,7 @@ use p2p_sync_proto::v1::device_pause_service_server::DevicePauseServiceServer;
 use p2p_sync_proto::v1::eject_service_server::EjectServiceServer;
 use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
+use p2p_sync_proto::v1::recovery_reuse_service_server::RecoveryReuseServiceServer;
 use p2p_sync_proto::v1::vault_recovery_service_server::VaultRecoveryServiceServer;
 use p2p_sync_proto::v1::web_service_server::WebServiceServer;
 use tokio::sync::watch;
@@ -141,6 +142,7 @@ impl Device {
         let routes = Routes::new(FolderServiceServer::new(rpcs.clone()))
             .add_service(DevicePauseServiceServer::new(rpcs.clone()))
             .add_service(VaultRecoveryServiceServer::new(rpcs.clone()))
+            .add_service(RecoveryReuseServiceServer::new(rpcs.clone()))
             .add_service(EjectServiceServer::new(rpcs))
             .add_service(PageServiceServer::new(pages))
             .add_service(WebServiceServer::new(self.web_access.clone()));

@@ -287,6 +287,7 @@ impl Supervisor {
             offers: device.offers.clone(),
             notifications: folder.notifications.clone(),
             mode: settings.folders.mode,
+            recovery_key: folder.plan.recovery_key,
             scrub_interval: settings.scrub_interval,
             own_saves: settings.folders.own_saves,
             conventions: settings.folders.conventions(),

@@ -116,14 +116,16 @@ impl FolderSource for FolderRpcs {
         request: tonic::Request<v1::AddFolderRequest>,
         patterns: Vec<String>,
         if_missing: p2p_sync_daemon_web::IfMissing,
-    ) -> Result<v1::Folder, tonic::Status> {
+        phrase: Option<[u8; 32]>,
+    ) -> Result<(v1::Folder, Option<Vec<String>>), tonic::Status> {
         crate::control::require_own_user(&request, "add folders")?;
         let mut addition = addition(request.into_inner())?;
         addition.ignore = patterns;
         addition.if_missing = if_missing;
-        let (device, adding) = (self.device()?, self.device()?);
-        let (folder, _) = super::rpc::detached(async move { adding.add(addition).await }).await?;
-        Ok(self.describe(&device, &folder, Some(&*folder.status().await)))
+        let also_opens = phrase
+            .map(|it| self.reuse_phrase(&mut addition, &it))
+            .transpose()?;
+        Ok((self.add(addition).await?.folder.unwrap_or_default(), also_opens))
     }
 
     fn resumed_mode(

@@ -71,13 +71,15 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Changes some of them.
     async fn edit_defaults(&self, changes: Request<BTreeMap<String, String>>) -> Result<(), Status>;
 
-    /// Adds a folder with ignore rules for this device that apply from its first scan.
+    /// Adds a folder with ignore rules for this device that apply from its first scan. With a recovery phrase to reuse, it also
+    /// returns the names of the other folders that this opens.
     async fn add_ignoring(
         &self,
         request: Request<v1::AddFolderRequest>,
         patterns: Vec<String>,
         if_missing: IfMissing,
-    ) -> Result<v1::Folder, Status>;
+        phrase: Option<[u8; 32]>,
+    ) -> Result<(v1::Folder, Option<Vec<String>>), Status>;
 
     /// Describes the shared or one-way folder that a request would resume, if any.
     fn resumed_mode(&self, request: Request<v1::AddFolderRequest>) -> Result<Option<Resumed>, Status>;

@@ -17,11 +17,12 @@ use tonic::service::Routes;
 use tower::Service;
 
 /// The prefixes of the calls that the device answers itself.
-const DEVICE_SERVICES: [&str; 6] = [
+const DEVICE_SERVICES: [&str; 7] = [
     "/p2psync.v1.DevicePauseService/",
     "/p2psync.v1.EjectService/",
     "/p2psync.v1.FolderService/",
     "/p2psync.v1.PageService/",
+    "/p2psync.v1.RecoveryReuseService/",
     "/p2psync.v1.VaultRecoveryService/",
     "/p2psync.v1.WebService/",
 ];

@@ -109,6 +109,13 @@ impl SyncEngine {
         self.handle(MemberInput::RenewRecovery { id }, now, view);
     }
 
+    /// Founds the group with this public recovery key, and creates no phrase. Does nothing if there is a group already; call it
+    /// before [`Input::Start`](crate::engine::Input::Start).
+    #[doc(hidden)] // Internal.
+    pub fn reuse_recovery_key(&mut self, key: Option<DeviceId>) {
+        self.parts.joining.reused_recovery = key.filter(|_| self.parts.global.replica.group.is_none());
+    }
+
     /// Starts a new ledger for a folder that was never shared, so that it forgets the files that are ignored now. Only lock
     /// policies are kept. The reply is that of [`Command::Leave`](crate::engine::Command::Leave).
     pub fn reset_ledger(&mut self, id: CommandId, now: Now, view: &dyn StateView) {

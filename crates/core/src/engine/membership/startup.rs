@@ -78,10 +78,16 @@ impl Joining {
         }
     }
 
-    /// Creates the recovery key, and returns the items that found a group with only this device.
+    /// Returns the items that found a group with only this device. Creates its recovery key, unless one is reused.
     pub(in crate::engine) fn genesis(&mut self, global: &GlobalState, cx: &mut Context<'_>) -> Vec<Item> {
         let secret = cx.random.bytes32();
-        let recovery = signature::key_pair(&secret).verifying_key().to_bytes();
+        let (recovery, secret) = match self.reused_recovery.take() {
+            Some(key) => (*key.as_bytes(), None),
+            None => (
+                signature::key_pair(&secret).verifying_key().to_bytes(),
+                Some(secret),
+            ),
+        };
         let items = vec![
             Item::Genesis(Genesis {
                 name: self.name.clone(),
@@ -99,8 +105,8 @@ impl Joining {
         ];
 
         self.lan_found_at = None;
-        cx.pending.set_setting(RECOVERY, Some(secret.to_vec()));
-        self.recovery = Some(RecoverySecret::new(secret));
+        cx.pending.set_setting(RECOVERY, secret.map(Vec::from));
+        self.recovery = secret.map(RecoverySecret::new);
         items
     }
 

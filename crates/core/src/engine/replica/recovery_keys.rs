@@ -25,6 +25,8 @@ pub struct RecoveryStatus {
     pub is_covered: bool,
     /// The valid replacement keys whose creators were removed or demoted without them, as an older release does.
     pub orphans: Vec<DeviceId>,
+    /// The public keys of all valid phrases.
+    pub keys: Vec<DeviceId>,
 }
 
 pub(in crate::engine) fn new_secret(cx: &mut Context<'_>) -> RecoverySecret {
@@ -99,12 +101,13 @@ impl RecoveryKeys<'_> {
                 .flat_map(|(device, ..)| group.current_grants(device));
             grants.any(|grant| grant.place.is_some_and(|dot| dot.device == key.short()))
         };
-        let mut keys = group
-            .replacement_keys()
-            .chain([(group.recovery()?, group.founder()?)]);
+        let original = (group.recovery()?, group.founder()?);
+        let keys: Vec<_> = group.replacement_keys().chain([original]).collect();
         Some(RecoveryStatus {
+            keys: keys.iter().map(|(key, _)| *key).collect(),
             is_covered: keys
-                .any(|(key, creator)| group.role(&creator) == Some(Role::Owner) || is_in_use(key)),
+                .iter()
+                .any(|(key, creator)| group.role(creator) == Some(Role::Owner) || is_in_use(*key)),
             orphans: group
                 .devices()
                 .copied()

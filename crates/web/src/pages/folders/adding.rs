@@ -8,8 +8,8 @@ use maud::{Markup, html};
 use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::real_path;
-use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, listed};
+use p2p_sync_proto::{phrase, v1};
 use tonic::{Request, Status};
 
 use super::{bundle, initial_rules, missing};
@@ -18,7 +18,7 @@ use crate::http::{Query, Refusal, Reply, page_of};
 use crate::paths::{ADD, JOIN, JOIN_HERE};
 use crate::sections::facts::MODES;
 use crate::sections::ignore_rules::NOT_WITHDRAWN;
-use crate::state::folders::{IfMissing, LABEL, base_of};
+use crate::state::folders::{LABEL, base_of};
 use crate::state::{Folders, List, group};
 use crate::ui;
 
@@ -85,7 +85,23 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
             spellcheck="false";
         (direction(chosen))
         (initial_rules::initial_field(entered))
+        @if !is_join {
+            details open[!entered.text("phrase").is_empty()] {
+                summary { "Use a recovery phrase that you already have" }
+                label for="phrase" { "Recovery phrase" }
+                textarea id="phrase" name="phrase" rows="3" autocomplete="off" autocapitalize="none" spellcheck="false" {
+                    (entered.text("phrase"))
+                }
+                p.hint { "All 24 words, which are not stored. Anyone who has them can take control of this folder too." }
+            }
+        }
     }
+}
+
+fn phrase_of(form: &Query) -> Result<Option<[u8; 32]>, Status> {
+    let text = Some(form.text("phrase")).filter(|text| !text.is_empty());
+    let read = text.map(|text| phrase::read(&text)).transpose();
+    read.map_err(|why| Status::invalid_argument(format!("Invalid recovery phrase: {why}.")))
 }
 
 pub(super) fn direction(chosen: i32) -> Markup {
@@ -293,9 +309,7 @@ pub(super) async fn add(
         ticket: ticket.unwrap_or_default(),
     };
     let patterns = initial_rules::initial_patterns(visitor, form, &request.path).await?;
-    let is_meant = |folder: &&v1::Folder| {
-        Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
-    };
+    let is_meant = |folder: &&v1::Folder| is_at(folder, &request);
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
         let name = list.label(folder);
         if request.mode != folder.mode {
@@ -326,37 +340,82 @@ pub(super) async fn add(
             "Another folder is already called {label}; choose another label"
         )));
     }
+    // The questions are about earlier folders, for which the daemon refuses a phrase.
+    let phrase = phrase_of(form)?;
+    if phrase.is_none()
+        && let Some(question) = question(folders, list, visitor, form, &request, !patterns.is_empty()).await?
+    {
+        return Ok(question);
+    }
+    // In a task, so that a closed tab does not leave a folder that was added but never joined.
+    let task = tokio::spawn(add_and_join(
+        folders.clone(),
+        visitor.clone(),
+        request,
+        form.clone(),
+        patterns,
+    ));
+    let (folder, also_opens) = task
+        .await
+        .map_err(|error| Status::internal(error.to_string()))??;
+    let Some(names) = also_opens else {
+        return Ok(added(&folder));
+    };
+    let labels = names
+        .iter()
+        .filter_map(|name| Some(list.label(list.find(name).ok()?)));
+    let notice = format!(
+        "Syncing {}.\n{}.",
+        escape(&folder.path),
+        phrase::reuse_text(labels.collect())
+    );
+    Ok(Reply::done(format!("{}/", base_of(&folder.name)), notice))
+}
+
+fn is_at(folder: &v1::Folder, request: &v1::AddFolderRequest) -> bool {
+    Path::new(OsStr::from_bytes(&folder.path)) == Path::new(OsStr::from_bytes(&request.path))
+}
+
+/// Returns what must be asked first, if a folder was at this path before.
+async fn question(
+    folders: &Folders,
+    list: &List,
+    visitor: &Visitor,
+    form: &Query,
+    request: &v1::AddFolderRequest,
+    has_rules: bool,
+) -> Result<Option<Reply>, Status> {
     if form.get("resume").is_none()
         && let Some((last, members)) = folders
             .service()?
             .resumed_mode(as_user(visitor, request.clone()))?
-        && !(request.for_join && request.mode() == last && patterns.is_empty())
+        && !(request.for_join && request.mode() == last && !has_rules)
     {
-        return Ok(confirm_resuming(
+        return Ok(Some(confirm_resuming(
             visitor,
-            &request,
+            request,
             form,
             last,
             &former_members(folders, list, &members),
-        ));
+        )));
     }
     // A folder that was never shared resumes too, with all that it has scanned.
     let own_dir = Path::new(OsStr::from_bytes(&request.path)).join(".p2p-sync/versions");
     if form.get("resume").is_none()
-        && !patterns.is_empty()
+        && has_rules
         && !request.for_join
-        && !list.folders.iter().any(|it| is_meant(&it))
+        && !list.folders.iter().any(|it| is_at(it, request))
         && tokio::task::spawn_blocking(move || own_dir.exists())
             .await
             .unwrap_or(true)
     {
-        return Ok(confirm_resuming(
+        return Ok(Some(confirm_resuming(
             visitor,
-            &request,
+            request,
             form,
             v1::FolderMode::SendReceive,
             &html! {},
-        ));
+        )));
     }
     if form.get(missing::CHOICE).is_none()
         && !request.for_join
@@ -364,21 +423,11 @@ pub(super) async fn add(
             .service()?
             .missing_at(as_user(visitor, request.path.clone()))?
     {
-        return Ok(missing::confirm_adding(visitor, &request.path, form, last, &members).await);
+        return Ok(Some(
+            missing::confirm_adding(visitor, &request.path, form, last, &members).await,
+        ));
     }
-    // In a task, so that a closed tab does not leave a folder that was added but never joined.
-    let task = tokio::spawn(add_and_join(
-        folders.clone(),
-        visitor.clone(),
-        request,
-        label,
-        patterns,
-        missing::choice(form),
-    ));
-    let folder = task
-        .await
-        .map_err(|error| Status::internal(error.to_string()))??;
-    Ok(added(&folder))
+    Ok(None)
 }
 
 /// Removes the folder again if it cannot get its label or join.
@@ -386,14 +435,18 @@ async fn add_and_join(
     folders: Folders,
     visitor: Visitor,
     request: v1::AddFolderRequest,
-    label: String,
+    form: Query,
     patterns: Vec<String>,
-    if_missing: IfMissing,
-) -> Result<v1::Folder, Status> {
-    let service = folders.service()?;
+) -> Result<(v1::Folder, Option<Vec<String>>), Status> {
+    let (service, label) = (folders.service()?, form.text("name"));
     let (ticket, has_label) = (request.ticket.clone(), label != request.name);
-    let folder = service
-        .add_ignoring(as_user(&visitor, request), patterns, if_missing)
+    let (folder, also_opens) = service
+        .add_ignoring(
+            as_user(&visitor, request),
+            patterns,
+            missing::choice(&form),
+            phrase_of(&form)?,
+        )
         .await?;
     let finish = async {
         if has_label {
@@ -409,7 +462,7 @@ async fn add_and_join(
         service.remove_folder(Request::new(request)).await?;
         return Err(error);
     }
-    Ok(folder)
+    Ok((folder, also_opens))
 }
 
 pub(super) async fn set_label(
