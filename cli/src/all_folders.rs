@@ -23,14 +23,7 @@ pub(crate) async fn run(
     scope: AllFolders,
     command: impl AsyncFn(&mut Session<'_>) -> Result<(), Stop>,
 ) -> Result<(), Stop> {
-    if scope.all && session.global.folder.is_some() {
-        return Err(Failure::new(
-            Exit::Usage,
-            "INVALID_ARGUMENT",
-            "--all cannot be used with --folder",
-        )
-        .into());
-    }
+    check_scope(session, scope)?;
     if !scope.all && !is_unselected(session).await {
         match command(session).await {
             // `wait` has waited for the daemon to start.
@@ -83,6 +76,17 @@ pub(crate) async fn run(
         printed = session.out.answer(&total, String::new);
     }
     summary(&failed, session.out.json).map_or(printed, |failure| Err(failure.into()))
+}
+
+pub(crate) fn check_scope(session: &Session<'_>, scope: AllFolders) -> Result<(), Failure> {
+    if scope.all && session.global.folder.is_some() {
+        return Err(Failure::new(
+            Exit::Usage,
+            "INVALID_ARGUMENT",
+            "--all cannot be used with --folder",
+        ));
+    }
+    Ok(())
 }
 
 /// Returns whether the daemon has several folders, and nothing selects one.

@@ -34,6 +34,9 @@ pub(crate) async fn folder(command: Option<&Command>, session: &mut Session<'_>)
     }
     let scope = match command {
         Some(Command::Pause { device: Some(_), .. } | Command::Resume { device: Some(_), .. }) => return,
+        Some(Command::Member {
+            command: Some(MemberCommand::Remove(wanted)),
+        }) if wanted.all => return,
         Some(Command::Pause { scope, .. } | Command::Resume { scope, .. }) => Some(scope),
         Some(Command::Limit(args))
             if args.device.is_none() && crate::all_folders::is_unselected(session).await =>

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::Device;
 use serde_json::Value;
 
-use crate::folders::{add, status, until};
+use crate::folders::{add, share, status, until};
 
 #[test]
 fn commands_outside_any_folder_act_on_all() -> Result<()> {
@@ -127,5 +127,76 @@ fn an_ejected_folder_says_so_and_keeps_its_ignore_patterns() -> Result<()> {
         patterns.contains("*.pem") && !patterns.contains("*.raw"),
         "{patterns}"
     );
+    Ok(())
+}
+
+fn role_in(device: &Device, folder: &str, member: &Device) -> Result<Value> {
+    let id = member.ctl_json(["device", "id", "--json"])?["id"].clone();
+    let list = device.ctl_json(["--folder", folder, "member", "list", "--json"])?;
+    let found = list["members"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|it| it["id"] == id);
+    Ok(found.map(|it| it["role"].clone()).unwrap_or_default())
+}
+
+#[test]
+fn a_device_is_removed_from_all_folders_but_not_its_namesake() -> Result<()> {
+    let [anna, ben, namesake] = [
+        Device::started("anna")?,
+        Device::started("ben")?,
+        Device::started("ben")?,
+    ];
+    for (name, guest) in [
+        ("work", &ben),
+        ("photos", &ben),
+        ("notes", &ben),
+        ("club", &namesake),
+    ] {
+        add(&anna, name)?;
+        share(&anna, guest, name)?;
+    }
+    let refused = anna.ctl(["member", "remove", "ben", "--all", "--yes"])?;
+    ensure!(
+        refused.code == Some(64) && refused.stderr.contains("different devices"),
+        "{refused:?}"
+    );
+    let one = anna.ctl(["--folder", "notes", "member", "remove", "ben", "--yes"])?;
+    ensure!(
+        one.stderr.contains("still a member of photos and work"),
+        "{one:?}"
+    );
+
+    let id = ben.ctl_json(["device", "id", "--json"])?;
+    let id = id["id"].as_str().unwrap_or_default();
+    let unconfirmed = anna.ctl(["member", "remove", id, "--all"])?;
+    ensure!(
+        unconfirmed.stderr.contains("from photos and work?"),
+        "{unconfirmed:?}"
+    );
+    ensure!(role_in(&anna, "work", &ben)? == "editor");
+    let done = anna.ctl_json(["member", "remove", id, "--all", "--yes", "--json"])?;
+    ensure!(done["removed"].as_array().map(Vec::len) == Some(2), "{done}");
+    ensure!(role_in(&anna, "work", &ben)?.is_null() && role_in(&anna, "photos", &ben)?.is_null());
+    ensure!(role_in(&anna, "club", &namesake)? == "editor");
+    ensure!(anna.ctl(["member", "remove", "nobody", "--all", "--yes"])?.code != Some(0));
+    Ok(())
+}
+
+#[test]
+fn a_removal_from_all_folders_fails_if_one_cannot_remove() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    add(&anna, "work")?;
+    share(&anna, &ben, "work")?;
+    add(&ben, "club")?;
+    share(&ben, &anna, "club")?;
+    until("the members", || Ok(role_in(&anna, "club", &ben)? == "owner"))?;
+    let partial = anna.ctl(["member", "remove", "ben", "--all", "--yes"])?;
+    ensure!(
+        partial.code != Some(0) && partial.stderr.contains("Failed for club"),
+        "{partial:?}"
+    );
+    ensure!(role_in(&anna, "work", &ben)?.is_null());
     Ok(())
 }

@@ -51,7 +51,7 @@ removed after the cut stay removed.
 Examples:
   syncctl member remove laptop
   syncctl member remove laptop phone --reason \"sold\" --yes
-  syncctl member remove person:Anna
+  syncctl member remove person:Anna --all
   syncctl member remove 3f2a0b0c --cut 17 --with-admitted
   syncctl member remove laptop --cut-event 8f3a0b0c"
     )]
@@ -98,6 +98,9 @@ pub(crate) struct RemovalWanted {
     /// Revert the device's changes starting at this event
     #[arg(long, value_name = "EVENT", conflicts_with = "cut")]
     pub(crate) cut_event: Option<String>,
+    /// Remove them from all folders
+    #[arg(long, conflicts_with_all = ["cut", "cut_event"])]
+    pub(crate) all: bool,
     /// Also remove members admitted only by these devices
     #[arg(long)]
     pub(crate) with_admitted: bool,

@@ -1,5 +1,7 @@
 //! `syncctl member`.
 
+mod everywhere;
+
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use serde::Serialize;
@@ -13,6 +15,8 @@ use crate::roles::{scopes, to_proto};
 use crate::view::member::{NamedJson, scope_text};
 use crate::view::role as role_label;
 use crate::{CALL_TIMEOUT, Session, queries};
+
+const REMOVAL_SCHEMA: &str = "p2psync.member-remove/1";
 
 #[derive(Debug, Serialize)]
 struct ListJson<'a> {
@@ -39,13 +43,17 @@ struct MemberJson<'a> {
     removal_reason: &'a str,
 }
 
-pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
+async fn members(session: &Session<'_>) -> Result<Vec<v1::Member>, Failure> {
     let call = async |channel: Channel| {
         Members::new(channel)
             .list_members(v1::ListMembersRequest {})
             .await
     };
-    let members = session.call_on(CALL_TIMEOUT, call).await?.members;
+    Ok(session.call_on(CALL_TIMEOUT, call).await?.members)
+}
+
+pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {
+    let members = members(session).await?;
     // A removed device no longer receives the ledger, so it may still list itself.
     if !session.out.json
         && let Ok(status) = queries::status(session).await
@@ -96,13 +104,6 @@ pub(crate) async fn role(session: &mut Session<'_>, wanted: RoleWanted) -> Resul
 }
 
 pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> Result<(), Stop> {
-    #[derive(Serialize)]
-    struct Json<'a> {
-        schema: &'static str,
-        removed: Vec<NamedJson<'a>>,
-        again: Vec<NamedJson<'a>>,
-    }
-    let has_cut = wanted.cut.is_some() || wanted.cut_event.is_some();
     let mut request = v1::RemoveMemberRequest {
         devices: wanted.devices,
         cut: wanted.cut,
@@ -111,10 +112,27 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
         reason: wanted.reason,
         only_list: true,
     };
+    if wanted.all {
+        return everywhere::remove(session, request, wanted.yes).await;
+    }
     let listed = remove_call(session, request.clone()).await?.removed;
-    confirm(session, wanted.yes, &question(&listed, &request))?;
+    confirm(session, wanted.yes, &question(&listed, &request, "the group"))?;
     // Those who were shown are removed, whatever else the names mean by now.
-    request.devices = listed.into_iter().map(|device| device.id).collect();
+    request.devices = listed.iter().map(|device| device.id.clone()).collect();
+    carry_out(session, request).await?;
+    everywhere::warn_if_members(session, &listed).await;
+    Ok(())
+}
+
+#[derive(Default, Serialize)]
+struct RemovalJson<'a> {
+    schema: &'static str,
+    removed: Vec<NamedJson<'a>>,
+    again: Vec<NamedJson<'a>>,
+}
+
+async fn carry_out(session: &mut Session<'_>, mut request: v1::RemoveMemberRequest) -> Result<(), Stop> {
+    let has_cut = request.cut.is_some() || !request.cut_event.is_empty();
     request.only_list = false;
     let done = remove_call(session, request).await?;
     let voters = queries::voters_among(session, &done.removed).await;
@@ -127,8 +145,8 @@ pub(crate) async fn remove(session: &mut Session<'_>, wanted: RemovalWanted) -> 
         session.warn(&crate::output::prose(&served.message));
     }
     warn_about_invites(session).await;
-    let json = Json {
-        schema: "p2psync.member-remove/1",
+    let json = RemovalJson {
+        schema: REMOVAL_SCHEMA,
         removed: done.removed.iter().map(NamedJson::of).collect(),
         again: done.again.iter().map(NamedJson::of).collect(),
     };
@@ -208,7 +226,7 @@ pub(crate) fn called(device: &v1::Device) -> String {
     }
 }
 
-fn question(devices: &[v1::Device], wanted: &v1::RemoveMemberRequest) -> String {
+fn question(devices: &[v1::Device], wanted: &v1::RemoveMemberRequest, place: &str) -> String {
     let names: Vec<String> = devices.iter().map(whole_name).collect();
     let mut names = names.join(", ");
     if wanted.with_admitted {
@@ -222,7 +240,7 @@ fn question(devices: &[v1::Device], wanted: &v1::RemoveMemberRequest) -> String 
             format!("Changes starting at event {event} will be reverted on all devices")
         }
     };
-    format!("Remove {names} from the group? {undone}; unsynced changes will be rejected.")
+    format!("Remove {names} from {place}? {undone}; unsynced changes will be rejected.")
 }
 
 /// Returns a device's name, the beginning of its id, and whose it is.
@@ -414,14 +432,14 @@ DEVICE    NAME        PERSON    ROLE    SCOPE        GRANTED BY  EVENTS  STATE
             with_admitted: true,
             ..Default::default()
         };
-        let text = question(&devices[1..], &request);
+        let text = question(&devices[1..], &request, "the group");
         let names = "Remove atlas (0b0b0b0b), An\\x1bna's lap\\x1btop (0c0c0c0c), and members admitted only by them, from";
         assert!(text.starts_with(names), "{text}");
         request.cut = Some(7);
-        let text = question(&devices[..1], &request);
+        let text = question(&devices[..1], &request, "the group");
         assert!(text.contains("starting at number 7 will be reverted"), "{text}");
         (request.cut, request.cut_event) = (None, "8f3a".to_owned());
-        let text = question(&devices[..1], &request);
+        let text = question(&devices[..1], &request, "the group");
         assert!(text.contains("starting at event 8f3a will be reverted"), "{text}");
     }
 
