@@ -5,8 +5,9 @@ use std::ffi::OsString;
 use p2p_sync_proto::v1;
 
 use crate::args::{InviteRole, RoleName};
+use crate::confirm::ask;
 use crate::output::Stop;
-use crate::{Session, place};
+use crate::{Session, place, queries};
 
 pub(crate) fn to_proto(role: RoleName) -> v1::Role {
     match role {
@@ -19,6 +20,25 @@ pub(crate) fn to_proto(role: RoleName) -> v1::Role {
 
 pub(crate) fn of_invite(role: Option<InviteRole>) -> v1::Role {
     role.map_or(v1::Role::Unspecified, |role| to_proto(role.into()))
+}
+
+/// Returns the role of a new device. If none is given, an owner on a terminal is asked whose device it is.
+pub(crate) async fn of_newcomer(
+    session: &mut Session<'_>,
+    given: Option<InviteRole>,
+) -> Result<v1::Role, Stop> {
+    let may_ask =
+        given.is_none() && session.input.is_terminal && session.out.is_terminal && !session.out.json;
+    if may_ask && queries::status(session).await?.role() == v1::Role::Owner {
+        let answer = ask(
+            session,
+            "Is the new device your own? If so, it can invite others too. [y/N] ",
+        )?;
+        if matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes") {
+            return Ok(v1::Role::Admin);
+        }
+    }
+    Ok(of_invite(given))
 }
 
 /// Returns paths as they were typed as paths below the folder.

@@ -118,3 +118,21 @@ fn stranger_of_another_group_gets_nothing_and_gives_nothing() -> Result<()> {
     ensure!(stranger.status()?.connected() == 0, "{}", stranger.status()?.0);
     Ok(())
 }
+
+#[test]
+fn an_invite_on_a_terminal_asks_whose_device_it_is() -> Result<()> {
+    use std::io::{Read as _, Write as _};
+    let anna = Device::started("anna")?;
+    for (answer, role) in [("y\n", "admin"), ("\n", "editor")] {
+        let (mut child, mut terminal) = anna.spawn_on_terminal(["invite", "create"])?;
+        terminal.write_all(answer.as_bytes())?;
+        ensure!(child.wait()?.success());
+        let mut shown = Vec::new();
+        // Reading a terminal ends with an error once its program has exited.
+        let _closed = terminal.read_to_end(&mut shown);
+        let shown = String::from_utf8_lossy(&shown);
+        ensure!(shown.contains("your own?") && shown.contains(role), "{shown}");
+    }
+    ensure!(anna.ctl_json(["invite", "create", "--json"])?["role"] == "editor");
+    Ok(())
+}

@@ -119,6 +119,9 @@ pub(crate) enum InviteCommand {
         after_help = "Anyone with the ticket can join, so share it privately. Only the ticket is
 written to standard output.
 
+Without --role, an owner on a terminal is asked whose device it is. Your own
+device becomes an admin.
+
 Older releases do not accept the short tickets from --short and --qr.
 
 Examples:

@@ -55,7 +55,7 @@ pub(crate) async fn approve(
     let request = v1::ApproveJoinRequest {
         device,
         code,
-        role: roles::of_invite(given).into(),
+        role: roles::of_newcomer(session, given).await?.into(),
         person: person.unwrap_or_default(),
     };
     let approved = session

@@ -56,7 +56,7 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
         .map_err(|_| Failure::new(Exit::Usage, "INVALID_ARGUMENT", "--expires is too long"))?;
     let scopes = roles::scopes(session, &wanted.scopes).await?;
     let request = v1::CreateInviteRequest {
-        role: of_invite(wanted.role).into(),
+        role: role_for(session, &wanted).await?.into(),
         valid_for: Some(valid_for),
         max_uses: wanted.uses,
         scopes: scopes.clone(),
@@ -112,19 +112,29 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
             *ticket != invite.ticket,
         );
         session.note(&format!("\n{advice}"));
-        let locks = crate::queries::locks(session).await.unwrap_or_default();
-        if let Some(voter) = locks.sole_voter().filter(|_| invite.role() != v1::Role::Viewer) {
-            session.note(&format!(
-                "\nLocking a file needs {} to be online; to change that: syncctl help voters",
-                voter
-                    .device
-                    .as_ref()
-                    .map(crate::view::device_text)
-                    .unwrap_or_default()
-            ));
+        if invite.role() != v1::Role::Viewer {
+            name_sole_voter(session).await;
         }
     }
     Ok(())
+}
+
+/// An invite with scopes, a person or several uses is meant for others.
+async fn role_for(session: &mut Session<'_>, wanted: &InviteWanted) -> Result<v1::Role, Stop> {
+    if wanted.scopes.is_empty() && wanted.person.is_none() && wanted.uses == 1 {
+        return roles::of_newcomer(session, wanted.role).await;
+    }
+    Ok(of_invite(wanted.role))
+}
+
+async fn name_sole_voter(session: &mut Session<'_>) {
+    let locks = crate::queries::locks(session).await.unwrap_or_default();
+    if let Some(device) = locks.sole_voter().and_then(|voter| voter.device.as_ref()) {
+        let name = device_text(device);
+        session.note(&format!(
+            "\nLocking a file needs {name} to be online; to change that: syncctl help voters"
+        ));
+    }
 }
 
 pub(crate) async fn list(session: &mut Session<'_>) -> Result<(), Stop> {

@@ -98,7 +98,7 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
         @if is_nothing {
             section { (ui::empty("inbox", "Nothing pending", "Join requests, large deletions, conflicts and formerly ignored files appear here when they need your decision.")) }
         }
-        @for request in &requests { (newcomer(visitor, request)) }
+        @for request in &requests { (newcomer(site, visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
@@ -108,7 +108,7 @@ async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Sta
     })
 }
 
-fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
+fn newcomer(site: &Site, visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
     let device = request.device.clone().unwrap_or_default();
     let (name, id) = (escape(device.name.as_bytes()), short(&device.id));
     let field = format!("code-{id}");
@@ -121,7 +121,7 @@ fn newcomer(visitor: &Visitor, request: &v1::JoinRequested) -> Markup {
                 label for=(field) { "Six-digit code" }
                 input.short id=(field) name="code" type="text" inputmode="numeric" pattern="[0-9]{6}" maxlength="6"
                     autocomplete="off" required;
-                (sharing::roles(&format!("role-{id}"), v1::Role::Editor))
+                (sharing::whose(if site.rpcs.is_send_only() { v1::Role::Viewer } else { v1::Role::Editor }, sharing::is_owner(site)))
                 button { "Approve" }
                 button.quiet formaction=(visitor.at("/refuse")) formnovalidate { "Reject" }
             }))

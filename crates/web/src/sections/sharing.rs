@@ -7,6 +7,7 @@ use tonic::{Request, Status};
 
 use crate::http::Query;
 use crate::state::{Folders, List, Site, empty};
+use crate::ui;
 
 pub(crate) const ROLES: [(v1::Role, &str, &str); 4] = [
     (v1::Role::Viewer, "Viewer", "read-only"),
@@ -15,16 +16,52 @@ pub(crate) const ROLES: [(v1::Role, &str, &str); 4] = [
     (v1::Role::Owner, "Owner", "full control, including admins"),
 ];
 
-/// Returns a choice of the roles that a new device can get.
-pub(crate) fn roles(id: &str, default: v1::Role) -> Markup {
+/// Returns a choice of the roles that a known device can get.
+pub(crate) fn roles(default: v1::Role) -> Markup {
     html! {
-        label for=(id) { "Role" }
-        select id=(id) name="role" {
+        label for="role" { "Role" }
+        select id="role" name="role" {
             @for (role, name, about) in ROLES.into_iter().filter(|(role, ..)| *role != v1::Role::Owner) {
                 option value=(i32::from(role)) selected[role == default] { (name) " (" (about) ")" }
             }
         }
     }
+}
+
+/// Like [`roles`], but asks whose device it is. Only an owner can make its user's other device an admin.
+pub(crate) fn whose(default: v1::Role, is_owner: bool) -> Markup {
+    let choices = [
+        (
+            v1::Role::Admin,
+            "My own",
+            "An admin: it can also invite and remove devices.",
+        ),
+        (
+            v1::Role::Editor,
+            "Someone else's",
+            "An editor: it can change files.",
+        ),
+        (
+            v1::Role::Viewer,
+            "Someone else's, read-only",
+            "A viewer: it only receives files.",
+        ),
+    ];
+    html! {
+        fieldset {
+            legend { "Whose device is it?" }
+            @for (role, label, about) in choices {
+                @if is_owner || role != v1::Role::Admin {
+                    @let label = if !is_owner && role == v1::Role::Editor { "My own or someone else's" } else { label };
+                    (ui::radio("role", role.into(), role == default, label, about))
+                }
+            }
+        }
+    }
+}
+
+pub(crate) fn is_owner(site: &Site) -> bool {
+    site.rpcs.last_status().role() == v1::Role::Owner
 }
 
 pub(crate) fn role_of(form: &Query) -> i32 {

@@ -93,7 +93,7 @@ impl Subject<'_> {
                     @if candidates.len() > 1 { option value="" { "Choose a device" } }
                     @for (id, device) in &candidates { option value=(id) { (self.visitor.name_of(device)) " (" (short(id)) ")" } }
                 }
-                (sharing::roles("role", if is_send_only { v1::Role::Viewer } else { v1::Role::Editor }))
+                (sharing::roles(if is_send_only { v1::Role::Viewer } else { v1::Role::Editor }))
                 (ui::submit("Share", &back))
             }
         }

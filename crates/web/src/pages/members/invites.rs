@@ -44,7 +44,7 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
         .ok()
         .filter(|role| *role != v1::Role::Unspecified);
     let fields = html! {
-        (sharing::roles("role", default.unwrap_or(v1::Role::Editor)))
+        (sharing::whose(default.unwrap_or(v1::Role::Editor), sharing::is_owner(site)))
         (options(&Query::default()))
         div.acts {
             button { (icon("plus")) "Create invite" }
@@ -94,7 +94,7 @@ fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
     )
 }
 
-/// Reads a form with [`sharing::roles`] and [`options`].
+/// Reads a form with [`sharing::whose`] and [`options`].
 pub(super) fn request(form: &Query) -> Request<v1::CreateInviteRequest> {
     let chosen = LIFETIMES.iter().find(|(hours, _)| *hours == form.number("hours"));
     let (hours, _) = chosen.unwrap_or(&LIFETIMES[0]);

@@ -101,7 +101,7 @@ fn fields(folders: &Folders, list: &List, visitor: &Visitor, entered: &Query) ->
                 }
             }
         }
-        (sharing::roles("role", role.unwrap_or(v1::Role::Editor)))
+        (sharing::whose(role.unwrap_or(v1::Role::Editor), folders.running(list).iter().any(|site| sharing::is_owner(site))))
         (invites::options(entered))
         (ui::submit("Share", DASHBOARD))
     }
