@@ -267,3 +267,36 @@ fn names_that_say_too_little_list_what_is_there() -> Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn the_web_ui_finds_a_device_and_shows_the_code_until_it_is_answered() -> Result<()> {
+    use crate::monitoring::wait_for;
+    let [mut anna, mut ben] = neighbours(["anna", "ben"])?;
+    anna.write("hello.txt", "hello")?;
+    ben.write("private.txt", "mine")?;
+    let (browser, annas) = (Browser::open(&ben)?, id(&anna)?);
+    for path in ["/join", "/join-here"] {
+        let found = browser.send(path, "search=1")?;
+        ensure!(found.contains(&format!(r#"value="{annas} anna"#)), "{found}");
+    }
+    let request = || browser.send("/join-here", &format!("nearby={annas}+anna&ignore=private.txt"));
+    ensure!(request()?.contains("/pairing"));
+    asked(&mut anna)?;
+    browser.send("/pairing", "")?;
+    wait_for(&[r#""requests":[]"#], || anna.ctl_ok(["approve", "--json"]))?;
+
+    request()?;
+    let (asker, _) = asked(&mut anna)?;
+    anna.ctl_ok(["approve", &asker, "--refuse"])?;
+    wait_for(&["Try again"], || browser.get("/pairing/now"))?;
+
+    request()?;
+    let (_, code) = asked(&mut anna)?;
+    ensure!(browser.get("/pairing")?.contains(&code));
+    anna.ctl_ok(["approve", &asker, &code])?;
+    wait_for(&["has joined"], || browser.get("/pairing/now"))?;
+    crate::roles::wait_file(&mut ben, "hello.txt", "hello")?;
+    ben.wait_in_sync()?;
+    ensure!(!ben.ctl_ok(["log", "--all"])?.contains("private.txt"));
+    Ok(())
+}

@@ -31,7 +31,7 @@ use crate::http::headers::cookie;
 use crate::http::response::{Answer, header, internal, local_path, to};
 use crate::http::{Query, Refusal, Reply, link, typed};
 use crate::pages::files::upload;
-use crate::pages::folders::{adding, bundle, offers, stopped};
+use crate::pages::folders::{adding, bundle, directory, offers, stopped};
 use crate::pages::help;
 use crate::pages::members::{new_device, other_device};
 use crate::pages::overview::{dashboard, pausing};
@@ -226,7 +226,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (path @ (ADD | JOIN), form) => {
             adding::answer(&server.folders, list, visitor, path, form.as_ref()).await
         }
-        (adding::SUGGESTIONS, None) => adding::suggestions(visitor, &call.query).await?,
+        (directory::SUGGESTIONS, None) => directory::suggestions(visitor, &call.query).await?,
         (path, None) if path.starts_with(HELP) && !list.is_single() => {
             help::page(path, &call.query).ok_or_else(Refusal::not_found)?
         }

@@ -8,6 +8,7 @@ mod ledger_facts;
 pub(crate) mod listing;
 pub(crate) mod lock_queue;
 pub(crate) mod now;
+pub(crate) mod pairing;
 pub(crate) mod samples;
 pub(crate) mod site;
 pub(crate) mod thumbnails;

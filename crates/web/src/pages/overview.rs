@@ -193,8 +193,8 @@ fn first_steps(visitor: &Visitor) -> Markup {
             ul.rows {
                 (step("members", "Share this folder", "Create an invite, and enter it on your other device.",
                     html! { a.button href=(visitor.at(MEMBERS)) { "Invite a device" } }))
-                (step("join", "Have an invite?", "Sync this directory with a folder on another device.",
-                    html! { a.button.quiet href=(visitor.at(JOIN_HERE)) { "Enter an invite" } }))
+                (step("join", "Join another device", "Sync this directory with a nearby device, or enter an invite.",
+                    html! { a.button.quiet href=(visitor.at(JOIN_HERE)) { "Join a device" } }))
                 @if visitor.base.is_empty() {
                     (step("folder", "Sync another directory", "Each folder has its own members and history.",
                         html! { a.button.quiet href=(ADD) { "Add a folder" } }))

@@ -10,6 +10,7 @@ use p2p_sync_proto::v1;
 use super::admin;
 use crate::http::{Query, Refusal, Reply, page_of};
 use crate::pages::files::{self, locks, parts, restore};
+use crate::pages::folders::nearby;
 use crate::pages::log;
 use crate::pages::overview::{self, controls, pausing};
 use crate::pages::pending::{self, conflicts};
@@ -84,6 +85,8 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         path if files::VIEWS.contains(&path) => return files::look(site, call).await,
         log::EXPORT => return Ok(Reply::Raw(log::export::csv(site, query).await?)),
         pending::LIVE => return Ok(Reply::Raw(pending::update(site, visitor, query).await?)),
+        nearby::LIVE => return Ok(Reply::Raw(page_of(&nearby::stage(site, visitor)))),
+        nearby::PAIRING => (nearby::TITLE, "/", nearby::view(site, visitor)),
         QUESTIONS => ("Pending", QUESTIONS, pending::view(site, visitor, query).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
         _ => return admin::look(site, call).await,
@@ -113,6 +116,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/unmerge" => restore::undo_merge(site, query).await,
         "/take-in" => (parts::back(query), parts::take_in(site, query).await),
         "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
+        nearby::PAIRING => ("/".to_owned(), Ok(nearby::cancel(site))),
         "/approve" => (QUESTIONS.to_owned(), pending::approve(site, form).await),
         "/refuse" => (QUESTIONS.to_owned(), pending::refuse(site, form).await),
         "/deletions" => (QUESTIONS.to_owned(), pending::confirm(site, form).await),

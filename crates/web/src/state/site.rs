@@ -17,6 +17,7 @@ use tonic::Status;
 use super::Now;
 use super::ledger_facts::FactsCache;
 use super::lock_queue::LockQueue;
+use super::pairing::Pairing;
 use super::samples::Samples;
 use super::thumbnails::Thumbnails;
 
@@ -34,6 +35,7 @@ pub struct Site {
     pub(crate) facts: FactsCache,
     pub(crate) thumbnails: Thumbnails,
     pub(crate) lock_queue: LockQueue,
+    pub(crate) pairing: Pairing,
     runtime: Handle,
     query: watch::Sender<StatusQuery>,
 }
@@ -82,6 +84,7 @@ impl Site {
             facts: FactsCache::default(),
             thumbnails: Thumbnails::default(),
             lock_queue: LockQueue::default(),
+            pairing: Pairing::default(),
             runtime,
             query: watch::Sender::default(),
         }

@@ -2,73 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::path::{Component, Path};
+use std::path::Path;
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_platform::ext::OsStrExt as _;
-use p2p_sync_proto::socket_path::real_path;
 use p2p_sync_proto::words::{escape, listed};
 use p2p_sync_proto::{phrase, v1};
 use tonic::{Request, Status};
 
-use super::{bundle, initial_rules, missing};
+use super::directory::{folder_path, path_field};
+use super::{bundle, initial_rules, missing, nearby};
 use crate::auth::{Visitor, as_user};
-use crate::http::{Query, Refusal, Reply, page_of};
+use crate::http::{Query, Reply};
 use crate::paths::{ADD, JOIN, JOIN_HERE};
 use crate::sections::facts::MODES;
 use crate::sections::ignore_rules::NOT_WITHDRAWN;
 use crate::state::folders::{LABEL, base_of};
 use crate::state::{Folders, List, group};
 use crate::ui;
-
-pub(crate) const SUGGESTIONS: &str = "/add/suggestions";
-
-/// Directory entries that are read, and directories that are offered, to complete a path.
-const MAX_SCANNED: usize = 5_000;
-const MAX_SUGGESTED: usize = 50;
-
-/// Returns the form's path, in which a leading `~/` is the home directory of the daemon's user.
-fn path_of(form: &Query) -> Vec<u8> {
-    let path = form.get("path").unwrap_or_default().trim_ascii();
-    match (path.strip_prefix(b"~/"), directories::BaseDirs::new()) {
-        (Some(rest), Some(dirs)) => [dirs.home_dir().as_os_str().as_bytes(), b"/", rest].concat(),
-        _ => path.to_vec(),
-    }
-}
-
-/// Returns the form's path for a folder. Hidden directories of the home are refused: an upload there could configure hooks, or
-/// make another program run code.
-pub(super) fn folder_path(form: &Query) -> Result<Vec<u8>, Status> {
-    let path = path_of(form);
-    let home = directories::BaseDirs::new();
-    if home.is_some_and(|dirs| is_hidden_in(dirs.home_dir(), Path::new(OsStr::from_bytes(&path)))) {
-        return Err(Status::invalid_argument(
-            "Hidden directories of the home directory hold the settings of programs, and cannot be synced from the browser. \
-             Use syncctl folder add.",
-        ));
-    }
-    Ok(path)
-}
-
-fn is_hidden_in(home: &Path, path: &Path) -> bool {
-    let (Ok(home), Ok(path)) = (real_path(home), real_path(path)) else {
-        return path.components().any(|part| part == Component::ParentDir);
-    };
-    let below = path.strip_prefix(home);
-    below.is_ok_and(|below| below.as_os_str().as_bytes().starts_with(b"."))
-}
-
-/// Returns the field for a local directory, which the script completes.
-pub(super) fn path_field(label: &str, entered: &Query, hint: &str) -> Markup {
-    html! {
-        label for="path" { (label) }
-        input id="path" name="path" type="text" value=(entered.text("path")) placeholder="~/Documents" required
-            autocomplete="off" autocapitalize="none" spellcheck="false" list="directories" aria-describedby="path-hint" data-suggest;
-        datalist id="directories" {}
-        p.hint id="path-hint" { (hint) }
-    }
-}
 
 /// Returns the fields of a new folder.
 pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
@@ -139,7 +90,7 @@ fn confirm_resuming(
             (ui::notice(&ui::warning(NOT_WITHDRAWN)))
             p { "To start without that history, move the files to a new directory, leave out " code { ".p2p-sync" } ", and add that." }
         }
-        @for name in ["path", "name", "ignore", "unmatched", bundle::REMAINING] { input type="hidden" name=(name) value=(form.text(name)); }
+        @for name in ["path", "name", "ignore", "unmatched", bundle::REMAINING, nearby::CHOSEN] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
         (direction(suggested.into()))
@@ -178,7 +129,13 @@ pub(super) fn mode_of(form: &Query) -> i32 {
     i32::try_from(form.number("mode")).unwrap_or(i32::MAX)
 }
 
-fn ticket_field(entered: &Query) -> Markup {
+/// Returns the field for an invite, or for one of the nearby devices that were `found` or chosen before.
+fn ticket_field(entered: &Query, found: &[String]) -> Markup {
+    if !found.is_empty() {
+        return nearby::choice(found);
+    } else if nearby::chosen(entered).is_some() {
+        return nearby::choice(&[entered.text(nearby::CHOSEN)]);
+    }
     html! {
         label for="ticket" { "Invite" }
         textarea id="ticket" name="ticket" rows="3" placeholder="p2ps1\u{2026}" required autocapitalize="none"
@@ -187,8 +144,11 @@ fn ticket_field(entered: &Query) -> Markup {
     }
 }
 
-/// Accepts a ticket with line breaks, and one that was copied with its command.
+/// Accepts a ticket with line breaks, and one that was copied with its command. It is empty for a nearby device.
 fn ticket_of(form: &Query) -> Result<String, Status> {
+    if nearby::chosen(form).is_some() {
+        return Ok(String::new());
+    }
     let text = form.text("ticket");
     let ticket: String = text
         .trim_start_matches("syncctl join")
@@ -211,8 +171,14 @@ pub(crate) async fn answer(
     form: Option<&Query>,
 ) -> Reply {
     let is_join = path == JOIN;
-    let mut error = None;
-    if let Some(form) = form {
+    let (mut error, mut found) = (None, Vec::new());
+    if form.is_some_and(|form| form.get(nearby::SEARCH).is_some()) {
+        let is_running = |it: &&v1::Folder| folders.site(&it.name).is_some_and(|site| site.is_running());
+        match nearby::search(folders, list.folders.iter().find(is_running)).await {
+            Ok(values) => found = values,
+            Err(status) => error = Some(status),
+        }
+    } else if let Some(form) = form {
         let added = async {
             let ticket = is_join.then(|| ticket_of(form)).transpose()?;
             add(folders, list, visitor, form, ticket).await
@@ -230,11 +196,12 @@ pub(crate) async fn answer(
         ("Add a folder", "Add folder")
     };
     let fields = html! {
-        @if is_join { (ticket_field(entered)) }
+        @if is_join { (ticket_field(entered, &found)) }
         fieldset id="destination" { (fields(entered, is_join)) }
         (ui::submit(button, "/"))
     };
-    ui::dialog_page(title, "", error.as_ref(), &visitor.form(path, &fields))
+    let forms = html! { @if is_join && found.is_empty() { (nearby::search_form(visitor, path)) } (visitor.form(path, &fields)) };
+    ui::dialog_page(title, "", error.as_ref(), &forms)
 }
 
 /// Serves [`JOIN_HERE`].
@@ -244,8 +211,13 @@ pub(super) async fn join_here(
     visitor: &Visitor,
     form: Option<&Query>,
 ) -> Reply {
-    let mut error = None;
-    if let Some(form) = form {
+    let (mut error, mut found) = (None, Vec::new());
+    if form.is_some_and(|form| form.get(nearby::SEARCH).is_some()) {
+        match nearby::search(folders, Some(folder)).await {
+            Ok(values) => found = values,
+            Err(status) => error = Some(status),
+        }
+    } else if let Some(form) = form {
         let joined = async {
             let patterns = initial_rules::initial_patterns(visitor, form, &folder.path).await?;
             if bundle::is_in(form) {
@@ -258,9 +230,9 @@ pub(super) async fn join_here(
                     .with("mode", &folder.mode.to_string());
                 return Ok(bundle::start(visitor, &here, notice.unwrap_or_default()));
             }
-            join(folders, &folder.name, ticket_of(form)?, patterns)
+            join(folders, &folder.name, form, ticket_of(form)?, patterns)
                 .await
-                .map(|()| added(folder))
+                .map(|()| added(folder, form))
         };
         match joined.await {
             Ok(reply) => return reply,
@@ -273,19 +245,25 @@ pub(super) async fn join_here(
             @if folder.mode() == v1::FolderMode::ReceiveOnly { " are not sent, because this folder is receive-only." }
             @else { " will be shared with the members of the folder that you join." }
         }
-        (ticket_field(form.unwrap_or(&Query::default())))
+        (ticket_field(form.unwrap_or(&Query::default()), &found))
         (initial_rules::initial_field(form.unwrap_or(&Query::default())))
         (ui::submit("Join", &visitor.at("/")))
     };
     let view = ui::dialog(
         "Sync this folder with another device",
         error.as_ref(),
-        &visitor.form(JOIN_HERE, &fields),
+        &html! { @if found.is_empty() { (nearby::search_form(visitor, JOIN_HERE)) } (visitor.form(JOIN_HERE, &fields)) },
     );
     Reply::view("Join a folder", "/", view)
 }
 
-fn added(folder: &v1::Folder) -> Reply {
+fn added(folder: &v1::Folder, form: &Query) -> Reply {
+    if nearby::chosen(form).is_some() {
+        return Reply::done(
+            base_of(&folder.name) + nearby::PAIRING,
+            "Sent a join request.".to_owned(),
+        );
+    }
     Reply::done(
         format!("{}/", base_of(&folder.name)),
         format!("Syncing {}.", escape(&folder.path)),
@@ -321,7 +299,7 @@ pub(super) async fn add(
                 "This directory is already synced as {name}. To join with it, choose \"{mode}\"."
             )));
         }
-        join(folders, &folder.name, request.ticket, patterns).await?;
+        join(folders, &folder.name, form, request.ticket, patterns).await?;
         if !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
             && let Err(error) = set_label(folders, visitor, folder, label).await
         {
@@ -333,7 +311,7 @@ pub(super) async fn add(
                 )),
             ));
         }
-        return Ok(added(folder));
+        return Ok(added(folder, form));
     }
     if list.has_label(&label) && !list.folders.iter().any(|it| is_meant(&it)) {
         return Err(Status::already_exists(format!(
@@ -359,7 +337,7 @@ pub(super) async fn add(
         .await
         .map_err(|error| Status::internal(error.to_string()))??;
     let Some(names) = also_opens else {
-        return Ok(added(&folder));
+        return Ok(added(&folder, form));
     };
     let labels = names
         .iter()
@@ -439,7 +417,10 @@ async fn add_and_join(
     patterns: Vec<String>,
 ) -> Result<(v1::Folder, Option<Vec<String>>), Status> {
     let (service, label) = (folders.service()?, form.text("name"));
-    let (ticket, has_label) = (request.ticket.clone(), label != request.name);
+    let (ticket, has_label) = (
+        request.for_join.then(|| request.ticket.clone()),
+        label != request.name,
+    );
     let (folder, also_opens) = service
         .add_ignoring(
             as_user(&visitor, request),
@@ -452,10 +433,10 @@ async fn add_and_join(
         if has_label {
             set_label(&folders, &visitor, &folder, label).await?;
         }
-        if ticket.is_empty() {
-            return Ok(());
+        match ticket {
+            Some(ticket) => join(&folders, &folder.name, &form, ticket, Vec::new()).await,
+            None => Ok(()),
         }
-        join(&folders, &folder.name, ticket, Vec::new()).await
     };
     if let Err(error) = finish.await {
         let request = v1::RemoveFolderRequest { name: folder.name };
@@ -479,8 +460,21 @@ pub(super) async fn set_label(
 }
 
 /// Adds the ignore rules first, so that the new group never learns of their files.
-async fn join(folders: &Folders, name: &str, ticket: String, patterns: Vec<String>) -> Result<(), Status> {
+async fn join(
+    folders: &Folders,
+    name: &str,
+    form: &Query,
+    ticket: String,
+    patterns: Vec<String>,
+) -> Result<(), Status> {
     add_rules(folders, name, patterns).await?;
+    if let Some(device) = nearby::chosen(form) {
+        return folders
+            .call(name, |site| async move {
+                site.pairing.start(&*site.rpcs, device).await
+            })
+            .await;
+    }
     if let Ok(device) = folders.service()
         && device.defer_join(name, &ticket)?
     {
@@ -513,79 +507,9 @@ async fn add_rules(folders: &Folders, name: &str, add: Vec<String>) -> Result<()
         .await
 }
 
-/// Returns the options that complete a path, for those who may add folders.
-pub(crate) async fn suggestions(visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
-    require_own_user(&as_user(visitor, ()), "list directories")?;
-    let (typed, path) = (query.text("path"), path_of(query));
-    let names = tokio::task::spawn_blocking(move || completions(&path))
-        .await
-        .unwrap_or_default();
-    let parent = typed.rfind('/').map_or("", |end| &typed[..=end]);
-    let options = html! { @for name in names { option value={ (parent) (name) } {} } };
-    Ok(Reply::Raw(page_of(&options)))
-}
-
-/// Lists the directories whose absolute paths complete the last part of `path`. Hidden ones need their dot.
-fn completions(path: &[u8]) -> Vec<String> {
-    let Some(end) = path
-        .iter()
-        .rposition(|byte| *byte == b'/')
-        .filter(|_| path.starts_with(b"/"))
-    else {
-        return Vec::new();
-    };
-    let (parent, start) = path.split_at(end + 1);
-    let start = String::from_utf8_lossy(start).to_lowercase();
-    let entries = std::fs::read_dir(OsStr::from_bytes(parent)).into_iter().flatten();
-    let entries = entries.take(MAX_SCANNED).flatten();
-    let mut names: Vec<String> = entries
-        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| {
-            name.to_lowercase().starts_with(&start) && name.starts_with('.') == start.starts_with('.')
-        })
-        .collect();
-    names.sort();
-    names.truncate(MAX_SUGGESTED);
-    names
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_visible_directories_complete_an_absolute_path() {
-        let home = tempfile::tempdir().unwrap();
-        for name in ["Photos", "plans", ".private", "Work"] {
-            std::fs::create_dir(home.path().join(name)).unwrap();
-        }
-        std::fs::write(home.path().join("photo.jpg"), "").unwrap();
-        let complete = |rest: &str| completions(format!("{}/{rest}", home.path().display()).as_bytes());
-        assert_eq!(complete(""), ["Photos", "Work", "plans"]);
-        assert_eq!(complete("p"), ["Photos", "plans"]);
-        assert_eq!(complete("."), [".private"]);
-        assert!(complete("missing/").is_empty() && completions(b"src/").is_empty());
-    }
-
-    #[test]
-    fn hidden_directories_of_the_home_are_recognized_through_links() {
-        let home = tempfile::tempdir().unwrap();
-        let at = |path: &str| home.path().join(path);
-        std::fs::create_dir(at(".config")).unwrap();
-        std::fs::create_dir(at("Work")).unwrap();
-        std::os::unix::fs::symlink(".config", at("settings")).unwrap();
-        for path in [
-            ".config/p2p-sync",
-            ".ssh",
-            "settings/new",
-            "Work/../.config",
-            "new/../.config",
-        ] {
-            assert!(is_hidden_in(home.path(), &at(path)), "{path}");
-        }
-        assert!(!is_hidden_in(home.path(), &at("Work/.notes")));
-    }
 
     #[test]
     fn a_pasted_ticket_may_have_its_command_and_line_breaks() {

@@ -42,7 +42,7 @@ impl Subject<'_> {
         if let Some(form) = form
             && error.iter().any(|it| Cause::UnrecognizedDirectory.is_in(it))
             && self.has_failed()
-            && let Ok(to) = adding::folder_path(form)
+            && let Ok(to) = super::directory::folder_path(form)
         {
             let label = self.list.label(self.folder);
             let fields = missing::confirm_copy(self.visitor, self.folder, &label, to).await;
@@ -140,7 +140,7 @@ impl Subject<'_> {
             };
             return html! {
                 p { "The folder was last at " strong { (escape(&self.folder.path)) } "." }
-                (adding::path_field("Where it is now", entered, "The moved directory, or a copy of it. A copy's outdated files are updated, and additional ones are shared."))
+                (super::directory::path_field("Where it is now", entered, "The moved directory, or a copy of it. A copy's outdated files are updated, and additional ones are shared."))
                 (ui::submit("Use this directory", &self.visitor.at("/")))
                 @if self.is_shared() { p.faint { "If it was deleted, " a href=(self.visitor.at(REFILL)) { "download it again" } " from the other devices." } }
             };
@@ -148,7 +148,7 @@ impl Subject<'_> {
         let hint = "A new or empty directory on the same disk. If you have already moved the folder, enter where it is now.";
         html! {
             p { "The folder's path is " strong { (escape(&self.folder.path)) } ". Other devices are not affected." }
-            (adding::path_field("New path", entered, hint))
+            (super::directory::path_field("New path", entered, hint))
             (ui::submit("Move folder", &self.visitor.at(SETTINGS)))
         }
     }
@@ -157,7 +157,7 @@ impl Subject<'_> {
         let had_failed = self.has_failed();
         let request = v1::MoveFolderRequest {
             name: self.folder.name.clone(),
-            path: adding::folder_path(form)?,
+            path: super::directory::folder_path(form)?,
         };
         let (service, to) = (self.folders.service()?, request.path.clone());
         let request = as_user(self.visitor, request);

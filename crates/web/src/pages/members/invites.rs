@@ -143,7 +143,7 @@ pub(super) fn show(invite: &v1::CreateInviteResponse, footer: &Markup) -> Result
             }
         }
         p {
-            "On the other device, choose " strong { "Join a folder" } " or " strong { "Enter an invite" } "," " and paste the invite."
+            "On the other device, choose " strong { "Join a folder" } " or " strong { "Join a device" } "," " and paste the invite."
         }
         @if invite.private_only {
             p.faint { "The invite has only private addresses. A device on another network needs a forwarded port or a relay." }

@@ -311,6 +311,30 @@ document.addEventListener(
   };
   field.addEventListener("focus", suggest);
   field.addEventListener("input", suggest);
+
+  const picker = document.querySelector(".picker");
+  if (!(picker instanceof HTMLDetailsElement)) {
+    return;
+  }
+  /** @param {string} directory ends with a slash */
+  const browse = async (directory) => {
+    const answer = await fetch(`/add/suggestions?${new URLSearchParams({ path: directory })}`).catch(() => null);
+    const listing = new DOMParser().parseFromString(answer?.ok ? await answer.text() : "", "text/html");
+    const entries = [...listing.querySelectorAll("option")].map(({ value }) => [value.slice(directory.length), `${value}/`]);
+    const parent = directory.replace(/[^/]+\/$/, "") || "/";
+    const buttons = [...(directory === "/" ? [] : [["Parent directory", parent]]), ...entries].map(([label, path]) => {
+      const button = Object.assign(document.createElement("button"), { type: "button", className: "quiet", textContent: label });
+      button.addEventListener("click", async () => {
+        field.value = path === "/" ? path : path.slice(0, -1);
+        await browse(path);
+        picker.querySelector("summary")?.focus();
+      });
+      return button;
+    });
+    picker.querySelector("div")?.replaceChildren(...buttons);
+  };
+  picker.hidden = false;
+  picker.addEventListener("toggle", () => picker.open && browse(`${field.value.trim() || "~"}/`.replace(/\/+$/, "/")));
 })();
 
 // An invite to several folders asks for their directories on the next pages.
