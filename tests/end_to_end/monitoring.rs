@@ -138,23 +138,48 @@ impl Drop for Relay {
     }
 }
 
-#[test]
-fn a_relay_that_is_down_is_reported_until_it_is_back() -> Result<()> {
-    // The relay uses the key of a device that has run once, so that its id is known.
-    let mut host = Device::started("relay")?;
-    let id = host.status()?.0["device"]["peer_id"].clone();
-    host.stop()?;
-    let start = || -> Result<Relay> {
+impl Relay {
+    /// Returns a stopped device, whose key and port the relay uses so that its address is known, and that address.
+    fn host() -> Result<(Device, String)> {
+        let mut host = Device::started("relay")?;
+        let id = host.status()?.0["device"]["peer_id"].clone();
+        host.stop()?;
+        let address = format!("{}/p2p/{}", host.address(), id.as_str().context("A peer id")?);
+        Ok((host, address))
+    }
+
+    fn start(host: &Device) -> Result<Self> {
         let mut command = Command::new(&Binaries::get()?.daemon);
         command
             .args(["relay", "--listen", &host.address(), "--state-dir"])
             .arg(host.state());
-        Ok(Relay(
-            command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?,
-        ))
-    };
+        Ok(Self(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+    }
+}
+
+#[test]
+fn the_web_ui_adds_a_relay_and_says_whether_it_reaches_this_device() -> Result<()> {
+    let ((host, address), anna) = (Relay::host()?, Device::started("anna")?);
+    crate::folders::add(&anna, "work")?;
+    let browser = crate::page::Browser::open(&anna)?;
+    let refused = browser.send("/another-network", "relay=relay.example.org")?;
+    ensure!(refused.contains(r#"role="alert""#), "{refused}");
+    browser.send("/another-network", &format!("relay={address}"))?;
+    let state = || browser.get("/another-network/now");
+    wait_for(&["Not known to be reachable", "The relay is down"], state)?;
+    let _relay = Relay::start(&host)?;
+    crate::folders::until("both folders", || {
+        Ok(state()?.matches("Reachable through a relay").count() == 2)
+    })?;
+    let invite = anna.ctl_ok(["--folder", "work", "invite", "create", "--json"])?;
+    ensure!(invite.contains("p2p-circuit"), "{invite}");
+    Ok(())
+}
+
+#[test]
+fn a_relay_that_is_down_is_reported_until_it_is_back() -> Result<()> {
+    let (host, address) = Relay::host()?;
     let mut device = Device::new("anna")?;
-    let address = format!("{}/p2p/{}", host.address(), id.as_str().context("A peer id")?);
     device.start_with(&["--relay", &address])?;
     let expect_down = |device: &mut Device| -> Result<()> {
         wait_for_status(device, &["RELAY_DOWN"])?;
@@ -162,7 +187,7 @@ fn a_relay_that_is_down_is_reported_until_it_is_back() -> Result<()> {
         wait_for(&["warning peers RELAY_DOWN"], || doctor(device)).map(drop)
     };
     expect_down(&mut device)?;
-    let relay = start()?;
+    let relay = Relay::start(&host)?;
     wait_for(&[r#""state":"up","last_error":null"#], || {
         device.ctl_ok(["peers", "--json"])
     })?;

@@ -7,6 +7,7 @@
 //! | `/other-device`, `/other-device/...` | another device's facts and settings |
 //! | `/add`, `/join` | the forms for a new folder |
 //! | `/add-device` | the form that shares several folders |
+//! | `/another-network` | port mapping and relays for all folders |
 //! | `/folder/NAME/...` | the views of that folder |
 //! | `/` | the first view of the only folder, else the overview |
 //! | any other | the views of the default folder |
@@ -33,14 +34,14 @@ use crate::http::{Query, Refusal, Reply, link, typed};
 use crate::pages::files::upload;
 use crate::pages::folders::{adding, bundle, directory, offers, stopped};
 use crate::pages::help;
-use crate::pages::members::{new_device, other_device};
+use crate::pages::members::{another_network, new_device, other_device};
 use crate::pages::overview::{dashboard, pausing};
 use crate::pages::settings::device::{self, service};
 use crate::pages::settings::ignoring::recorded::before_sharing;
 use crate::pages::settings::sync_settings;
 use crate::paths::{
-    ACCEPT, ADD, ADD_DEVICE, DASHBOARD, DECLINE, DEVICE, HELP, JOIN, OTHER_DEVICE, PAUSE_DEVICE,
-    RESUME_DEVICE, SHARE,
+    ACCEPT, ADD, ADD_DEVICE, ANOTHER_NETWORK, DASHBOARD, DECLINE, DEVICE, HELP, JOIN, OTHER_DEVICE,
+    PAUSE_DEVICE, RESUME_DEVICE, SHARE,
 };
 use crate::sections::frame::Frame;
 use crate::sections::request::Transfer;
@@ -218,6 +219,10 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
         (new_device::arrival::LIVE, None) => {
             new_device::arrival::update(&server.folders, list, &call.query).await
+        }
+        (another_network::LIVE, None) => another_network::update(&server.folders, list),
+        (ANOTHER_NETWORK, form) => {
+            another_network::answer(&server.folders, list, visitor, form.as_ref()).await?
         }
         (ADD_DEVICE, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
         (JOIN, Some(form)) if bundle::is_in(form) => {

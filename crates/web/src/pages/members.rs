@@ -1,5 +1,6 @@
 //! Lists a folder's members, changes their roles and removes them.
 
+pub(crate) mod another_network;
 pub(crate) mod backlog;
 pub(crate) mod invites;
 pub(crate) mod new_device;

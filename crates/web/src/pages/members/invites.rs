@@ -11,7 +11,7 @@ use tonic::{Request, Status};
 use super::new_device::arrival;
 use crate::auth::Visitor;
 use crate::http::{Query, link};
-use crate::paths::{MEMBERS, SHARE};
+use crate::paths::{ANOTHER_NETWORK, MEMBERS, SHARE};
 use crate::sections::{locks, sharing};
 use crate::state::Site;
 use crate::time;
@@ -29,9 +29,10 @@ pub(super) fn options(entered: &Query) -> Markup {
         select id="hours" name="hours" { @for (hours, label) in LIFETIMES { option value=(hours) selected[entered.number("hours") == hours] { (label) } } }
         details {
             summary { "The other device is on another network" }
+            p { a href=(ANOTHER_NETWORK) { "Check whether it can reach this device" } ", and set up port forwarding or a relay." }
             label for="public" { "Public address of this device" }
             input id="public" name="address" type="text" value=(entered.text("address")) placeholder="home.example.org:22010" autocapitalize="none";
-            p.hint { "Needed only if you forward a port on your router and use no relay." }
+            p.hint { "Needed only if you have forwarded a port on your router yourself." }
         }
     }
 }
@@ -146,7 +147,7 @@ pub(super) fn show(invite: &v1::CreateInviteResponse, footer: &Markup) -> Result
             "On the other device, choose " strong { "Join a folder" } " or " strong { "Join a device" } "," " and paste the invite."
         }
         @if invite.private_only {
-            p.faint { "The invite has only private addresses. A device on another network needs a forwarded port or a relay." }
+            p.faint { "The invite has only private addresses. A device on another network needs " a href=(ANOTHER_NETWORK) { "a forwarded port or a relay" } "." }
         }
         (footer)
     };

@@ -11,7 +11,7 @@ use crate::paths::SETTINGS;
 use crate::state::{Site, empty};
 use crate::ui;
 
-pub(crate) const ADD: &str = "/vault";
+pub(crate) const ADD: &str = crate::paths::ADD_VAULT;
 pub(crate) const REMOVE: &str = "/vault/remove";
 pub(crate) const TAB: &str = "/settings#tab-vault";
 pub(crate) const TITLE: &str = "Add a vault";

@@ -4,7 +4,8 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1::InviteState;
 
 use crate::http::{Query, Reply, link, page_of};
-use crate::state::{Folders, List, ask, empty};
+use crate::paths::ADD_VAULT;
+use crate::state::{Folders, List, ask, base_of, empty};
 use crate::ui::{self, Mood};
 
 pub(crate) const LIVE: &str = "/add-device/now";
@@ -29,7 +30,16 @@ pub(crate) async fn update(folders: &Folders, list: &List, query: &Query) -> Rep
             InviteState::UsedUp => (Mood::Well, "A device has joined"),
             _ => (Mood::Idle, "Expired or revoked"),
         };
-        Some(html! { dt { (list.label(folder)) } dd { (ui::badge(mood, state)) } })
+        let lacks_vault = invite.state() == InviteState::UsedUp && site.rpcs.vault().is_none();
+        Some(html! {
+            dt { (list.label(folder)) }
+            dd {
+                (ui::badge(mood, state))
+                @if lacks_vault {
+                    p.hint { "If the two are rarely online together, " a href={ (base_of(&folder.name)) (ADD_VAULT) } { "add a vault" } " to sync through." }
+                }
+            }
+        })
     });
     let rows = futures::future::join_all(rows).await;
     Reply::Raw(page_of(

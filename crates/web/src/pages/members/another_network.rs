@@ -1,0 +1,123 @@
+//! Shows whether devices on other networks can reach this one, and sets up port mapping or a relay.
+
+use maud::{Markup, html};
+use p2p_sync_proto::v1::{self, RelayState};
+use tonic::Status;
+
+use crate::auth::{Visitor, as_user};
+use crate::http::{Query, Reply, page_of};
+use crate::paths::{ADD_DEVICE, ANOTHER_NETWORK, DASHBOARD, DEVICE};
+use crate::sections::manual;
+use crate::state::{Folders, List, Site};
+use crate::ui::{self, Mood};
+
+pub(crate) const LIVE: &str = "/another-network/now";
+const MAP_PORT: &str = "network.map_port";
+const RELAYS: &str = "network.relays";
+
+pub(crate) async fn answer(
+    folders: &Folders,
+    list: &List,
+    visitor: &Visitor,
+    form: Option<&Query>,
+) -> Result<Reply, Status> {
+    let mut error = None;
+    if let Some(form) = form {
+        match change(folders, list, visitor, form).await {
+            Ok(notice) => return Ok(Reply::done(ANOTHER_NETWORK.to_owned(), notice)),
+            Err(status) => error = Some(status),
+        }
+    }
+    let (settings, _) = folders.service()?.device_settings().await?;
+    let relay = html! {
+        label for="relay" { "Relay address" }
+        input id="relay" name="relay" type="text" value=(form.map(|it| it.text("relay")).unwrap_or_default()) required
+            placeholder="/dns4/relay.example.org/tcp/22011/p2p/12D3Koo\u{2026}" autocapitalize="none" spellcheck="false";
+        button.quiet { "Use this relay" }
+    };
+    let content = html! {
+        p { "One of the two devices must be reachable from the Internet, or have a relay. This device is:" }
+        div data-live=(LIVE) data-no-reload aria-live="polite" { (states(folders, list)) }
+        h2.group { "Forward a port" }
+        @if settings.get(MAP_PORT).is_some_and(|it| it == "true") {
+            p {
+                "Your router is being asked to forward the port. If no address appears within a minute, it does not allow that. "
+                "To stop asking, see " a href=(DEVICE) { "Device settings" } "."
+            }
+        } @else {
+            p { "Most home routers do this on request. Anyone on the Internet can then connect, but only members get files." }
+            (visitor.form(ANOTHER_NETWORK, &html! { button.quiet name="map_port" value="1" { "Ask the router" } }))
+        }
+        h2.group { "Use a relay" }
+        p {
+            "A " a href=(manual::link(visitor, "network.md#running-your-own-relay")) { "relay on a server" }
+            " connects devices behind any router, and cannot read their files."
+        }
+        (visitor.form(ANOTHER_NETWORK, &relay))
+        h2.group { "Then invite the device" }
+        p { "An invite contains the addresses that this device has when you create it." }
+        div.acts { a.button href=(ADD_DEVICE) { "Add a device" } }
+    };
+    Ok(ui::dialog_page(
+        "Connect another network",
+        DASHBOARD,
+        error.as_ref(),
+        &content,
+    ))
+}
+
+pub(crate) fn update(folders: &Folders, list: &List) -> Reply {
+    Reply::Raw(page_of(&states(folders, list)))
+}
+
+/// Each folder has its own relays.
+fn states(folders: &Folders, list: &List) -> Markup {
+    let state_of = |folder: &v1::Folder| Some(state(&*folders.site(&folder.name)?));
+    html! {
+        dl.facts {
+            @for folder in &list.folders { dt { (list.label(folder)) } dd { (state_of(folder).unwrap_or_else(|| ui::badge(Mood::Busy, "Starting"))) } }
+        }
+    }
+}
+
+fn state(site: &Site) -> Markup {
+    let (public, relays) = (site.rpcs.public_addresses(), site.rpcs.last_peers().relays);
+    let is_relayed = site
+        .rpcs
+        .last_status()
+        .listen_addresses
+        .iter()
+        .any(|it| it.contains("/p2p-circuit"));
+    let failures = relays
+        .iter()
+        .filter(|it| it.state() == RelayState::Down)
+        .filter_map(|it| it.last_error.as_ref());
+    html! {
+        @if relays.iter().any(|it| it.state() == RelayState::Up) { (ui::badge(Mood::Well, "Reachable through a relay")) }
+        @else if let Some(address) = public.first() { (ui::badge(Mood::Well, "Public address")) " " (address) ", unless a firewall blocks it" }
+        @else if is_relayed { (ui::badge(Mood::Idle, "Reachable through another member")) }
+        @else { (ui::badge(Mood::Look, "Not known to be reachable")) }
+        @for failure in failures { p.hint { "The relay is down: " (failure.message) } }
+    }
+}
+
+async fn change(folders: &Folders, list: &List, visitor: &Visitor, form: &Query) -> Result<String, Status> {
+    let device = folders.service()?;
+    if form.get("map_port").is_some() {
+        let change = [(MAP_PORT.to_owned(), "true".to_owned())].into();
+        device.edit_device(as_user(visitor, change), None).await?;
+        return Ok("Asking the router.".to_owned());
+    }
+    let relay = Some(form.text("relay")).filter(|it| !it.is_empty());
+    let relay = relay.ok_or_else(|| Status::invalid_argument("Enter the address that the relay prints."))?;
+    for folder in &list.folders {
+        let known = device.settings(&folder.name)?.remove(RELAYS).unwrap_or_default();
+        if known.lines().all(|it| it != relay) {
+            let change = [(RELAYS.to_owned(), format!("{known}\n{relay}"))].into();
+            device
+                .edit_settings(&folder.name, as_user(visitor, change), false)
+                .await?;
+        }
+    }
+    Ok("Added the relay to all folders.".to_owned())
+}
