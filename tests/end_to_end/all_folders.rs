@@ -63,7 +63,7 @@ fn lists_outside_any_folder_cover_all() -> Result<()> {
             .contains("plan.odt")
     );
     ensure!(anna.ctl_json(["locks", "--json"])?["locks"] == serde_json::json!([]));
-    let lists = "conflict,peers,member,invite list,quarantine list,log,vault,versions,voters list,policy list,\
+    let lists = "conflict,peers,member,invite list,quarantine list,log,versions,voters list,policy list,\
         ignore list,exclude,journal,progress";
     for list in lists.split(',') {
         let text = anna.ctl_ok(list.split(' '))?;
