@@ -231,7 +231,7 @@ fn doctor_fails_for_real_problems_and_not_for_warnings() -> Result<()> {
     ensure!(text.contains(&group[0].name) && text.contains("fix: "), "{text}");
 
     group[1].configure("[notify]\nabsent_after = '1 second'\n")?;
-    group[1].reload()?;
+    group[1].restart()?;
     wait_for(&["exit 1", "error peers ALL_PEERS_OFFLINE"], || doctor(&group[1]))?;
 
     group[1].configure("[folder]\nmin_free = '1000.5 TB'\n")?;

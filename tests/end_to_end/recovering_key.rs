@@ -185,13 +185,13 @@ fn a_reused_phrase_outranks_the_founder_and_is_never_stored() -> Result<()> {
 
 #[test]
 fn the_group_after_a_reused_phrase_gets_a_new_one() -> Result<()> {
-    let anna = Device::started("anna")?;
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
     let work = dir(&anna, "work");
     anna.ctl_with_input(
         ["folder", "add", text(&work), "--reuse-phrase"],
         &words_of(&[7; 32])?,
     )?;
-    anna.wait_in_sync()?;
+    share(&anna, &ben, "work")?;
     anna.ctl_ok(["--folder", "work", "leave", "--force", "--yes"])?;
     until("a new phrase", || {
         Ok(status(&anna, "work")?.to_string().contains("RECOVERY_UNREAD"))
