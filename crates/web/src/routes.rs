@@ -220,9 +220,8 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
         (new_device::arrival::LIVE, None) => {
             new_device::arrival::update(&server.folders, list, &call.query).await
         }
-        (another_network::LIVE, None) => another_network::update(&server.folders, list),
-        (ANOTHER_NETWORK, form) => {
-            another_network::answer(&server.folders, list, visitor, form.as_ref()).await?
+        (ANOTHER_NETWORK | another_network::LIVE, _) => {
+            another_network::answer(&server.folders, list, None, &call).await?
         }
         (ADD_DEVICE, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
         (JOIN, Some(form)) if bundle::is_in(form) => {
@@ -275,6 +274,9 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     let shared = shared_by(list, Some(folder), &call);
     let reply = match before_sharing(&server.folders, list, shared, &call).await? {
         Some(question) => Some(question),
+        None if matches!(&*call.path, ANOTHER_NETWORK | another_network::LIVE) => {
+            Some(another_network::answer(&server.folders, list, Some(folder), &call).await?)
+        }
         None => sync_settings::answer(&subject, &mut call).await,
     };
     let reply = match reply {

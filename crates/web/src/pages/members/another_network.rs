@@ -6,8 +6,8 @@ use tonic::Status;
 
 use crate::auth::{Visitor, as_user};
 use crate::http::{Query, Reply, page_of};
-use crate::paths::{ADD_DEVICE, ANOTHER_NETWORK, DASHBOARD, DEVICE};
-use crate::sections::manual;
+use crate::paths::{ADD_DEVICE, ANOTHER_NETWORK, DASHBOARD, DEVICE, MEMBERS};
+use crate::sections::{Call, manual};
 use crate::state::{Folders, List, Site};
 use crate::ui::{self, Mood};
 
@@ -15,16 +15,23 @@ pub(crate) const LIVE: &str = "/another-network/now";
 const MAP_PORT: &str = "network.map_port";
 const RELAYS: &str = "network.relays";
 
+/// Serves [`ANOTHER_NETWORK`] and [`LIVE`], for one folder or for all.
 pub(crate) async fn answer(
     folders: &Folders,
     list: &List,
-    visitor: &Visitor,
-    form: Option<&Query>,
+    only: Option<&v1::Folder>,
+    call: &Call,
 ) -> Result<Reply, Status> {
+    let chosen = only.map_or(&list.folders[..], std::slice::from_ref);
+    let states = states(folders, list, chosen);
+    if call.path == LIVE {
+        return Ok(Reply::Raw(page_of(&states)));
+    }
+    let (visitor, form) = (&call.visitor, call.form.as_ref());
     let mut error = None;
     if let Some(form) = form {
-        match change(folders, list, visitor, form).await {
-            Ok(notice) => return Ok(Reply::done(ANOTHER_NETWORK.to_owned(), notice)),
+        match change(folders, chosen, visitor, form).await {
+            Ok(notice) => return Ok(Reply::done(visitor.at(ANOTHER_NETWORK), notice)),
             Err(status) => error = Some(status),
         }
     }
@@ -37,7 +44,7 @@ pub(crate) async fn answer(
     };
     let content = html! {
         p { "One of the two devices must be reachable from the Internet, or have a relay. This device is:" }
-        div data-live=(LIVE) data-no-reload aria-live="polite" { (states(folders, list)) }
+        div data-live=(visitor.at(LIVE)) data-no-reload aria-live="polite" { (states) }
         h2.group { "Forward a port" }
         @if settings.get(MAP_PORT).is_some_and(|it| it == "true") {
             p {
@@ -56,26 +63,22 @@ pub(crate) async fn answer(
         (visitor.form(ANOTHER_NETWORK, &relay))
         h2.group { "Then invite the device" }
         p { "An invite contains the addresses that this device has when you create it." }
-        div.acts { a.button href=(ADD_DEVICE) { "Add a device" } }
+        div.acts { a.button href=(only.map_or_else(|| ADD_DEVICE.to_owned(), |_| visitor.at(MEMBERS))) { "Invite a device" } }
     };
     Ok(ui::dialog_page(
         "Connect another network",
-        DASHBOARD,
+        only.map_or(DASHBOARD, |_| MEMBERS),
         error.as_ref(),
         &content,
     ))
 }
 
-pub(crate) fn update(folders: &Folders, list: &List) -> Reply {
-    Reply::Raw(page_of(&states(folders, list)))
-}
-
 /// Each folder has its own relays.
-fn states(folders: &Folders, list: &List) -> Markup {
+fn states(folders: &Folders, list: &List, chosen: &[v1::Folder]) -> Markup {
     let state_of = |folder: &v1::Folder| Some(state(&*folders.site(&folder.name)?));
     html! {
         dl.facts {
-            @for folder in &list.folders { dt { (list.label(folder)) } dd { (state_of(folder).unwrap_or_else(|| ui::badge(Mood::Busy, "Starting"))) } }
+            @for folder in chosen { dt { (list.label(folder)) } dd { (state_of(folder).unwrap_or_else(|| ui::badge(Mood::Busy, "Starting"))) } }
         }
     }
 }
@@ -101,7 +104,12 @@ fn state(site: &Site) -> Markup {
     }
 }
 
-async fn change(folders: &Folders, list: &List, visitor: &Visitor, form: &Query) -> Result<String, Status> {
+async fn change(
+    folders: &Folders,
+    chosen: &[v1::Folder],
+    visitor: &Visitor,
+    form: &Query,
+) -> Result<String, Status> {
     let device = folders.service()?;
     if form.get("map_port").is_some() {
         let change = [(MAP_PORT.to_owned(), "true".to_owned())].into();
@@ -110,7 +118,7 @@ async fn change(folders: &Folders, list: &List, visitor: &Visitor, form: &Query)
     }
     let relay = Some(form.text("relay")).filter(|it| !it.is_empty());
     let relay = relay.ok_or_else(|| Status::invalid_argument("Enter the address that the relay prints."))?;
-    for folder in &list.folders {
+    for folder in chosen {
         let known = device.settings(&folder.name)?.remove(RELAYS).unwrap_or_default();
         if known.lines().all(|it| it != relay) {
             let change = [(RELAYS.to_owned(), format!("{known}\n{relay}"))].into();
@@ -119,5 +127,5 @@ async fn change(folders: &Folders, list: &List, visitor: &Visitor, form: &Query)
                 .await?;
         }
     }
-    Ok("Added the relay to all folders.".to_owned())
+    Ok("Added the relay.".to_owned())
 }

@@ -23,13 +23,13 @@ const LIFETIMES: [(u32, &str); 3] = [(24, "1 day"), (1, "1 hour"), (168, "1 week
 const EDGE: usize = 4;
 
 /// Returns the fields for an invite's lifetime and address.
-pub(super) fn options(entered: &Query) -> Markup {
+pub(super) fn options(visitor: &Visitor, entered: &Query) -> Markup {
     html! {
         label for="hours" { "Expires after" }
         select id="hours" name="hours" { @for (hours, label) in LIFETIMES { option value=(hours) selected[entered.number("hours") == hours] { (label) } } }
         details {
             summary { "The other device is on another network" }
-            p { a href=(ANOTHER_NETWORK) { "Check whether it can reach this device" } ", and set up port forwarding or a relay." }
+            p { a href=(visitor.at(ANOTHER_NETWORK)) { "Check whether it can reach this device" } ", and set up port forwarding or a relay." }
             label for="public" { "Public address of this device" }
             input id="public" name="address" type="text" value=(entered.text("address")) placeholder="home.example.org:22010" autocapitalize="none";
             p.hint { "Needed only if you have forwarded a port on your router yourself." }
@@ -46,7 +46,7 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
         .filter(|role| *role != v1::Role::Unspecified);
     let fields = html! {
         (sharing::whose(default.unwrap_or(v1::Role::Editor), sharing::is_owner(site)))
-        (options(&Query::default()))
+        (options(visitor, &Query::default()))
         div.acts {
             button { (icon("plus")) "Create invite" }
             @if !visitor.base.is_empty() {
@@ -124,11 +124,15 @@ pub(crate) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
         (arrival::watch(std::iter::once(&*invite.key)))
         div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } }
     };
-    show(&invite, &back)
+    show(visitor, &invite, &back)
 }
 
 /// An invite without a short ticket gets no QR code.
-pub(super) fn show(invite: &v1::CreateInviteResponse, footer: &Markup) -> Result<Markup, Status> {
+pub(super) fn show(
+    visitor: &Visitor,
+    invite: &v1::CreateInviteResponse,
+    footer: &Markup,
+) -> Result<Markup, Status> {
     let until = invite.expires_at.map(time::local).unwrap_or_default();
     let content = html! {
         p {
@@ -147,7 +151,7 @@ pub(super) fn show(invite: &v1::CreateInviteResponse, footer: &Markup) -> Result
             "On the other device, choose " strong { "Join a folder" } " or " strong { "Join a device" } "," " and paste the invite."
         }
         @if invite.private_only {
-            p.faint { "The invite has only private addresses. A device on another network needs " a href=(ANOTHER_NETWORK) { "a forwarded port or a relay" } "." }
+            p.faint { "The invite has only private addresses. A device on another network needs " a href=(visitor.at(ANOTHER_NETWORK)) { "a forwarded port or a relay" } "." }
         }
         (footer)
     };

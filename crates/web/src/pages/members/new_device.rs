@@ -38,7 +38,7 @@ pub(crate) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, fo
         let shared = if chosen.is_empty() {
             Err(Status::invalid_argument("Tick at least one folder."))
         } else if form.text("device").is_empty() {
-            invite(folders, list, &chosen, form).await
+            invite(folders, list, visitor, &chosen, form).await
         } else {
             offer(folders, list, &chosen, form).await
         };
@@ -102,7 +102,7 @@ fn fields(folders: &Folders, list: &List, visitor: &Visitor, entered: &Query) ->
             }
         }
         (sharing::whose(role.unwrap_or(v1::Role::Editor), folders.running(list).iter().any(|site| sharing::is_owner(site))))
-        (invites::options(entered))
+        (invites::options(visitor, entered))
         (ui::submit("Share", DASHBOARD))
     }
 }
@@ -111,6 +111,7 @@ fn fields(folders: &Folders, list: &List, visitor: &Visitor, entered: &Query) ->
 async fn invite(
     folders: &Folders,
     list: &List,
+    visitor: &Visitor,
     chosen: &[&v1::Folder],
     form: &Query,
 ) -> Result<Reply, Status> {
@@ -141,7 +142,11 @@ async fn invite(
         (arrival::watch(created.iter().map(|(_, invite)| &*invite.key)))
         div.acts { a.button.quiet href=(DASHBOARD) { "Back to the dashboard" } }
     };
-    Ok(Reply::view(TITLE, DASHBOARD, invites::show(&shown, &footer)?))
+    Ok(Reply::view(
+        TITLE,
+        DASHBOARD,
+        invites::show(visitor, &shown, &footer)?,
+    ))
 }
 
 async fn create(
