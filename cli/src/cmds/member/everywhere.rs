@@ -93,7 +93,7 @@ async fn resolve(session: &mut Session<'_>, name: &str) -> Result<BTreeMap<Strin
             Err(error) => {
                 failure = failure
                     .filter(|it: &Failure| it.reason != reason::NO_SUCH_MEMBER)
-                    .or(Some(error))
+                    .or(Some(error));
             }
         }
     }

@@ -13,7 +13,7 @@ use super::locked;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Stage {
-    Waiting(v1::JoinCode),
+    Waiting(Box<v1::JoinCode>),
     Joined,
     Failed(Status),
 }
@@ -40,7 +40,7 @@ impl Pairing {
         let Some(Step::Code(code)) = steps.next().await.ok_or_else(ended)??.step else {
             return Err(ended());
         };
-        *locked(&self.stage) = Some(Stage::Waiting(code));
+        *locked(&self.stage) = Some(Stage::Waiting(Box::new(code)));
         let stage = Arc::clone(&self.stage);
         let task = tokio::spawn(async move {
             let last = steps.next().await.unwrap_or_else(|| Err(ended()));

@@ -88,6 +88,7 @@ pub(crate) fn stage(site: &Site, visitor: &Visitor) -> Markup {
     html! {
         @match site.pairing.stage() {
             Some(Stage::Waiting(step)) => {
+                @let step = *step;
                 @let asked = step.asked.and_then(|it| it.device).unwrap_or_default();
                 p { "On " strong { (device_text(&asked)) } ", open " strong { "Pending" } " and enter this code:" }
                 p.digits { (step.code) }
