@@ -137,8 +137,7 @@ impl Daemon {
             engine.enforce_locks();
         }
         engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
-        engine.set_mode(shared.as_ref().map(|shared| shared.mode).unwrap_or_default());
-        engine.reuse_recovery_key(shared.as_ref().and_then(|shared| shared.recovery_key));
+        Shared::configure(shared.as_ref(), &mut engine);
         let device = engine.device();
         let running = Running::start(
             &options,

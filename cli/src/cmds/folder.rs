@@ -1,9 +1,11 @@
 //! `syncctl folder`.
 
+use std::path::Path;
+
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::args::FolderCommand;
+use crate::args::{FolderCommand, NewFolder};
 use crate::client::Folders;
 use crate::confirm::confirm;
 use crate::folders::{self, CHANGE_TIMEOUT};
@@ -20,26 +22,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
             directory,
             new,
             reuse_phrase,
-        } => {
-            let phrase = reuse_phrase
-                .then(|| crate::phrase::read_phrase(session))
-                .transpose()?;
-            let added = folders::add(session, &directory, new, None, phrase).await?;
-            let folder = added.folder.unwrap_or_default();
-            let (name, path) = (&folder.name, escape(&folder.path));
-            show(session, &folder, || match added.is_resumed {
-                true => format!(
-                    "Resumed syncing {path} as {name} ({})\n\
-                     If files are missing, their deletion waits for your decision: syncctl --folder {name} status",
-                    mode_name(folder.mode())
-                ),
-                false => format!(
-                    "Syncing {path} as {name}\n\n\
-                     Share it with a new device:    syncctl --folder {name} invite create\n\
-                     Share it with a known device:  syncctl folder share {name} DEVICE"
-                ),
-            })
-        }
+        } => add(session, &directory, new, reuse_phrase).await,
         FolderCommand::Remove { name, yes } => {
             let selected = session.global.folder.replace(name.clone());
             // A folder that has failed cannot list its locks, and must still be removable.
@@ -126,6 +109,32 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<FolderCommand
                 .answer(&json, || format!("Declined {}", prose(&offer)))
         }
     }
+}
+
+async fn add(
+    session: &mut Session<'_>,
+    directory: &Path,
+    new: NewFolder,
+    reuse_phrase: bool,
+) -> Result<(), Stop> {
+    let phrase = reuse_phrase
+        .then(|| crate::phrase::read_phrase(session))
+        .transpose()?;
+    let added = folders::add(session, directory, new, None, phrase).await?;
+    let folder = added.folder.unwrap_or_default();
+    let (name, path) = (&folder.name, escape(&folder.path));
+    show(session, &folder, || match added.is_resumed {
+        true => format!(
+            "Resumed syncing {path} as {name} ({})\n\
+                     If files are missing, their deletion waits for your decision: syncctl --folder {name} status",
+            mode_name(folder.mode())
+        ),
+        false => format!(
+            "Syncing {path} as {name}\n\n\
+                     Share it with a new device:    syncctl --folder {name} invite create\n\
+                     Share it with a known device:  syncctl folder share {name} DEVICE"
+        ),
+    })
 }
 
 fn show(session: &mut Session<'_>, folder: &v1::Folder, text: impl FnOnce() -> String) -> Result<(), Stop> {

@@ -137,9 +137,6 @@ pub trait Queries {
     /// Returns the service that adds and removes it.
     fn vaults(&self) -> &dyn v1::vault_service_server::VaultService;
 
-    /// Returns the public IPv4 addresses at which this device listens, or which its router forwards to it, as `host:port`.
-    fn public_addresses(&self) -> Vec<String>;
-
     /// Returns the devices that have asked to join.
     fn joining_devices(&self) -> Vec<DeviceId>;
 

@@ -80,10 +80,6 @@ impl Queries for Rpcs {
         &self.vaults
     }
 
-    fn public_addresses(&self) -> Vec<String> {
-        super::ticket_addresses::public(&self.last_status().listen_addresses)
-    }
-
     fn joining_devices(&self) -> Vec<DeviceId> {
         let requests = &self.client.status().engine.join_requests;
         requests.iter().map(|request| request.device).collect()

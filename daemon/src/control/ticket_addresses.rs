@@ -9,7 +9,6 @@ use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use super::status::{bad_argument, from_error, invalid};
-use crate::network::{Reach, is_relayed};
 use crate::support::address::parse_address;
 use crate::sync::api::ControlError;
 
@@ -67,13 +66,6 @@ pub(super) fn are_private(addresses: &[String]) -> bool {
         _ => false,
     };
     !addresses.is_empty() && addresses.iter().all(|text| text.parse().is_ok_and(is_private))
-}
-
-/// Returns the direct addresses on the Internet. IPv6 ones are left out, since most routers block connections to them.
-pub(super) fn public(addresses: &[String]) -> Vec<String> {
-    let parsed = addresses.iter().filter_map(|text| text.parse().ok());
-    let public = parsed.filter(|it| !is_relayed(it) && Reach::of(it) == Some(Reach::Public));
-    public.filter_map(|it| host_and_port(&it)).collect()
 }
 
 /// Adds the ticket's addresses to the error of a join that reached none of them.
@@ -153,16 +145,6 @@ mod tests {
         for public in ["203.0.113.5", "100.0.0.4", "2001:db8::7", "home.example.org"] {
             assert!(!are_private(&extra(&[private[0], public]).unwrap()), "{public}");
         }
-    }
-
-    #[test]
-    fn only_a_direct_public_ipv4_address_counts_as_reachable() {
-        let mut addresses = extra(&["192.168.1.20", "100.101.2.3", "2001:db8::7", "203.0.113.5:7"]).unwrap();
-        addresses.push(format!(
-            "/ip4/203.0.113.9/tcp/1/p2p/{}/p2p-circuit",
-            libp2p::PeerId::random()
-        ));
-        assert_eq!(public(&addresses), ["203.0.113.5:7"]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::{FolderMode, Notification};
+use p2p_sync_core::engine::{FolderMode, Notification, SyncEngine};
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::ignore_rules::RuleSource;
@@ -101,6 +101,14 @@ pub(crate) struct Shared {
     /// The budget for copies of own saves, in bytes.
     pub(crate) own_saves: u64,
     pub(crate) conventions: p2p_sync_folder::lock_files::Conventions,
+}
+
+impl Shared {
+    /// Applies the settings that only a device has to a new engine.
+    pub(super) fn configure(this: Option<&Self>, engine: &mut SyncEngine) {
+        engine.set_mode(this.map(|it| it.mode).unwrap_or_default());
+        engine.reuse_recovery_key(this.and_then(|it| it.recovery_key));
+    }
 }
 
 impl Options {

@@ -10,6 +10,8 @@ use p2p_sync_proto::v1;
 use super::rpc::{FolderRpcs, MODES, addition};
 use super::{locked, plan};
 use crate::config::folders::{check_name, name_for};
+use crate::network::{Reach, is_relayed};
+use crate::support::address::host_port;
 
 fn last_mode(state_dir: &std::path::Path) -> v1::FolderMode {
     let last = plan::last_mode(state_dir);
@@ -170,6 +172,11 @@ impl FolderSource for FolderRpcs {
         Ok(device.defer_join(&*device.folder(name)?, ticket)?)
     }
 
+    fn public_addresses(&self, name: &str) -> Result<Vec<String>, tonic::Status> {
+        let status = self.device()?.folder(name)?.last_status();
+        Ok(public(&status.to_proto().listen_addresses))
+    }
+
     fn set_nickname(&self, device: &str, nickname: &str) -> Result<(), tonic::Status> {
         Ok(self.device()?.change_registry(|contents| {
             contents.nicknames.insert(device.to_owned(), nickname.to_owned());
@@ -269,5 +276,29 @@ impl FolderSource for FolderRpcs {
 
     fn site(&self, name: &str) -> Option<Arc<Site>> {
         Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.site)
+    }
+}
+
+/// Returns the direct addresses on the Internet. IPv6 ones are left out, since most routers block connections to them.
+fn public(addresses: &[String]) -> Vec<String> {
+    let parsed = addresses.iter().filter_map(|text| text.parse().ok());
+    let public = parsed.filter(|it| !is_relayed(it) && Reach::of(it) == Some(Reach::Public));
+    public.map(|it| host_port(&it)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_a_direct_public_ipv4_address_counts_as_reachable() {
+        let peer = libp2p::PeerId::random();
+        let hosts = [
+            "ip4/192.168.1.20",
+            "ip4/100.101.2.3",
+            "ip6/2001:db8::7",
+            "ip4/203.0.113.5",
+        ];
+        let mut addresses = hosts.map(|host| format!("/{host}/tcp/7/p2p/{peer}")).to_vec();
+        addresses.push(format!("/ip4/203.0.113.9/tcp/1/p2p/{peer}/p2p-circuit"));
+        assert_eq!(super::public(&addresses), ["203.0.113.5:7"]);
     }
 }

@@ -131,7 +131,6 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         IGNORE_PATH => ("/", ignoring::add_path(site, query).await),
         RELEASE => (QUESTIONS, withheld::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
-
         FORGET => (SETTINGS, recorded::forget(site).await),
         WITHDRAW => {
             let done = withdrawal::submit(site, form).await;
@@ -151,7 +150,6 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             Ok(notice) => ("/recovery", Ok(notice)),
             Err(status) => (SETTINGS, Err(status)),
         },
-
         "/recovery/confirm" => match recovery::confirm(site, form).await {
             Ok(notice) => (SETTINGS, Ok(notice)),
             Err(status) => ("/recovery", Err(status)),

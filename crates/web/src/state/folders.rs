@@ -94,6 +94,9 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     /// Queues a folder's join if the ticket is an offer of an offline device, and returns whether it did.
     fn defer_join(&self, name: &str, ticket: &str) -> Result<bool, Status>;
 
+    /// Returns the public addresses at which a folder listens, or which the router forwards to it, as `host:port`.
+    fn public_addresses(&self, name: &str) -> Result<Vec<String>, Status>;
+
     /// An empty nickname removes it.
     fn set_nickname(&self, device: &str, nickname: &str) -> Result<(), Status>;
 

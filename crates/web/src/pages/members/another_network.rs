@@ -75,7 +75,10 @@ pub(crate) async fn answer(
 
 /// Each folder has its own relays.
 fn states(folders: &Folders, list: &List, chosen: &[v1::Folder]) -> Markup {
-    let state_of = |folder: &v1::Folder| Some(state(&*folders.site(&folder.name)?));
+    let state_of = |folder: &v1::Folder| {
+        let public = folders.service().ok()?.public_addresses(&folder.name).ok()?;
+        Some(state(&*folders.site(&folder.name)?, &public))
+    };
     html! {
         dl.facts {
             @for folder in chosen { dt { (list.label(folder)) } dd { (state_of(folder).unwrap_or_else(|| ui::badge(Mood::Busy, "Starting"))) } }
@@ -83,8 +86,8 @@ fn states(folders: &Folders, list: &List, chosen: &[v1::Folder]) -> Markup {
     }
 }
 
-fn state(site: &Site) -> Markup {
-    let (public, relays) = (site.rpcs.public_addresses(), site.rpcs.last_peers().relays);
+fn state(site: &Site, public: &[String]) -> Markup {
+    let relays = site.rpcs.last_peers().relays;
     let is_relayed = site
         .rpcs
         .last_status()
