@@ -113,18 +113,7 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
             return Ok(ignoring::editor::append(site, visitor, form).await?);
         }
         KEEP => (QUESTIONS, withheld::keep_private(site, query).await),
-        "/ignore" => {
-            let add = async {
-                Ok(Reply::Done {
-                    notice: ignoring::add(site, form).await?,
-                    back: visitor.at(SETTINGS),
-                })
-            };
-            return Ok(match recorded::watch(site, visitor, add).await {
-                Ok(reply) => reply,
-                Err(error) => settings::refused(site, call, form, &error).await,
-            });
-        }
+        "/ignore" => return Ok(add_rule(site, call, form).await),
         EDIT_RULES => {
             return Ok(recorded::watch(site, visitor, ignoring::editor::submit(site, visitor, form)).await?);
         }
@@ -164,4 +153,17 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         visitor.at(back),
         outcome.unwrap_or_else(|status| ui::failure(&status)),
     ))
+}
+
+async fn add_rule(site: &Site, call: &Call, form: &Query) -> Reply {
+    let add = async {
+        Ok(Reply::Done {
+            notice: ignoring::add(site, form).await?,
+            back: call.visitor.at(SETTINGS),
+        })
+    };
+    match recorded::watch(site, &call.visitor, add).await {
+        Ok(reply) => reply,
+        Err(error) => settings::refused(site, call, form, &error).await,
+    }
 }
