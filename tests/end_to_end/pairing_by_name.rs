@@ -300,3 +300,36 @@ fn the_web_ui_finds_a_device_and_shows_the_code_until_it_is_answered() -> Result
     ensure!(!ben.ctl_ok(["log", "--all"])?.contains("private.txt"));
     Ok(())
 }
+
+#[test]
+fn a_second_folder_joins_by_name() -> Result<()> {
+    let (mut anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    anna.write("hello.txt", "hello")?;
+    let work = crate::folders::add(&ben, "work")?;
+    ben.ctl_ok(["--folder", "work", "peers", "connect", &anna.address()])?;
+    let args = ["lan:anna", "--folder", "work", "--timeout", "40s"];
+    let (joined, _) = while_asking(&ben, &mut anna, &args, |anna| {
+        let (asker, code) = asked(anna)?;
+        anna.ctl_ok(["approve", &asker, &code])
+    })?;
+    ensure!(joined.code == Some(0), "{joined:?}");
+    crate::folders::until("the file", || Ok(work.join("hello.txt").exists()))?;
+    ensure!(!ben.folder().join("hello.txt").exists());
+    Ok(())
+}
+
+#[test]
+fn a_join_by_name_does_not_start_a_second_log_in_the_group_of_a_removed_folder() -> Result<()> {
+    let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
+    let work = crate::folders::dir(&ben, "work");
+    ben.ctl_ok(["join", &anna.invite()?, "--path", crate::folders::text(&work)])?;
+    ben.ctl_ok(["folder", "remove", "work"])?;
+    anna.ctl_ok(["member", "remove", "ben", "--yes"])?;
+    ben.connect(&anna)?;
+    let refused = ben.ctl(["join", "lan:anna", "--timeout", "20s"])?;
+    ensure!(
+        refused.stderr.contains("had another folder in that group"),
+        "{refused:?}"
+    );
+    Ok(())
+}

@@ -88,7 +88,7 @@ struct Table {
 struct Folder {
     is_primary: bool,
     group: Option<GroupId>,
-    /// The group of the ticket that is being redeemed.
+    /// The group that is being joined.
     joining: Option<GroupId>,
     members: BTreeSet<PeerId>,
     /// Members that have denied being in this group. A device that leaves and joins another group keeps its key.
@@ -405,7 +405,7 @@ impl Slot {
         has_departed && !self.routing().table().keeps(self.id(), &peer, None)
     }
 
-    /// Directs this folder's connections to the group of a ticket, until [`Self::end_join`].
+    /// Directs this folder's connections to the group that it is joining, until [`Self::end_join`].
     ///
     /// # Errors
     /// Two folders in one group would both write this device's log.

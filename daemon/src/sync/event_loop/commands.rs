@@ -86,6 +86,10 @@ impl Callers {
     }
 }
 
+pub(super) const GROUP_TAKEN: CommandError = CommandError::Invalid(
+    "This device has or had another folder in that group; join with: syncctl join TICKET --path NEW_DIR",
+);
+
 impl EventLoop {
     /// Gives the answer that came with the join to the files that it found differing.
     pub(super) fn choose_held(&mut self) -> Result<(), LoopError> {
@@ -106,11 +110,10 @@ impl EventLoop {
         if self.engine.is_joining() || (is_shared && status.group != Some(ticket.group)) {
             return Ok(());
         }
-        self.services.slot.begin_join(ticket.group).map_err(|_| {
-            ControlError::Command(CommandError::Invalid(
-                "This device has or had another folder in that group; join with: syncctl join TICKET --path NEW_DIR",
-            ))
-        })
+        self.services
+            .slot
+            .begin_join(ticket.group)
+            .map_err(|_| GROUP_TAKEN.into())
     }
 
     pub(super) fn control(&mut self, command: ControlCommand) -> Result<(), LoopError> {

@@ -6,7 +6,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_proto::findings::Code;
 use tokio::sync::mpsc;
 
-use super::commands::{answer, joined};
+use super::commands::{GROUP_TAKEN, answer, joined};
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{Approved, ControlError, JoinStep, PairingCommand, ReplyTo, Warning};
 
@@ -119,7 +119,10 @@ impl EventLoop {
             // There is room for both steps of a join.
             WaitingPair::Join(steps, choice) => {
                 if let Ok(Reply::Pair(PairReply::Code { asked, code })) = reply {
-                    let _ = steps.try_send(Ok(JoinStep::Code { asked, code }));
+                    // The approval reopens the connection, which must then name that group. After an error the caller gives up.
+                    let directed = self.services.slot.begin_join(asked.here.group);
+                    let step = directed.map(|()| JoinStep::Code { asked, code });
+                    let _ = steps.try_send(step.map_err(|_| GROUP_TAKEN.into()));
                     let waiting = Waiting::Pair(WaitingPair::Join(steps, choice));
                     self.callers.waiting.insert(id, waiting);
                     return;
