@@ -204,7 +204,7 @@ codes! {
     /// A device asks to join. Run `syncctl approve` if you recognise it.
     JOIN_REQUESTED: PROBLEM.button("/questions", "Review").notify(),
     /// This device has asked to join by name. Run `syncctl approve` on the other one.
-    JOIN_UNAPPROVED: PROBLEM,
+    JOIN_UNAPPROVED: PROBLEM.button("/pairing", "Show the code"),
     /// No address in the `--join` ticket responds. Start the other daemon, or see [Network](network.md).
     JOIN_WAITING: PROBLEM,
     /// No member confirmed this device's departure. Connect one and run `syncctl leave` again.

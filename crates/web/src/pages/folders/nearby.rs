@@ -100,7 +100,7 @@ pub(crate) fn stage(site: &Site, visitor: &Visitor) -> Markup {
                 div.acts { a.button href=(visitor.at("/")) { "Open the folder" } }
             }
             Some(Stage::Failed(error)) => { (ui::notice(&ui::failure(&error))) (again) }
-            None => { p { "No request is waiting." } (again) }
+            None => { p { "No request from the web UI is waiting." } (again) }
         }
     }
 }
