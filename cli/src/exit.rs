@@ -202,7 +202,7 @@ fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
         reason::NO_QUORUM => (
             Exit::TempFail,
             Some(
-                "to lock once the voter is back: syncctl lock --wait 1d PATH\nthen an owner can move the vote to a device that stays on: syncctl voters set DEVICE",
+                "to lock once the voter is back: syncctl lock --wait 1d PATH\nthen an owner can move the vote to a device that stays on: syncctl voters set DEVICE\nto see which voters are online: syncctl voters list",
             ),
         ),
         reason::VOTER_UNREACHABLE => (
