@@ -100,7 +100,7 @@ fn an_offline_voter_needs_attention_only_where_locks_are_required() -> Result<()
             .wait_for("/folders", "anna is offline")?
             .contains("attention")
     );
-    ensure!(group[1].ctl(["doctor"])?.code == Some(1));
+    ensure!(group[1].ctl(["doctor"])?.code == Some(0));
     group[0].start()?;
     group[0].ctl_ok(["policy", "set", "cad", "required"])?;
     // The policy changes no file, so the group can settle before ben has it.
@@ -109,8 +109,9 @@ fn an_offline_voter_needs_attention_only_where_locks_are_required() -> Result<()
     group[0].stop()?;
     wait_for(&["1 problem needs attention", "cannot be edited"], || {
         browser.get("/folders")
-    })
-    .map(drop)
+    })?;
+    ensure!(group[1].ctl(["doctor"])?.code == Some(1));
+    Ok(())
 }
 
 #[test]

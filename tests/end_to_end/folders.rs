@@ -147,7 +147,11 @@ fn a_command_that_changes_something_needs_a_folder() -> Result<()> {
         "{json}"
     );
 
-    ensure!(anna.ctl(["conflict"])?.stderr.contains(text(&anna.folder())));
+    let listed = anna.ctl_ok(["conflict"])?;
+    ensure!(
+        listed.contains(text(&anna.folder())) && listed.contains(text(&work)),
+        "{listed}"
+    );
     let secret = work.join("secret");
     refused(
         &anna,

@@ -253,7 +253,7 @@ fn values_that_make_no_sense_are_refused() {
         ConfigError::Value { key, .. } => key,
         other => panic!("{other}"),
     };
-    assert_eq!(key("--listen 127.0.0.1:1"), "network.listen");
+    assert_eq!(key("--listen 127.0.0.1:port"), "network.listen");
     assert_eq!(key("--peer /ip4/x"), "network.peers");
     assert_eq!(key("--state-dir sync_folder/state"), "daemon.state_dir");
     let case = case.var("P2P_SYNC_FOLDER__MIN_FREE", "2%");
