@@ -45,9 +45,9 @@ fn the_web_ui_takes_the_lock_later_unless_it_is_cancelled() -> Result<()> {
     }
     group.settle()?;
     let browser = Browser::open(&group[1])?;
-    wait_for(&["Needs anna to be online"], || browser.get("/"))?;
+    wait_for(&["Locking needs anna to be online"], || browser.get("/"))?;
     group[0].stop()?;
-    wait_for(&["Needs anna, which is offline"], || browser.get("/"))?;
+    wait_for(&["Locking needs anna, which is offline"], || browser.get("/"))?;
     for (action, fields) in [
         ("/lock?path=plan", "note=walls"),
         ("/locks", "path=plan&note=walls"),
@@ -70,15 +70,13 @@ fn the_web_ui_takes_the_lock_later_unless_it_is_cancelled() -> Result<()> {
         )?;
     }
     browser.send("/locks/later?path=..", "")?;
-    wait_for(&["Not locked yet", "Cancel", "Dismiss"], || browser.get("/locks"))?;
+    wait_for(&["Not locked yet", "Cancel", "Dismiss"], || browser.activity())?;
     browser.send("/locks/later/cancel?path=cancelled", "")?;
     browser.send("/locks/later/cancel?path=..", "")?;
 
     group[0].start()?;
-    crate::folders::until("the lock", || {
-        Ok(!browser.get("/locks")?.contains("Not locked yet"))
-    })?;
+    crate::folders::until("the lock", || Ok(!browser.activity()?.contains("Not locked yet")))?;
     ensure!(locks(&group[1])? == [("plan".to_owned(), "ben".to_owned())]);
-    ensure!(browser.get("/locks")?.contains("walls"));
+    ensure!(browser.activity()?.contains("walls"));
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! The web UI (`syncctl open`).
 
+mod activity;
 mod admin;
 mod all_settings;
 mod device;
@@ -66,16 +67,22 @@ impl Browser {
         self.request("GET", path, "")
     }
 
-    /// Submits a form of the questions page, and returns that page afterwards.
+    /// Returns the default folder's Activity view, by way of a released address that redirects to it.
+    pub(crate) fn activity(&self) -> Result<String> {
+        let response = self.get("/questions")?;
+        let target = response.lines().find_map(|line| line.strip_prefix("location: "));
+        target.map_or_else(|| Ok(response.clone()), |target| self.get(target))
+    }
+
+    /// Submits a form, and returns the Activity view with its result.
     pub(crate) fn answer(&self, action: &str, fields: &str) -> Result<String> {
         self.send(action, fields)?;
-        self.get("/questions")
+        self.activity()
     }
 
     /// Submits a form, and returns the response.
     pub(crate) fn send(&self, action: &str, fields: &str) -> Result<String> {
-        // A device without folders has no questions.
-        let token = field(&self.get("/questions")?, "form").or_else(|_| field(&self.get("/add")?, "form"))?;
+        let token = field(&self.get("/add")?, "form")?;
         self.request("POST", action, &format!("form={token}&{fields}"))
     }
 
@@ -161,7 +168,7 @@ fn a_conflict_and_an_old_version_show_their_lines_and_all_of_it_is_text() -> Res
     let [annas, bens] = ["anna", "ben"].map(|name| format!("<img src={name}>\nsame\n"));
     change_apart(&mut group, &[NAME], &annas, &bens)?;
     let browser = Browser::open(&group[0])?;
-    let questions = browser.get("/questions")?;
+    let questions = browser.activity()?;
     for name in ["anna", "ben"] {
         ensure!(
             questions.contains(&format!(" &lt;img src={name}&gt;</")),

@@ -104,7 +104,7 @@ fn the_web_ui_asks_for_the_digits_without_showing_them() -> Result<()> {
     let (ctl, ()) = while_asking(&ben, &mut anna, &["lan:anna"], |anna| {
         let (asker, code) = asked(anna)?;
         let browser = Browser::open(anna)?;
-        let page = browser.get("/questions")?;
+        let page = browser.activity()?;
         ensure!(
             page.contains("ben wants to join") && !page.contains(&code),
             "{page}"

@@ -226,7 +226,7 @@ class FileActions:
 
     def upload_and_unlock(self) -> None:
         web, cleo = self.web, self.cleo
-        web.open(f"{cleo.url}/locks")
+        web.open(f"{cleo.url}/locks/new")
         web.fill("File or directory", "c.t")
         web.until("a suggestion", "return document.querySelector('datalist option')?.value === 'papers/c.txt'")
         edited = cleo.home / "budget (1).ods"

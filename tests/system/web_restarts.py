@@ -21,7 +21,7 @@ def follow_restarts(web: Browser, device: Device) -> None:
     device.write("plan.txt", "plan")
     web.open(device.ctl("open", "--print").strip())
     # A page with live updates, and one without.
-    for path, text in ("/", "Overview"), ("/settings#tab-ignore", "New rule"):
+    for path, text in ("/", "Recent changes"), ("/settings#tab-ignore", "New rule"):
         before = origin()
         web.open(before + path)
         device.host.stop()
@@ -70,6 +70,6 @@ def follow_restarts(web: Browser, device: Device) -> None:
     web.toggle("Stop")
     web.see("p2p-sync has stopped")
     restart(device)
-    web.see("Overview")
+    web.see("Recent changes")
     device.host.stop()
     say("follow restarts: ok")

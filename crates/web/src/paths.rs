@@ -6,6 +6,8 @@ pub(crate) const JOIN: &str = "/join";
 pub(crate) const JOIN_HERE: &str = "/join-here";
 pub(crate) const MEMBERS: &str = "/members";
 pub(crate) const LOCKS: &str = "/locks";
+pub(crate) const CURRENT_LOCKS: &str = "/#locks";
+pub(crate) const NEW_LOCK: &str = "/locks/new";
 pub(crate) const LOCK_LATER: &str = "/locks/later";
 pub(crate) const HEALTH: &str = "/health";
 pub(crate) const SETTINGS: &str = "/settings";
@@ -18,6 +20,7 @@ pub(crate) const REWIND: &str = "/rewind";
 pub(crate) const SUGGESTED_PATHS: &str = "/paths";
 pub(crate) const SUGGESTED_DIRECTORIES: &str = "/paths/directories";
 pub(crate) const QUESTIONS: &str = "/questions";
+pub(crate) const OPEN_QUESTIONS: &str = "/#questions";
 /// The start of the manual's URL paths. The file name follows, so that its relative links work.
 pub(crate) const HELP: &str = "/help/";
 pub(crate) const IGNORE_PATH: &str = "/ignore/path";

@@ -90,11 +90,11 @@ impl PartialEq<Code> for String {
 
 codes! {
     /// No other member is connected. See [`syncctl peers`](monitoring.md#other-devices).
-    ALL_PEERS_OFFLINE: PROBLEM.button("/members", "Members"),
+    ALL_PEERS_OFFLINE: PROBLEM.button("/members", "Devices"),
     /// An [ignore pattern](ignoring.md) is invalid, cannot match as written, or exceeds a limit. **Its files may be synced.**
     /// Correct the line that the warning names.
     BAD_PATTERN: PROBLEM.button("/settings#tab-ignore", "Edit rules"),
-    BLOCKED_ELSEWHERE: RECOMMENDATION.button("/members", "Members"),
+    BLOCKED_ELSEWHERE: RECOMMENDATION.button("/members", "Devices"),
     /// Changes that no device has were [cancelled](internals/selection.md#lost-changes) in the last day, since the daemon
     /// started. Restore any file that you had deleted in their favour.
     CHANGES_LOST: RECOMMENDATION.button("/log", "Show the log"),
@@ -119,7 +119,7 @@ codes! {
     /// confirm](#many-files-are-gone).
     DELETIONS_HELD: BLOCKING.button("/questions", "Review").notify(),
     /// A member has been offline for longer than `[notify] absent_after`. Connect or [remove it](members.md#removing-a-device).
-    DEVICE_ABSENT: PROBLEM.button("/members", "Members").notify(),
+    DEVICE_ABSENT: PROBLEM.button("/members", "Devices").notify(),
     /// Two machines use the same key, as after cloning or restoring a whole machine. Run `syncctl leave --force` on one and
     /// rejoin. If the key was stolen, [undo its changes](members.md#removing-a-device).
     DEVICE_FORKED: PROBLEM,
@@ -127,7 +127,7 @@ codes! {
     DEVICE_OUTDATED: PROBLEM,
     /// You [paused](network.md#download-order-and-pausing) a member. Run `syncctl resume --device NAME`.
     DEVICE_PAUSED: RECOMMENDATION.button("/members", "Resume\u{2026}"),
-    DEVICE_REMOVED: PROBLEM.button("/", "Overview"),
+    DEVICE_REMOVED: PROBLEM.button("/", "Activity"),
     /// A directory that another device renamed lost its local group or ACL. [Set them again](moving.md#owners-and-acls). After
     /// a restart, only the log names it.
     DIRECTORY_CLOSED: PROBLEM,
@@ -150,7 +150,7 @@ codes! {
     FILES_REMOVED: RECOMMENDATION.button("/deleted", "Show deleted files"),
     /// A device returned many files to earlier contents. [Undo it](#many-files-are-gone), or accept it with `syncctl
     /// confirm-deletes DEVICE`.
-    FILES_REVERTED: RECOMMENDATION.button("/questions#", "Review"),
+    FILES_REVERTED: RECOMMENDATION.button("/#questions", "Review"),
     /// Formerly ignored entries are [withheld](ignoring.md#withheld-files). Run `syncctl ignore release PATH`, or ignore them
     /// again.
     FILES_WITHHELD: PROBLEM.button("/questions", "Review").notify(),
@@ -161,8 +161,8 @@ codes! {
     FILE_NOW_IGNORED: PROBLEM,
     /// The folder is [ejected](disks.md#removable-disks). Mount its disk, or run `syncctl resume` if it is still mounted.
     FOLDER_EJECTED: PROBLEM,
-    FOLDER_FAILED: PROBLEM.button("/", "Overview"),
-    FOLDER_PAUSED: STATE.button("/", "Overview"),
+    FOLDER_FAILED: PROBLEM.button("/", "Activity"),
+    FOLDER_PAUSED: STATE.button("/", "Activity"),
     /// The folder was restored from a backup or snapshot. Newer files are downloaded, and deleted ones removed.
     FOLDER_PUT_BACK: RECOMMENDATION,
     /// `.p2p-sync` was deleted, for example by `git clean -x`. Its old versions are lost; its ignore patterns are restored.
@@ -200,7 +200,7 @@ codes! {
     /// Many local files differ from the group's. [Choose which to keep](getting-started.md#joining-with-existing-files).
     JOIN_HELD: BLOCKING.button("/questions", "Review").notify(),
     /// You accepted an offer while its sender was offline. The folder joins when that device connects.
-    JOIN_QUEUED: PROBLEM.button("/", "Overview"),
+    JOIN_QUEUED: PROBLEM.button("/", "Activity"),
     /// A device asks to join. Run `syncctl approve` if you recognise it.
     JOIN_REQUESTED: PROBLEM.button("/questions", "Review").notify(),
     /// This device has asked to join by name. Run `syncctl approve` on the other one.
@@ -216,11 +216,11 @@ codes! {
     LOCAL_ONLY: PROBLEM.button("/files", "Show files"),
     LOCKS_BLOCKED: PROBLEM.button("/settings#tab-locking", "Lock settings"),
     /// [Too few lock voters](#a-file-cannot-be-locked) are online.
-    LOCKS_UNAVAILABLE: PROBLEM.button("/locks", "Locks"),
+    LOCKS_UNAVAILABLE: PROBLEM.button("/settings#tab-locking", "Lock settings"),
     /// Another device broke your lock. Lock the file again before you edit it.
-    LOCK_BROKEN: PROBLEM.button("/locks", "Locks").notify(),
+    LOCK_BROKEN: PROBLEM.button("/#locks", "Locks").notify(),
     /// Losing this device would leave no owner. Add one, and back up the [recovery phrase](members.md#recovery-phrase).
-    LONE_OWNER: RECOMMENDATION.button("/members", "Members"),
+    LONE_OWNER: RECOMMENDATION.button("/members", "Devices"),
     /// A device deleted or rewrote many files. [Restore or confirm](#many-files-are-gone).
     MASS_CHANGES: BLOCKING.button("/questions", "Review").notify(),
     /// A mass change was too slow or scattered to be held. [Undo it](#many-files-are-gone), or accept it with `syncctl
@@ -239,7 +239,7 @@ codes! {
     /// An ignore pattern [followed a renamed directory](ignoring.md#renamed-directories). Add the new pattern, then remove the
     /// old one.
     PATTERN_MOVED: PROBLEM.button("/settings#tab-ignore", "Edit rules"),
-    PAUSED_ELSEWHERE: RECOMMENDATION.button("/members", "Members"),
+    PAUSED_ELSEWHERE: RECOMMENDATION.button("/members", "Devices"),
     /// A configured address or the [default port](network.md#firewalls-and-port-forwarding) is unavailable. Free it, or set
     /// `[network] listen`.
     PORT_UNAVAILABLE: PROBLEM.button("/this-device", "Device settings"),
@@ -250,7 +250,7 @@ codes! {
     /// Losing this device would leave no owner. Add one, and back up the [recovery phrase](members.md#recovery-phrase).
     RECOVERY_UNREAD: RECOMMENDATION.button("/recovery", "Back up"),
     /// A [relay](network.md#relays-and-nat-traversal) is unreachable or grants no reservation. Check it and its port.
-    RELAY_DOWN: PROBLEM.button("/members", "Members"),
+    RELAY_DOWN: PROBLEM.button("/members", "Devices"),
     /// Files that SMB clients open are not locked. Start the [bridge](two-offices.md#when-something-is-down), or read
     /// `journalctl -u p2p-sync-samba`.
     SAMBA_BRIDGE_DOWN: BLOCKING,
@@ -259,7 +259,7 @@ codes! {
     /// You saved a file that another device had locked. [Resolve the conflict](versions.md#resolving-a-conflict) when the lock
     /// has ended.
     // The `#` keeps it out of the count of questions, which has its conflict already.
-    SAVED_UNDER_LOCK: PROBLEM.button("/questions#", "Compare").notify(),
+    SAVED_UNDER_LOCK: PROBLEM.button("/#questions", "Compare").notify(),
     /// A save has no [copy](versions.md#your-own-saves), so overwriting or deleting it may lose it. Connect another device,
     /// free disk space, or raise `[versions] own_saves`.
     SAVES_NOT_KEPT: RECOMMENDATION.button("/settings#tab-versions", "Change"),

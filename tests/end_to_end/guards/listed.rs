@@ -186,11 +186,7 @@ fn a_held_deletion_reads_as_a_decision_and_untracked_files_are_not_exempt() -> R
             .contains(&format!("waiting for your decision: {}", state())))
     })?;
     let browser = crate::page::Browser::open(&nas)?;
-    for text in [
-        nas.ctl_ok(["status"])?,
-        browser.get("/")?,
-        browser.get("/questions")?,
-    ] {
+    for text in [nas.ctl_ok(["status"])?, browser.get("/")?] {
         ensure!(
             text.contains(&state()) && !text.contains("Downloading") && !text.contains("Download  "),
             "{text}"
@@ -200,7 +196,7 @@ fn a_held_deletion_reads_as_a_decision_and_untracked_files_are_not_exempt() -> R
         nas.ctl_ok(["progress"])?
             .contains("Waiting for your decision about 150 files")
     );
-    let pending = browser.get("/questions")?;
+    let pending = browser.activity()?;
     ensure!(
         pending.contains("anna deleted 150 files in photos") && pending.contains("Delete on all devices"),
         "{pending}"
@@ -237,7 +233,7 @@ fn deleting_an_unpacked_archive_is_listed_and_undone_in_the_web_ui() -> Result<(
     ensure!(unknown.stderr.contains("No such change"), "{unknown:?}");
     settle(&[&anna, &nas])?;
     let browser = crate::page::Browser::open(&nas)?;
-    ensure!(browser.get("/questions")?.contains("anna deleted 150 files"));
+    ensure!(browser.activity()?.contains("anna deleted 150 files"));
     let page = browser.answer(
         "/mass",
         &format!(

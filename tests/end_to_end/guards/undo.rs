@@ -175,7 +175,7 @@ fn the_web_ui_refuses_an_outdated_answer_and_reports_the_restore() -> Result<()>
     ensure!(preview.contains(advice), "{preview}");
     let dated = nas.ctl(["restore", "--before", "0s", "letter.txt"])?;
     ensure!(dated.stderr.contains(advice), "{dated:?}");
-    let pending = browser.get("/questions")?;
+    let pending = browser.activity()?;
     ensure!(pending.contains("Waiting for your decision"), "{pending}");
     let page = browser.answer("/mass", "device=anna&count=120&answer=delete")?;
     ensure!(

@@ -23,17 +23,17 @@ fn a_stale_form_does_not_break_a_later_lock() -> Result<()> {
     let browser = Browser::open(&group[0])?;
     let lock = |note: &str| {
         group[1].ctl_ok(["lock", "plan.txt", "--note", note])?;
-        browser.get(&link(&browser.wait_for("/locks", note)?, "/locks/break")?)
+        browser.get(&link(&browser.wait_for("/", note)?, "/locks/break")?)
     };
     let stale = lock("walls")?;
     group[1].ctl_ok(["unlock", "plan.txt"])?;
     let current = lock("doors")?;
 
     browser.submit(&stale, "/locks/break", "")?;
-    let page = browser.get("/locks")?;
+    let page = browser.activity()?;
     ensure!(page.contains("already ended") && page.contains("doors"), "{page}");
     browser.submit(&current, "/locks/break", "")?;
-    browser.wait_for("/locks", "Nothing is locked")?;
+    browser.wait_for("/", "Nothing is locked")?;
     Ok(())
 }
 

@@ -10,7 +10,7 @@ use crate::monitoring::wait_for;
 
 /// Returns the page with the result: the refused form, or the one after the redirect.
 fn submit(browser: &Browser, action: &str, fields: &str) -> Result<String> {
-    Ok(browser.send(action, fields)? + &browser.get("/questions")?)
+    Ok(browser.send(action, fields)? + &browser.activity()?)
 }
 
 #[test]

@@ -485,7 +485,7 @@ fn conflicts_are_shown_side_by_side_and_resolved_or_merged() -> Result<()> {
     group[1].start()?;
     group.settle()?;
     let browser = Browser::open(&group[0])?;
-    let page = page_with(&browser, "/questions", "Merge the changes")?;
+    let page = page_with(&browser, "/", "Merge the changes")?;
     ensure!(
         page.contains("ONE</") && page.contains("FOUR</") && page.contains("diff split"),
         "{page}"

@@ -103,7 +103,7 @@ fn one_session_serves_all_folders_and_each_page_stays_in_its_folder() -> Result<
         "files",
         "files?path=sub",
         "file?path=sub/plan.txt",
-        "questions",
+        "locks/new",
         "members",
         "log",
     ] {

@@ -237,7 +237,7 @@ fn a_daemon_that_waits_for_its_missing_folder_shows_what_it_had() -> Result<()> 
             &["Last synced here</dt><dd>1 file, 4 B", "<dd>owner", &members],
             || browser.get("/"),
         )?;
-        for path in ["/files", "/members", "/locks"] {
+        for path in ["/", "/files", "/members"] {
             wait_for(&["Sync stopped", "Locate folder", "Device settings"], || {
                 browser.get(path)
             })?;

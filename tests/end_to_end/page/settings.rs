@@ -314,11 +314,9 @@ fn a_send_only_folder_names_its_missing_files_and_the_way_to_restore_them() -> R
         "send-only",
     ])?;
     let browser = Browser::open(anna)?;
-    wait_for(&["photo.raw", "change the direction"], || {
-        browser.get("/questions")
-    })?;
+    wait_for(&["photo.raw", "change the direction"], || browser.activity())?;
     browser.answer(EDIT, "folder.mode=send-receive")?;
-    wait_for(&["photo.raw", "No, restore them"], || browser.get("/questions"))?;
+    wait_for(&["photo.raw", "No, restore them"], || browser.activity())?;
     browser.answer("/deletions", "answer=restore")?;
     wait_for(&["text"], || Ok(fs::read_to_string(anna.path("photo.raw"))?)).map(drop)
 }

@@ -80,17 +80,17 @@ fn sharing_all_formerly_ignored_files_covers_only_those_that_were_listed() -> Re
     group[1].ctl_ok(["wait", "--for", "in-sync"])?;
     group[0].ctl_ok(["ignore", "remove", "--group", "*.raw"])?;
     let browser = Browser::open(&group[1])?;
-    let page = wait_for(&["Share all 2 items"], || browser.get("/questions"))?;
+    let page = wait_for(&["Share all 2 items"], || browser.activity())?;
     let action = page
         .split('"')
         .find(|it| it.starts_with("/ignore/release?all="))
         .context("no link")?;
     ensure!(browser.get(action)?.contains("All members get a copy"));
     group[0].ctl_ok(["ignore", "remove", "--group", "diary"])?;
-    wait_for(&["Share all 3 items"], || browser.get("/questions"))?;
+    wait_for(&["Share all 3 items"], || browser.activity())?;
     ensure!(browser.answer(action, "")?.contains("The list has changed"));
     browser.answer("/ignore/keep?path=diary", "")?;
-    wait_for(&["Share all 2 items"], || browser.get("/questions"))?;
+    wait_for(&["Share all 2 items"], || browser.activity())?;
     browser.answer(action, "")?;
     until("the files", || {
         Ok(group[0].path("a.raw").exists() && group[0].path("b.raw").exists())

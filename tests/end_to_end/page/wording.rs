@@ -45,9 +45,8 @@ fn a_viewer_is_offered_neither_locks_nor_rules_for_all_devices() -> Result<()> {
     nas.join(anna.ctl_ok(["invite", "create", "--role", "viewer"])?.trim())?;
     anna.ctl_ok(["lock", "plan"])?;
     let browser = Browser::open(&nas)?;
-    wait_for(&["Ask anna or an admin", "Only editors"], || {
-        browser.get("/locks")
-    })?;
+    let page = wait_for(&["Ask anna or an admin"], || browser.activity())?;
+    ensure!(!page.contains("New lock"), "{page}");
     let page = browser.send("/ignore", "pattern=*.key&group=1")?;
     ensure!(
         page.contains("cannot change the rules of all") && !nas.path(".p2psyncignore").exists(),
@@ -131,9 +130,8 @@ fn the_main_views_use_no_internal_terms() -> Result<()> {
             "/folders",
             "/",
             "/files",
-            "/questions",
             "/members",
-            "/locks",
+            "/locks/new",
             "/log",
             "/health",
             "/settings",
@@ -170,10 +168,12 @@ fn a_file_that_is_no_longer_ignored_is_pending() -> Result<()> {
     group[1].ctl_ok(["wait", "--for", "in-sync"])?;
     group[0].ctl_ok(["ignore", "remove", "--group", "diary"])?;
     let browser = Browser::open(&group[1])?;
-    wait_for(&["Share diary"], || browser.get("/questions"))?;
-    wait_for(&["1 item used to be ignored"], || browser.get("/"))?;
+    wait_for(&["Share diary"], || browser.activity())?;
+    wait_for(&["1 item used to be ignored"], || browser.get("/folders"))?;
     browser.answer("/ignore/keep?path=diary", "")?;
-    wait_for(&["Nothing pending"], || browser.get("/questions"))?;
+    crate::folders::until("the question to go", || {
+        Ok(!browser.activity()?.contains("Share diary"))
+    })?;
     ensure!(!group[0].path("diary").exists());
     Ok(())
 }

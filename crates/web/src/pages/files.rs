@@ -148,7 +148,7 @@ fn bytes(path: Option<&RelPath>) -> &[u8] {
     path.map_or(&[], RelPath::as_bytes)
 }
 
-/// Returns the breadcrumbs of a path.
+/// Returns the breadcrumbs of a path. In a deep one, an ellipsis leads to the directory above the parent.
 fn steps(visitor: &Visitor, path: &[u8]) -> Markup {
     steps_to(&visitor.at("/files"), path)
 }
@@ -164,6 +164,10 @@ fn steps_to(view: &str, path: &[u8]) -> Markup {
         })
         .collect();
     let last = steps.pop();
+    if steps.len() > 2 {
+        steps.drain(..steps.len() - 2);
+        steps[0].1 = "\u{2026}".as_bytes();
+    }
     html! {
         h1.crumbs {
             @if let Some((_, last)) = last {
@@ -244,6 +248,13 @@ mod tests {
         ] {
             assert!(steps.contains(part), "{steps}");
         }
+    }
+
+    #[test]
+    fn a_deep_path_is_shortened() {
+        let steps = steps(&Visitor::default(), b"a/b/c/d/e").0;
+        assert_eq!(steps.matches("<a ").count(), 3, "{steps}");
+        assert!(steps.contains("path=a/b/c\">\u{2026}</a>"), "{steps}");
     }
 
     #[test]

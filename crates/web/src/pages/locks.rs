@@ -1,4 +1,4 @@
-//! The Locks view: lists, takes, releases and breaks locks on files and directories.
+//! Lists, takes, releases and breaks locks on files and directories.
 
 pub(crate) mod later;
 
@@ -9,14 +9,13 @@ use tonic::{Request, Status};
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
-use crate::paths::{LOCKING, LOCKS, SUGGESTED_PATHS};
+use crate::paths::{LOCKING, LOCKS, NEW_LOCK, SUGGESTED_PATHS};
 use crate::sections::{locks, suggestions};
-use crate::state::{Site, empty};
+use crate::state::{Now, Site, empty};
 use crate::time;
 use crate::ui::{self, Mood, icon};
 
-/// The part that the script refreshes.
-pub(crate) const LIVE: &str = "/locks/now";
+pub(crate) const NEW_TITLE: &str = "Lock a file or directory";
 const DURATIONS: [(u32, &str); 4] = [
     (0, "When I unlock it"),
     (1, "After 1 hour"),
@@ -65,23 +64,34 @@ fn terms(lock: &v1::Lock) -> Markup {
     }
 }
 
-pub(crate) async fn current(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let (locks, role) = (list(site).await?.locks, site.rpcs.last_status().role());
-    Ok(html! {
-        section {
-            h2 { "Current locks" }
-            @if locks.is_empty() { (ui::empty("unlock", "Nothing is locked", "Lock a file before you edit it to avoid conflicts.")) }
-            @else { ul.rows { @for lock in &locks { (row(visitor, lock, role)) } } }
+/// Returns the section of Activity. It omits the locks that come and go with every save.
+pub(crate) fn section(now: &Now, visitor: &Visitor) -> Markup {
+    let role = now.status.role();
+    let held = now.locks.locks.iter().filter(|it| it.note != v1::Lock::SAVE_NOTE);
+    let waiting = now.wanted_locks.iter().map(|it| later::row(visitor, it));
+    let rows: Vec<_> = waiting.chain(held.map(|it| row(visitor, it, role))).collect();
+    html! {
+        section #locks {
+            div.heading {
+                h2 { "Locks" }
+                @if role >= v1::Role::Editor { a.button.quiet href=(visitor.at(NEW_LOCK)) { (icon("lock")) "New lock\u{2026}" } }
+            }
+            @if rows.is_empty() { p.faint { "Nothing is locked." } } @else { ul.rows { @for row in &rows { (row) } } }
+            @if let Some(voter) = now.locks.sole_voter().filter(|_| !now.progress.devices.is_empty()) {
+                p.hint { a href=(visitor.at(LOCKING)) {
+                    "Locking needs " (voter.device.as_ref().map(device_text).unwrap_or_default())
+                    @if voter.reachable { " to be online" } @else { ", which is offline" }
+                } }
+            }
         }
-        (later::section(site, visitor))
-    })
+    }
 }
 
-pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
+pub(crate) async fn form(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let listed = list(site).await?;
-    let role = site.rpcs.last_status().role();
     let options = suggestions::options(site, "").await;
     let fields = html! {
+        p.faint { "While a file is locked, changes from other devices cannot replace it." }
         label for="path" { "File or directory" }
         input id="path" name="path" type="text" placeholder="plans/floor.dwg" required autocapitalize="none"
             autocomplete="off" list="paths" data-paths=(visitor.at(SUGGESTED_PATHS));
@@ -90,27 +100,12 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         input id="note" name="note" type="text" autocomplete="off";
         label for="hours" { "The lock ends" }
         select id="hours" name="hours" { @for (hours, label) in DURATIONS { option value=(hours) { (label) } } }
-        button { (icon("lock")) "Lock" }
+        (ui::submit("Lock", &visitor.at("/")))
+        h2.group { "Devices that grant locks" }
+        p.faint { "More than half of them must be online. " a href=(visitor.at(LOCKING)) { "Lock settings" } }
+        ul.devices { @for voter in &listed.voters { (voter_row(voter)) } }
     };
-    Ok(html! {
-        (ui::heading("Locks", "While a file is locked, changes from other devices cannot replace it.", &html! {}))
-        div.columns {
-            div data-live=(visitor.at(LIVE)) { (current(site, visitor).await?) }
-            div {
-                section {
-                    h2 { "New lock" }
-                    @if role >= v1::Role::Editor { (visitor.form(LOCKS, &fields)) }
-                    @else { p.faint { "Only editors, admins and owners can lock files." } }
-                }
-                section {
-                    h2 { "Devices that grant locks" }
-                    p.faint { "To lock a file, more than half of these devices must be online." }
-                    ul.devices { @for voter in &listed.voters { (voter_row(voter)) } }
-                    div.acts { a.button.quiet href=(visitor.at(LOCKING)) { "Lock settings" } }
-                }
-            }
-        }
-    })
+    Ok(ui::dialog(NEW_TITLE, None, &visitor.form(LOCKS, &fields)))
 }
 
 fn row(visitor: &Visitor, lock: &v1::Lock, role: v1::Role) -> Markup {
@@ -126,9 +121,7 @@ fn row(visitor: &Visitor, lock: &v1::Lock, role: v1::Role) -> Markup {
     } else {
         v1::Role::Admin
     };
-    let (mood, button) = if lock.note == v1::Lock::SAVE_NOTE {
-        (Mood::Idle, html! {})
-    } else if lock.mine {
+    let (mood, button) = if lock.mine {
         (
             Mood::Busy,
             visitor.form(
@@ -170,7 +163,7 @@ pub(crate) async fn acquire(site: &Site, form: &Query) -> (String, Result<String
         Ok(granted) => paths(&granted.into_inner().lock.unwrap_or_default()),
         Err(refusal) => {
             let offer = locks::offer(site, &wanted, &refusal).await;
-            return (offer.unwrap_or_else(|| LOCKS.to_owned()), Err(refusal));
+            return (offer.unwrap_or_else(|| NEW_LOCK.to_owned()), Err(refusal));
         }
     };
     let notice = match is_missing {
@@ -179,7 +172,7 @@ pub(crate) async fn acquire(site: &Site, form: &Query) -> (String, Result<String
         )),
         false => format!("Locked {name}."),
     };
-    (LOCKS.to_owned(), Ok(notice))
+    ("/".to_owned(), Ok(notice))
 }
 
 pub(crate) async fn release(site: &Site, query: &Query) -> Result<String, Status> {
@@ -198,7 +191,7 @@ pub(crate) async fn breaking(site: &Site, visitor: &Visitor, query: &Query) -> R
         }
         label for="reason" { "Reason (optional)" }
         input id="reason" name="reason" type="text" autocomplete="off";
-        (ui::confirm("Break lock", &visitor.at(LOCKS)))
+        (ui::confirm("Break lock", &visitor.at("/")))
     };
     let form = visitor.form(&address("/locks/break", &lock), &fields);
     Ok(ui::dialog(

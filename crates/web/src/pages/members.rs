@@ -54,7 +54,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         }
     };
     Ok(html! {
-        (ui::heading("Members", "The devices that sync this folder.", &html! {}))
+        (ui::heading("Devices", "The devices that sync this folder.", &html! {}))
         div.columns {
             div data-live=(visitor.at(LIVE)) { (list(site, visitor).await?) }
             div {
@@ -81,14 +81,17 @@ pub(crate) async fn list(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let now = Now::of(site).await?;
     if now.folder().state() == v1::FolderState::Removed {
         return Ok(
-            html! { section { (ui::empty("offline", "This device was removed", "To sync again, enter a new invite on the overview.")) } },
+            html! { section { (ui::empty("offline", "This device was removed", "To sync again, enter a new invite under Activity.")) } },
         );
     }
     let (standings, relays) = (Standing::all(&now, visitor, None), site.rpcs.last_peers().relays);
     Ok(html! {
         section {
             h2 { (counted(members.len() as u64, "device", "devices")) }
-            ul.rows { @for member in &members { (row(visitor, now.status.role(), member, &standings)) } }
+            table.members {
+                thead { tr { th { "Device" } th { "Role" } th { "State" } th { span.unseen { "Actions" } } } }
+                tbody { @for member in &members { (row(visitor, now.status.role(), member, &standings)) } }
+            }
         }
         @if !relays.is_empty() {
             section { h2 { "Relays" } ul.rows { @for relay in &relays { (relay_row(relay)) } } }
@@ -102,30 +105,23 @@ pub(crate) async fn list(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
 fn row(visitor: &Visitor, own: v1::Role, member: &v1::Member, standings: &[Standing]) -> Markup {
     let device = member.device.clone().unwrap_or_default();
     let name = ROLES.iter().find(|(role, ..)| *role == member.role());
-    let about = html! {
-        dt { "Role" }
-        dd {
-            @if let Some((_, name, _)) = name { (name) }
-            @if !member.scopes.is_empty() { " in " (scopes(member).join(", ")) }
+    let standing = standings.iter().find(|it| it.device.id == device.id);
+    html! {
+        tr {
+            td { @if let Some(it) = standing { a href=(devices::url(&device)) { strong { (it.name) } } } @else { strong { (device_text(&device)) } } }
+            td { (name.map_or("", |it| it.1)) @if !member.scopes.is_empty() { " in " (scopes(member).join(", ")) } }
+            td {
+                @if let Some(it) = standing { (ui::badge(it.mood, &it.label())) (it.details(&html! {}, visitor, MEMBERS)) }
+                @else if member.this_device { (ui::badge(Mood::Idle, "This device")) }
+            }
+            td.right {
+                @if may_manage(own, member) {
+                    a.button.quiet href=(link(&visitor.at("/member"), "device", device.id.as_bytes()))
+                        aria-label={ "Manage " (device_text(&device)) } { "Manage" }
+                }
+            }
         }
-    };
-    let actions = html! {
-        @if may_manage(own, member) {
-            a.button.quiet href=(link(&visitor.at("/member"), "device", device.id.as_bytes()))
-                aria-label={ "Manage " (device_text(&device)) } { "Manage" }
-        }
-    };
-    if let Some(standing) = standings.iter().find(|it| it.device.id == device.id) {
-        return standing.row(
-            &about,
-            &html! { (standing.pause_form(visitor, MEMBERS)) (actions) },
-        );
     }
-    let content = html! {
-        div.title { strong { (device_text(&device)) } @if member.this_device { (ui::badge(Mood::Idle, "This device")) } }
-        dl.facts { (about) dt { "ID" } dd { (short(&device.id)) } }
-    };
-    ui::row(&ui::tile(Mood::Idle, "device"), &content, &actions)
 }
 
 fn former_row(member: &v1::Member) -> Markup {

@@ -1,4 +1,4 @@
-//! A folder's overview: its state, what needs attention, and each device's progress.
+//! A folder's Activity view: its state, what needs a person, recent changes, devices and locks.
 
 pub(crate) mod controls;
 pub(crate) mod dashboard;
@@ -15,11 +15,11 @@ use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, si
 
 use crate::auth::Visitor;
 use crate::http::link;
-use crate::paths::{ADD, IGNORE_PATH, JOIN_HERE, MEMBERS, MOVE, REFILL};
+use crate::paths::{ADD, HEALTH, IGNORE_PATH, JOIN_HERE, MEMBERS, MOVE, REFILL};
+use crate::sections::attention::Questions;
 use crate::sections::devices::{self, Standing};
 use crate::sections::{attention, facts, merges, offers};
 use crate::state::folders::was_shared;
-use crate::state::samples::{Graph, HEIGHT, WIDTH};
 use crate::state::{List, Now, Report, now};
 use crate::ui::{self, Mood, icon};
 
@@ -27,29 +27,70 @@ use crate::ui::{self, Mood, icon};
 const MAX_ROWS: usize = 20;
 const MAX_DEVICES: usize = 100;
 
-/// Returns the whole view; the script fetches it again and again.
-pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
-    let Report::Answered(now) = report else {
-        let about = match report {
-            Report::Hung => now::HUNG,
-            _ => "",
-        };
-        return verdict(report, about, &html! {});
+/// Returns the view in three parts, which the script updates separately so that an answer that is being typed survives.
+pub(crate) fn view(
+    report: &Report,
+    questions: &Questions,
+    locks: &Markup,
+    list: &List,
+    listed: &v1::Folder,
+    visitor: &Visitor,
+) -> Markup {
+    let (top, rest) = match report {
+        Report::Answered(now) => {
+            let is_asked =
+                |code: &str| !matches!(questions, Questions::Unknown) && attention::is_question(code);
+            let state = verdict(report, &explanation(now), &buttons(now, list, listed, visitor));
+            (
+                html! { (state) (problems(now, is_asked, list, listed, visitor)) },
+                activity(now, locks, list, listed, visitor),
+            )
+        }
+        Report::Hung => (verdict(report, now::HUNG, &html! {}), html! {}),
+        _ => (verdict(report, "", &html! {}), html! {}),
     };
+    html! {
+        div #state data-part { (top) }
+        @match questions {
+            Questions::Changed(list) => { div #questions data-part { (list) } }
+            Questions::Unknown => { div #questions data-part {} }
+            Questions::Unchanged => {}
+        }
+        div #activity data-part { (rest) }
+    }
+}
+
+fn buttons(now: &Now, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
+    html! {
+        @if matches!(now.failure, Some(Failure::Gone | Failure::Replaced)) {
+            a.button href=(visitor.at(MOVE)) { "Locate folder" }
+            @if now.failure == Some(Failure::Gone) && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
+        }
+        @if now.failure != Some(Failure::Restored) { (controls::buttons(visitor, now.folder().state(), None)) }
+    }
+}
+
+/// Omits the findings that another section of the view presents.
+fn problems(
+    now: &Now,
+    is_asked: impl Fn(&str) -> bool,
+    list: &List,
+    listed: &v1::Folder,
+    visitor: &Visitor,
+) -> Markup {
     let folder = now.folder();
     // Then the headline and the list of devices say it.
     let is_only_offline = folder.state() == FolderState::InSync
         && !now.needs_attention()
         && !now.has_pause()
         && !now.overview.peers.iter().any(|it| it.online_elsewhere);
-    let rows_of = |kind| -> Vec<Markup> {
-        now.findings(kind)
-            .filter(|it| it.code != Code::JOIN_QUEUED)
-            .filter(|it| !(is_only_offline && it.code == Code::ALL_PEERS_OFFLINE))
-            .map(|it| attention::finding(visitor, None, it, now.failure))
-            .collect()
-    };
-    let (mut rows, advice) = (rows_of(Kind::Problem), rows_of(Kind::Recommendation));
+    let mut rows: Vec<_> = now
+        .findings(Kind::Problem)
+        .filter(|it| it.code != Code::JOIN_QUEUED && !is_asked(&it.code))
+        .filter(|it| !(is_only_offline && it.code == Code::ALL_PEERS_OFFLINE))
+        .filter(|it| !(lists_stuck(&folder) && it.code == Code::PATH_STUCK))
+        .map(|it| attention::finding(visitor, None, it, now.failure))
+        .collect();
     if rows.len() > MAX_ROWS {
         let more = rows.split_off(MAX_ROWS).len();
         rows.push(html! { li { "and " (more) " more" } });
@@ -60,46 +101,52 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
     let is_urgent = now.needs_attention() || offered.peek().is_some();
     rows.extend(offered.map(|offer| offers::row(list, &visitor.outside(), offer)));
     html! {
-        (verdict(report, &explanation(now), &html! {
-            @if matches!(now.failure, Some(Failure::Gone | Failure::Replaced)) {
-                a.button href=(visitor.at(MOVE)) { "Locate folder" }
-                @if now.failure == Some(Failure::Gone) && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
-            }
-            @if now.failure != Some(Failure::Restored) { (controls::buttons(visitor, folder.state(), None)) }
-        }))
         (attention::section(&rows, is_urgent))
         (attention::reverted(visitor, None, now))
         (offers::withdrawn(list, listed, now))
-        (stuck(visitor, &folder))
+    }
+}
+
+fn activity(now: &Now, locks: &Markup, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
+    let awaited = list.awaited_by(listed);
+    let advice = now.findings(Kind::Recommendation).filter(|_| awaited.is_none());
+    let advice: Vec<_> = advice
+        .map(|it| attention::finding(visitor, None, it, now.failure))
+        .collect();
+    let is_running = !matches!(now.folder().state(), FolderState::Failed | FolderState::Removed);
+    html! {
+        (stuck(visitor, &now.folder()))
         @if now.is_loaded() {
-            @if let Some(offer) = list.awaited_by(listed) { section { h2 { "Waiting to join" } (offers::waiting(offer)) } }
+            @if let Some(offer) = awaited { section { h2 { "Waiting to join" } (offers::waiting(offer)) } }
             @else if now.progress.elsewhere() == Elsewhere::Alone { (first_steps(visitor)) }
-            dl.stats {
-                div {
-                    dt { "Total size" }
-                    dd { (now.facts.as_ref().map_or_else(|| "\u{2026}".to_owned(), |facts| size(facts.bytes))) }
-                    @if let Some(facts) = &now.facts { dd.hint { (counted(facts.files, "file", "files")) } }
-                }
-                (ui::stat("To download", &size(now.bytes_to_download())))
-                (rates(now.rates(), now.status.limits))
-            }
         }
         div.columns {
             div {
                 (transfers(now))
-                (members(now, visitor))
+                @if now.is_loaded() { (recent(now, visitor)) }
                 (merges::recent(visitor, &now.status.merges))
-                div.later {
-                    @if !advice.is_empty() && list.awaited_by(listed).is_none() {
-                        section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } }
-                    }
-                    (facts::of_device(list, &[now]))
-                }
+                @if !advice.is_empty() { section { h2 { "Recommendations" } ul.rows { @for it in &advice { (it) } } } }
             }
             div {
-                (this_folder(now, list, listed, visitor))
+                (members(now, visitor))
+                @if is_running { (locks) }
                 @if let Some(it) = &now.vault { (vault::section(it)) }
-                @if let Some(graph) = &now.graph { (traffic(graph)) }
+            }
+        }
+        details.more {
+            summary #details { "Details" }
+            div.columns.even { (this_folder(now, list, listed, visitor)) (facts::of_device(list, &[now])) }
+        }
+    }
+}
+
+fn recent(now: &Now, visitor: &Visitor) -> Markup {
+    html! {
+        section {
+            div.heading { h2 { "Recent changes" } a.button.quiet href=(visitor.at("/log")) { (icon("log")) "Log and undo" } }
+            @if let Some(facts) = &now.facts {
+                @if facts.recent.is_empty() { p.faint { "No files have changed recently." } }
+                @else { ul.rows.recent { @for it in &facts.recent { li { p { (it.markup(visitor)) } } } } }
             }
         }
     }
@@ -108,7 +155,7 @@ pub(crate) fn view(report: &Report, list: &List, listed: &v1::Folder, visitor: &
 fn this_folder(now: &Now, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
     html! {
         section {
-            h2 { "This folder" }
+            div.heading { h2 { "This folder" } a.button.quiet href=(visitor.at(HEALTH)) { "Run all checks" } }
             dl.facts {
                 dt { "Path" } dd { (escape(&now.folder().path)) }
                 @if now.is_loaded() { (facts::of_folder(visitor, list, listed, now)) }
@@ -204,21 +251,6 @@ fn first_steps(visitor: &Visitor) -> Markup {
     }
 }
 
-/// Returns the entries of a `dl.stats` for the download and upload rate.
-fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Markup {
-    let limits = limits.unwrap_or_default();
-    html! {
-        @for (name, rate, limit) in [("Download rate", down, limits.download), ("Upload rate", up, limits.upload)] {
-            div {
-                dt { (name) }
-                dd { (size(rate)) "/s" }
-                @if let Some(limit) = limit { dd.hint { "limited to " (rate_limit(limit)) } }
-                @else if limits.of_devices && rate > 0 { dd.hint { "some devices have limits" } }
-            }
-        }
-    }
-}
-
 fn members(now: &Now, visitor: &Visitor) -> Markup {
     let others = Standing::all(now, visitor, None);
     html! {
@@ -226,7 +258,7 @@ fn members(now: &Now, visitor: &Visitor) -> Markup {
             section {
                 div.heading {
                     h2 { "Devices" }
-                    a.button.quiet href=(visitor.at(MEMBERS)) { (icon("members")) "Manage" }
+                    a.button.quiet href=(visitor.at(MEMBERS)) { (icon("device")) "Manage" }
                 }
                 ul.rows { @for other in others.iter().take(MAX_DEVICES) { (other.compact_row(&html! {}, visitor, "/")) } }
                 @if others.len() > MAX_DEVICES { p { "and " (others.len() - MAX_DEVICES) " more" } }
@@ -237,6 +269,7 @@ fn members(now: &Now, visitor: &Visitor) -> Markup {
 
 fn transfers(now: &Now) -> Markup {
     let (files, own) = (&now.progress.files, now.downloads());
+    let limits = now.status.limits.unwrap_or_default();
     let row = |file: &v1::FileProgress| {
         let content = html! {
             div.title { strong { (escape(&file.path)) } }
@@ -258,13 +291,16 @@ fn transfers(now: &Now) -> Markup {
                 @if let Some(own) = &own { (devices::amount(now.download_verb(), own)) }
                 @if !files.is_empty() { ul.rows { @for file in files.iter().take(MAX_ROWS) { (row(file)) } } }
                 @if files.len() > MAX_ROWS { p { "and " (files.len() - MAX_ROWS) " more" } }
+                @for (name, limit) in [("Downloads", limits.download), ("Uploads", limits.upload)] {
+                    @if let Some(limit) = limit { p.hint { (name) " are limited to " (rate_limit(limit)) "." } }
+                }
             }
         }
     }
 }
 
-fn stuck_paths(folder: &v1::FolderStatus) -> String {
-    counted(folder.stuck_total, "item is not synced", "items are not synced")
+fn lists_stuck(folder: &v1::FolderStatus) -> bool {
+    folder.stuck_total > 0 && folder.failure.is_empty()
 }
 
 fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
@@ -282,32 +318,14 @@ fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
         ui::row(&ui::tile(Mood::Look, "file"), &content, &ignore)
     };
     html! {
-        @if folder.stuck_total > 0 && folder.failure.is_empty() {
+        @if lists_stuck(folder) {
             section.attention #stuck {
-                h2 { (stuck_paths(folder)) }
+                h2 { (counted(folder.stuck_total, "item is not synced", "items are not synced")) }
                 @if shown.clone().any(has_no_source) {
                     p { "A file arrives when a device that has it is online and not paused. If no device has it any more, the change is usually cancelled once all are online, unless one has a vault." }
                 }
                 ul.rows { @for stuck in shown { (row(stuck)) } }
                 @if more > 0 { p { "and " (number(more)) " more" } }
-            }
-        }
-    }
-}
-
-fn traffic(graph: &Graph) -> Markup {
-    html! {
-        @if graph.most > 0 {
-            section {
-                h2 { "Traffic in the last 10 minutes" }
-                p.axis { (size(graph.most)) "/s" }
-                svg.graph viewBox={ "0 -2 " (WIDTH) " " (HEIGHT + 4) } preserveAspectRatio="none" role="img"
-                    aria-label={ "Transfer rate in the last 10 minutes, peak " (size(graph.most)) " per second" } {
-                    polyline.received points=(graph.received) {}
-                    polyline.sent points=(graph.sent) {}
-                }
-                p.axis { span { "10 minutes ago" } span { "now" } }
-                p.legend { span.received { "received" } " " span.sent { "sent" } }
             }
         }
     }
@@ -326,6 +344,8 @@ mod tests {
         copy.vault.clone_from(&now.vault);
         super::view(
             &Report::Answered(copy.into()),
+            &Questions::Unknown,
+            &html! {},
             &List::default(),
             &v1::Folder::default(),
             &Visitor::default(),

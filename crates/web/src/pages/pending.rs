@@ -1,13 +1,12 @@
 //! Prompts that need a decision: join requests, held deletions and files, and conflicts.
 
 pub(crate) mod conflicts;
-mod mass_change;
+pub(crate) mod mass_change;
 pub(crate) mod withheld;
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::sync::Arc;
 
-use axum::body::Body;
-use axum::http::{Response, StatusCode};
 use maud::{Markup, html};
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
@@ -15,96 +14,72 @@ use p2p_sync_proto::words::{counted, escape, short};
 use tonic::{Request, Status};
 
 use crate::auth::Visitor;
-use crate::http::{Query, page_of};
+use crate::http::Query;
 use crate::paths::SETTINGS;
-use crate::sections::sharing;
-use crate::state::{Site, empty};
-use crate::ui;
+use crate::sections::attention::Questions;
+use crate::sections::{Call, sharing};
+use crate::state::{Now, Site, empty};
 
-pub(crate) const LIVE: &str = "/questions/now";
+pub(crate) async fn load(site: &Arc<Site>, now: &Arc<Now>, call: &Call) -> Result<Questions, Status> {
+    let state = fingerprint(site, now);
+    if call.query.text("state") == state {
+        return Ok(Questions::Unchanged);
+    }
+    let (own, now, visitor) = (Arc::clone(site), Arc::clone(now), call.visitor.clone());
+    let list = site
+        .run(async move { list(&own, &now, &visitor).await })
+        .await??;
+    Ok(Questions::Changed(
+        html! { span hidden data-state=(state) {} (list) },
+    ))
+}
 
-/// The warnings that accepting a listed change ends.
-const APPLIED: [Code; 2] = [Code::MASS_CHANGE_APPLIED, Code::FILES_REVERTED];
+/// Returns whether an applied mass change has yet to be accepted.
+fn has_applied(now: &Now) -> bool {
+    now.status.has_warning(Code::MASS_CHANGE_APPLIED) || now.status.has_warning(Code::FILES_REVERTED)
+}
 
-/// Returns the folder's status, and whether an applied mass change has yet to be accepted.
-async fn status(site: &Site) -> Result<(v1::FolderStatus, bool), Status> {
-    let status = site.rpcs.get_status(empty());
-    let status = status.await?.into_inner().status.unwrap_or_default();
-    let has_applied = status
+fn fingerprint(site: &Site, now: &Now) -> String {
+    let (folder, mut hasher) = (now.folder(), DefaultHasher::new());
+    let withheld = now
+        .status
         .warnings
         .iter()
-        .any(|it| APPLIED.iter().any(|code| it.code == *code));
-    Ok((status.folder.unwrap_or_default(), has_applied))
-}
-
-fn withheld_warning(site: &Site) -> Option<String> {
-    let mut warnings = site.rpcs.last_status().warnings.into_iter();
-    Some(warnings.find(|it| it.code == Code::FILES_WITHHELD)?.message)
-}
-
-/// Returns the view.
-pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
-    if !query.text("device").is_empty() {
-        return mass_change::files(site, query).await;
-    }
-    let state = state(site).await?;
-    Ok(html! { div data-live=(visitor.at(LIVE)) { (list(site, visitor, &state).await?) } })
-}
-
-/// Returns the view's content, or no content if the browser has it: comparing the versions of conflicts is expensive.
-pub(crate) async fn update(site: &Site, visitor: &Visitor, query: &Query) -> Result<Response<Body>, Status> {
-    let state = state(site).await?;
-    if query.text("state") != state {
-        return Ok(page_of(&list(site, visitor, &state).await?));
-    }
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    Ok(response)
-}
-
-/// Returns a fingerprint of what is pending.
-async fn state(site: &Site) -> Result<String, Status> {
-    let (folder, has_applied) = status(site).await?;
-    let mut hasher = DefaultHasher::new();
+        .find(|it| it.code == Code::FILES_WITHHELD);
     (folder.deletions_held, folder.join_held, folder.conflicts).hash(&mut hasher);
-    (site.rpcs.joining_devices(), has_applied, withheld_warning(site)).hash(&mut hasher);
+    (
+        site.rpcs.joining_devices(),
+        has_applied(now),
+        withheld.map(|it| &it.message),
+    )
+        .hash(&mut hasher);
     for change in folder.mass_changes.iter().chain(&folder.applied_mass_changes) {
-        (
-            change.device.as_ref().map(|it| &it.id),
-            change.count,
-            change.held,
-            change.change,
-        )
-            .hash(&mut hasher);
+        let device = change.device.as_ref().map(|it| &it.id);
+        (device, change.count, change.held, change.change).hash(&mut hasher);
     }
-    Ok(hasher.finish().to_string())
+    hasher.finish().to_string()
 }
 
-async fn list(site: &Site, visitor: &Visitor, state: &str) -> Result<Markup, Status> {
-    let rpcs = &site.rpcs;
-    let (folder, has_applied) = status(site).await?;
-    let request = Request::new(v1::ListJoinRequestsRequest {});
-    let requests = rpcs.list_join_requests(request).await?.into_inner().requests;
-    let may_write = site.may_write();
-    let waiting = folder.deletions_held + folder.join_held + folder.conflicts;
+async fn list(site: &Site, now: &Now, visitor: &Visitor) -> Result<Markup, Status> {
+    let folder = now.folder();
+    let requests = site.rpcs.list_join_requests(empty()).await?.into_inner().requests;
     // Accepting would also confirm the device's held changes.
-    let may_accept = folder.mass_changes.is_empty() && has_applied;
-    let has_withheld = withheld_warning(site).is_some();
-    let is_nothing =
-        !has_withheld && !may_accept && requests.is_empty() && folder.mass_changes.is_empty() && waiting == 0;
+    let may_accept = folder.mass_changes.is_empty() && has_applied(now);
+    let applied = mass_change::applied(
+        visitor,
+        &folder.applied_mass_changes,
+        may_accept,
+        site.may_write(),
+    );
     Ok(html! {
-        span hidden data-state=(state) {}
-        (ui::heading("Pending", "", &html! {}))
-        @if is_nothing {
-            section { (ui::empty("inbox", "Nothing pending", "Join requests, large deletions, conflicts and formerly ignored files appear here when they need your decision.")) }
-        }
         @for request in &requests { (newcomer(site, visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
-        @if has_withheld { section { (crate::sections::withheld::table(site, visitor).await?) } }
+        @if now.status.has_warning(Code::FILES_WITHHELD) { section { (crate::sections::withheld::table(site, visitor).await?) } }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
-        (mass_change::applied(visitor, &folder.applied_mass_changes, may_accept, may_write))
+        @if has_applied(now) { (applied) }
+        @else if !applied.0.is_empty() { details.more { summary #earlier { "Earlier large changes" } (applied) } }
     })
 }
 

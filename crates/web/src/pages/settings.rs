@@ -44,21 +44,28 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         ignoring::section(site, visitor, entered),
         storage::section(site, visitor),
     );
-    let section = |title, topic, content| ui::section(title, &manual::link(visitor, topic), content);
+    let section =
+        |title: &str, topic: &str, content| ui::section(title, &manual::link(visitor, topic), content);
+    let options = |index: usize, title: &str, topic: &str| html! { @if let Some(forms) = &call.settings { (section(title, topic, Ok(forms[index].clone()))) } };
     let general = html! {
         div.columns.even {
-            div {
-                @if let Some(form) = &call.settings {
-                    (section("Options", "web-ui.md#folder-settings", Ok(form.clone())))
-                }
-            }
+            div { (options(0, "Options", "web-ui.md#folder-settings")) }
             div {
                 (section("Folder", "folders.md", Ok(folder(visitor, &status))))
                 (section("Device name and recovery", "members.md#recovery-phrase", Ok(device(visitor, &status))))
             }
         }
     };
-    let locking = lock_settings::section(site, visitor).await;
+    let storage = html! {
+        (section("Selective sync", "selective-sync.md", Ok(selection(visitor, &status))))
+        (section("Space used by old versions", "versions.md#retention", versions))
+        (options(1, "Limits for old versions", "versions.md#retention"))
+    };
+    let locking = html! {
+        (section("Locking", "locks.md", lock_settings::section(site, visitor).await))
+        (options(2, "Automatic locks on this device", "locks.md"))
+    };
+    let vault = section("Vault", "vault.md", Ok(vault::section(site, visitor)));
     let tabs = [
         ("tab-general", "General", general),
         (
@@ -66,26 +73,9 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
             "Ignore rules",
             section("Ignore rules", "ignoring.md", rules),
         ),
-        (
-            "tab-selection",
-            "Selective sync",
-            section(
-                "Selective sync",
-                "selective-sync.md",
-                Ok(selection(visitor, &status)),
-            ),
-        ),
-        ("tab-locking", "Locking", section("Locking", "locks.md", locking)),
-        (
-            "tab-versions",
-            "Storage",
-            section("Space used by old versions", "versions.md#retention", versions),
-        ),
-        (
-            "tab-vault",
-            "Vault",
-            section("Vault", "vault.md", Ok(vault::section(site, visitor))),
-        ),
+        ("tab-locking", "Locking", locking),
+        ("tab-versions", "Storage", storage),
+        ("tab-vault", "Vault", vault),
     ];
     html! {
         (ui::heading("Settings", "These apply to this folder.", &html! {
@@ -141,8 +131,6 @@ fn folder(visitor: &Visitor, status: &v1::Status) -> Markup {
     html! {
         ul.rows {
             (action("Location", &path, html! { a.button.quiet href=(visitor.at(MOVE)) { "Move\u{2026}" } }))
-            (action("Download order", "Small files never wait for large ones. For any other file or directory, choose Download first in its menu.",
-                html! { a.button.quiet href=(visitor.at("/files")) { "Open Files" } }))
             (action("Stop syncing for now", "No files are deleted. Add the folder again to continue.",
                 html! { a.button.quiet href=(visitor.at(REMOVE)) { "Remove folder\u{2026}" } }))
             @if status.peers.is_some_and(|peers| peers.total > 0) {

@@ -13,7 +13,7 @@ use crate::pages::settings::ignoring::{self, recorded, withdrawal};
 use crate::pages::settings::{self, lock_settings, recovery, storage, vault};
 use crate::paths::{
     BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCK_LATER, LOCKS, MEMBERS,
-    QUESTIONS, RELEASE, REVERTED, SETTINGS, WITHDRAW,
+    NEW_LOCK, QUESTIONS, RELEASE, REVERTED, SETTINGS, WITHDRAW,
 };
 use crate::sections::{Call, limits};
 use crate::state::Site;
@@ -22,7 +22,7 @@ use crate::ui;
 pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
     let Call { visitor, query, .. } = call;
     let (title, place, view) = match &*call.path {
-        MEMBERS => ("Members", MEMBERS, members::view(site, visitor).await?),
+        MEMBERS => ("Devices", MEMBERS, members::view(site, visitor).await?),
         BACKLOG => (
             "Unconfirmed changes",
             MEMBERS,
@@ -35,8 +35,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             MEMBERS,
             members::removal(site, visitor, query).await?,
         ),
-        locks::LIVE => return Ok(Reply::Raw(page_of(&locks::current(site, visitor).await?))),
-        LOCKS => ("Locks", LOCKS, locks::view(site, visitor).await?),
+        NEW_LOCK => (locks::NEW_TITLE, LOCKS, locks::form(site, visitor).await?),
         LOCK_LATER => ("Lock later", LOCKS, later::dialog(visitor, query)),
         "/locks/break" => (
             "Break a lock",
@@ -48,7 +47,7 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             QUESTIONS,
             withheld::confirmation(site, visitor, query).await?,
         ),
-        HEALTH => ("Health", HEALTH, doctor::view(site, visitor).await?),
+        HEALTH => ("Checks", HEALTH, doctor::view(site, visitor).await?),
         EDIT_RULES => return Ok(ignoring::editor::view(site, visitor, query).await?),
         REVERTED => (
             "Undone edits",
@@ -101,10 +100,10 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/connect" => (MEMBERS, members::connect(site, form).await),
         "/member" => (MEMBERS, members::change_role(site, query, form).await),
         "/member/remove" => (MEMBERS, members::remove(site, query, form).await),
-        LOCK_LATER => (LOCKS, Ok(later::add(site, query, form))),
-        later::CANCEL => (LOCKS, Ok(later::cancel(site, query))),
-        "/locks/release" => (LOCKS, locks::release(site, query).await),
-        "/locks/break" => (LOCKS, locks::break_lock(site, query, form).await),
+        LOCK_LATER => ("/", Ok(later::add(site, query, form))),
+        later::CANCEL => ("/", Ok(later::cancel(site, query))),
+        "/locks/release" => ("/", locks::release(site, query).await),
+        "/locks/break" => ("/", locks::break_lock(site, query, form).await),
         lock_settings::POLICY => (SETTINGS, lock_settings::set_policy(site, query, form).await),
         lock_settings::VOTERS => (SETTINGS, lock_settings::set_voters(site, form).await),
         FETCH => (&*listing, controls::fetch(site, query).await),
@@ -112,13 +111,13 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
         "/ignore" if form.text("pattern").starts_with('!') => {
             return Ok(ignoring::editor::append(site, visitor, form).await?);
         }
-        KEEP => (QUESTIONS, withheld::keep_private(site, query).await),
+        KEEP => ("/", withheld::keep_private(site, query).await),
         "/ignore" => return Ok(add_rule(site, call, form).await),
         EDIT_RULES => {
             return Ok(recorded::watch(site, visitor, ignoring::editor::submit(site, visitor, form)).await?);
         }
         IGNORE_PATH => ("/", ignoring::add_path(site, query).await),
-        RELEASE => (QUESTIONS, withheld::release(site, query).await),
+        RELEASE => ("/", withheld::release(site, query).await),
         "/ignore/remove" => (SETTINGS, ignoring::remove(site, query).await),
         FORGET => (SETTINGS, recorded::forget(site).await),
         WITHDRAW => {

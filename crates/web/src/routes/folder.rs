@@ -8,20 +8,25 @@ use maud::html;
 use p2p_sync_proto::v1;
 
 use super::admin;
+use crate::http::response::to;
 use crate::http::{Query, Refusal, Reply, page_of};
 use crate::pages::files::{self, locks, parts, restore};
 use crate::pages::folders::nearby;
 use crate::pages::log;
 use crate::pages::overview::{self, controls, pausing};
-use crate::pages::pending::{self, conflicts};
+use crate::pages::pending::{self, conflicts, mass_change};
 use crate::paths::{DASHBOARD, LOCKS, QUESTIONS, REWIND};
 use crate::sections::Call;
+use crate::sections::attention::Questions;
 use crate::state::site::HUNG_AFTER;
 use crate::state::{List, Now, Report, Site};
 use crate::ui;
 
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
 const VIEW_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Released addresses of views that are part of Activity.
+const MERGED: [&str; 4] = [QUESTIONS, "/questions/now", LOCKS, "/locks/now"];
 
 /// `site` is `None` while the folder is starting.
 pub(super) async fn answer(
@@ -38,6 +43,9 @@ pub(super) async fn answer(
     };
     if call.form.is_none() && matches!(&*call.path, "/" | "/now") {
         return front_page(site, folder, list, &call).await;
+    }
+    if call.form.is_none() && MERGED.contains(&&*call.path) && call.query.get("device").is_none() {
+        return to(&call.visitor.at("/")).map(Reply::Raw);
     }
     let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
     let is_limited =
@@ -62,17 +70,26 @@ async fn front_page(
     list: &List,
     call: &Call,
 ) -> Result<Reply, Refusal> {
-    let report = match site {
+    let report = match &site {
         None => Report::Starting,
         // As in `syncctl status`, a busy sole folder shows its last snapshot; systemd restarts the daemon if it hangs.
         Some(site) if list.is_single() => {
-            let own = Arc::clone(&site);
+            let own = Arc::clone(site);
             Report::Answered(Arc::new(site.run(async move { Now::of(&own).await }).await??))
         }
         Some(site) => site.report(HUNG_AFTER).await,
     };
-    let view = overview::view(&report, list, folder, &call.visitor);
-    if call.path == "/now" {
+    let is_update = call.path == "/now";
+    let (mut questions, mut locks) = (Questions::Unknown, html! {});
+    if let (Some(site), Report::Answered(now)) = (&site, &report) {
+        // A slow comparison of conflicts does not hold up the page; an update delivers it.
+        let patience = if is_update { VIEW_PATIENCE } else { HUNG_AFTER };
+        let loaded = tokio::time::timeout(patience, pending::load(site, now, call)).await;
+        questions = loaded.ok().and_then(Result::ok).unwrap_or(questions);
+        locks = crate::pages::locks::section(now, &call.visitor);
+    }
+    let view = overview::view(&report, &questions, &locks, list, folder, &call.visitor);
+    if is_update {
         return Ok(Reply::Raw(page_of(&view)));
     }
     let view = html! { div data-live=(call.visitor.at("/now")) { (view) } };
@@ -84,10 +101,9 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
     let (title, place, view) = match &*call.path {
         path if files::VIEWS.contains(&path) => return files::look(site, call).await,
         log::EXPORT => return Ok(Reply::Raw(log::export::csv(site, query).await?)),
-        pending::LIVE => return Ok(Reply::Raw(pending::update(site, visitor, query).await?)),
         nearby::LIVE => return Ok(Reply::Raw(page_of(&nearby::stage(site, visitor)))),
         nearby::PAIRING => (nearby::TITLE, "/", nearby::view(site, visitor)),
-        QUESTIONS => ("Pending", QUESTIONS, pending::view(site, visitor, query).await?),
+        QUESTIONS => ("Changed files", QUESTIONS, mass_change::files(site, query).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
         _ => return admin::look(site, call).await,
     };
@@ -117,12 +133,12 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/take-in" => (parts::back(query), parts::take_in(site, query).await),
         "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
         nearby::PAIRING => ("/".to_owned(), Ok(nearby::cancel(site))),
-        "/approve" => (QUESTIONS.to_owned(), pending::approve(site, form).await),
-        "/refuse" => (QUESTIONS.to_owned(), pending::refuse(site, form).await),
-        "/deletions" => (QUESTIONS.to_owned(), pending::confirm(site, form).await),
-        "/mass" => (QUESTIONS.to_owned(), pending::review(site, form).await),
-        "/conflict" => (QUESTIONS.to_owned(), conflicts::settle(site, form).await),
-        "/held" => (QUESTIONS.to_owned(), pending::choose(site, form).await),
+        "/approve" => ("/".to_owned(), pending::approve(site, form).await),
+        "/refuse" => ("/".to_owned(), pending::refuse(site, form).await),
+        "/deletions" => ("/".to_owned(), pending::confirm(site, form).await),
+        "/mass" => ("/".to_owned(), pending::review(site, form).await),
+        "/conflict" => ("/".to_owned(), conflicts::settle(site, form).await),
+        "/held" => ("/".to_owned(), pending::choose(site, form).await),
         _ => return admin::act(site, call, form).await,
     };
     let back = match form.get(controls::FROM_DASHBOARD) {

@@ -12,6 +12,15 @@ use crate::paths::{DEVICE, MOVE, QUESTIONS, REVERTED};
 use crate::state::Now;
 use crate::ui::{self, Mood};
 
+/// The part of Activity that has the prompts.
+pub(crate) enum Questions {
+    /// They could not be loaded, so their findings stand in for them.
+    Unknown,
+    /// The browser has them already. Comparing the versions of conflicts is expensive.
+    Unchanged,
+    Changed(Markup),
+}
+
 fn mood(finding: &v1::Finding) -> Mood {
     match (Kind::of(finding), finding.severity()) {
         _ if is_about_absence(finding) => Mood::Idle,
@@ -22,8 +31,8 @@ fn mood(finding: &v1::Finding) -> Mood {
     }
 }
 
-/// Returns whether a finding is answered in the Pending view.
-pub(super) fn is_question(code: &str) -> bool {
+/// Returns whether a finding is answered by a prompt in the Activity view.
+pub(crate) fn is_question(code: &str) -> bool {
     Entry::of(code).button.is_some_and(|(to, _)| to == QUESTIONS)
 }
 
@@ -38,7 +47,7 @@ pub(crate) fn finding(
     let remedy = match failure {
         Some(Failure::Restored) => Some((MOVE, "Finish restore")),
         Some(Failure::Gone | Failure::Replaced) => Some((MOVE, "Locate folder")),
-        // A row without a title is on the overview already.
+        // A row without a title is in the Activity view already.
         _ => Entry::of(&finding.code)
             .button
             .filter(|(to, _)| *to != "/" || title.is_some()),

@@ -1,4 +1,4 @@
-//! The rows that show another device's connection and progress, on the overviews and among the members.
+//! The rows that show another device's connection and progress, on the dashboard and in a folder's views.
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::backlog::Backlog;
@@ -276,11 +276,7 @@ impl Standing {
         let (url, is_paused) = (url(&self.device), self.details.paused);
         let pause = pause_buttons::device_form(visitor, back, &self.device, is_paused, true);
         let menu = html! { a.item href=(url) { (ui::icon("pencil")) "Edit" } @if !is_paused { (pause) } };
-        let below = html! {
-            details { summary id={ "facts-" (self.device.id) } { (self.brief()) } (self.facts(more)) }
-            (self.progress())
-            @if is_paused { div.acts { (pause) } }
-        };
+        let below = self.details(more, visitor, back);
         ui::compact_row(
             &self.device.id,
             &self.name,
@@ -292,6 +288,15 @@ impl Standing {
                 below,
             ],
         )
+    }
+
+    /// Returns its connection and progress, with the facts behind a summary.
+    pub(crate) fn details(&self, more: &Markup, visitor: &Visitor, back: &str) -> Markup {
+        html! {
+            details { summary id={ "facts-" (self.device.id) } { (self.brief()) } (self.facts(more)) }
+            (self.progress())
+            @if self.details.paused { div.acts { (pause_buttons::device_form(visitor, back, &self.device, true, true)) } }
+        }
     }
 
     /// Returns its line in the dashboard's summary.

@@ -1,4 +1,4 @@
-//! The tables of facts about a folder and this device, on the dashboard and the overviews.
+//! The tables of facts about a folder and this device, on the dashboard and in the Activity view.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use p2p_sync_proto::words::{counted, device_text, escape, escape_line, number, r
 
 use super::backlog;
 use crate::auth::Visitor;
-use crate::paths::{IGNORE_RULES, LOCKS, OLD_VERSIONS, QUESTIONS};
+use crate::paths::{CURRENT_LOCKS, IGNORE_RULES, OLD_VERSIONS, OPEN_QUESTIONS};
 use crate::state::{List, Now};
 use crate::{time, ui};
 
@@ -74,17 +74,10 @@ pub(crate) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         }
         @if let Some(locks) = abridged(now.locks.locks.iter().flat_map(locked_paths)) {
             dt { "Locked" }
-            dd { a href=(visitor.at(LOCKS)) { (locks) } }
-        }
-        @if let Some(voter) = now.locks.sole_voter().filter(|_| !now.progress.devices.is_empty() && !is_removed) {
-            dt { "Locking" }
-            dd { a href=(visitor.at(LOCKS)) {
-                "Needs " (voter.device.as_ref().map(device_text).unwrap_or_default())
-                @if voter.reachable { " to be online" } @else { ", which is offline" }
-            } }
+            dd { a href=(visitor.at(CURRENT_LOCKS)) { (locks) } }
         }
         @if folder.conflicts > 0 {
-            dt { "Conflicts" } dd { a href=(visitor.at(QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
+            dt { "Conflicts" } dd { a href=(visitor.at(OPEN_QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
         }
         @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (ui::message(&escape(now.progress.local_only.as_bytes()))) } }
         @if let bytes @ 1.. = now.bytes_to_download() { dt { "To download" } dd { (size(bytes)) } }
@@ -96,7 +89,7 @@ pub(crate) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         }
         dt { "Your role" } dd { (role(now.status.role()).filter(|_| list.awaited_by(listed).is_none()).unwrap_or(if is_removed { "removed" } else { "joining\u{2026}" })) }
         dt { "Shared with" } dd { (members(visitor, now)) }
-        @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.last_change.as_ref()) {
+        @if let Some(change) = now.facts.as_ref().and_then(|facts| facts.recent.first()) {
             dt { "Last change" } dd { (change.markup(visitor)) }
         }
         @if let Some(at) = now.overview.last_scan {

@@ -16,15 +16,14 @@ use crate::ui::{self, icon, plain};
 
 /// The navigation of a folder: each view's path, name and icon.
 pub(crate) const VIEWS: &[(&str, &str, &str)] = &[
-    ("/", "Overview", "dashboard"),
     ("/files", "Files", "folder"),
-    (QUESTIONS, "Pending", "inbox"),
-    (MEMBERS, "Members", "members"),
-    (LOCKS, "Locks", "lock"),
-    ("/log", "Log", "log"),
-    (HEALTH, "Health", "health"),
+    ("/", "Activity", "health"),
+    (MEMBERS, "Devices", "device"),
     (SETTINGS, "Settings", "settings"),
 ];
+
+/// The places of the pages that are reached from Activity.
+const BELOW_ACTIVITY: [&str; 4] = [QUESTIONS, LOCKS, "/log", HEALTH];
 
 /// The context of a page.
 #[derive(Debug)]
@@ -51,6 +50,11 @@ impl Frame<'_> {
         };
         let notice = self.server.sessions().take_notice(self.visitor);
         let questions = self.folder.and_then(site).map_or(0, |site| pending_count(&site));
+        let current = if BELOW_ACTIVITY.contains(&place) {
+            "/"
+        } else {
+            place
+        };
         let sign_out =
             html! { button.quiet aria-label="Sign out" { (icon("sign-out")) span { "Sign out" } } };
         let page = html! {
@@ -68,9 +72,9 @@ impl Frame<'_> {
                         @if self.folder.is_some() {
                             nav aria-label="Views" {
                                 @for (to, name, symbol) in VIEWS {
-                                    a href=(self.visitor.at(to)) aria-current=[(*to == place).then_some("page")] {
+                                    a href=(self.visitor.at(to)) aria-current=[(*to == current).then_some("page")] {
                                         (icon(symbol)) (name)
-                                        @if *to == QUESTIONS { (count(questions)) }
+                                        @if *to == "/" { (count(questions)) }
                                     }
                                 }
                             }
@@ -141,7 +145,7 @@ fn count(count: usize) -> Markup {
     html! { @if count > 0 { " " span.count { (count) } } }
 }
 
-/// Returns how many questions the Pending view has. Each conflict is one.
+/// Returns how many questions the Activity view has. Each conflict is one.
 fn pending_count(site: &Site) -> usize {
     let status = site.rpcs.last_status();
     let conflicts = status.folder.map_or(0, |folder| folder.conflicts) as usize;

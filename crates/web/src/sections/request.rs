@@ -21,8 +21,8 @@ pub(crate) struct Call {
     /// The verified form of a POST.
     pub(crate) form: Option<Query>,
     pub(crate) transfer: Transfer,
-    /// The form with the folder's options, if the answer may be its Settings view.
-    pub(crate) settings: Option<maud::Markup>,
+    /// The options of the tabs General, Storage and Locking, if the answer may be the folder's Settings view.
+    pub(crate) settings: Option<[maud::Markup; 3]>,
 }
 
 /// The parts of a request that downloads and uploads need.

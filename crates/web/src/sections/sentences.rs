@@ -8,12 +8,16 @@ use p2p_sync_proto::words::{device_text, escape, role, size};
 use super::locks;
 use crate::auth::Visitor;
 use crate::http::link;
-use crate::state::changes::{Change, LastChange, Withdrawn};
+use crate::state::changes::{Change, RecentChange, Withdrawn};
 use crate::{time, ui};
 
-impl LastChange {
+impl RecentChange {
     pub(crate) fn markup(&self, visitor: &Visitor) -> Markup {
-        let Self(event, change) = self;
+        let Self {
+            event,
+            change,
+            has_more,
+        } = self;
         let mut sentence = sentence(change);
         if let Some(What::Put(v1::PutItem {
             merge: Some(merge), ..
@@ -25,6 +29,7 @@ impl LastChange {
         html! {
             @if let Some(at) = event.time { (time::recent(at)) ", " }
             (event.author.as_ref().map(device_text).unwrap_or_default()) " " (sentence.markup(visitor))
+            @if *has_more { ", and more" }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Classifies the items of events, and finds the newest change to a folder's files.
+//! Classifies the items of events, and finds the newest changes to a folder's files.
 
 use p2p_sync_daemon_api::folder::FolderApi;
 use p2p_sync_proto::v1;
@@ -9,7 +9,8 @@ const TAG_WITHDRAWAL: u64 = 35;
 const TAG_CANCELLATION: u64 = 36;
 const TAG_LOSS: u64 = 37;
 /// The numbers of events to read in turn. Locks and membership changes may follow the last file change.
-const PAGES: [i32; 3] = [4, 50, 200];
+const PAGES: [i32; 2] = [24, 200];
+const MAX_RECENT: usize = 6;
 const MAX_ITEMS: u32 = 20;
 
 /// The kind of a withdrawal, whose items are recorded as deletions and edits although their author made none.
@@ -122,12 +123,19 @@ pub(crate) async fn item(rpcs: &dyn FolderApi, id: &str) -> Option<What> {
     items.find(|item| item.index == index)?.what
 }
 
+/// The last file change of an event.
 #[derive(Debug)]
-pub(crate) struct LastChange(pub(crate) v1::Event, pub(crate) Change);
+pub(crate) struct RecentChange {
+    pub(crate) event: v1::Event,
+    pub(crate) change: Change,
+    /// Whether the event has other changes too.
+    pub(crate) has_more: bool,
+}
 
-impl LastChange {
-    pub(crate) async fn find(rpcs: &dyn FolderApi) -> Option<Self> {
-        let mut page_token = String::new();
+impl RecentChange {
+    /// Returns the newest first.
+    pub(crate) async fn list(rpcs: &dyn FolderApi) -> Vec<Self> {
+        let (mut found, mut page_token) = (Vec::new(), String::new());
         for page_size in PAGES {
             let request = v1::ListEventsRequest {
                 page_size,
@@ -136,27 +144,32 @@ impl LastChange {
                 brief: true,
                 ..Default::default()
             };
-            let page = rpcs.list_events(Request::new(request)).await.ok()?.into_inner();
-            for mut event in page.events.into_iter().filter(|event| !event.void) {
-                let withdrawal = Withdrawn::of(&event);
-                let is_wanted = |item: &v1::EventItem| {
-                    let is_directory_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory);
-                    !item.void
-                        && !is_directory_date
-                        && matches!(kind(item), ("write" | "delete", _) | (_, "move"))
-                };
-                if let Some(item) = std::mem::take(&mut event.items).into_iter().rfind(is_wanted) {
-                    return Some(Self(
-                        event,
-                        Change {
-                            withdrawal,
-                            ..Change::new(item, Vec::new())
-                        },
-                    ));
-                }
+            let page = rpcs.list_events(Request::new(request)).await;
+            let page = page.map(tonic::Response::into_inner).unwrap_or_default();
+            found.extend(page.events.into_iter().filter_map(Self::of));
+            page_token = page.next_page_token;
+            if page_token.is_empty() || found.len() >= MAX_RECENT {
+                break;
             }
-            page_token = Some(page.next_page_token).filter(|token| !token.is_empty())?;
         }
-        None
+        found.truncate(MAX_RECENT);
+        found
+    }
+
+    fn of(mut event: v1::Event) -> Option<Self> {
+        let (withdrawal, mut items) = (Withdrawn::of(&event), std::mem::take(&mut event.items));
+        items.retain(|item| {
+            let is_directory_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory);
+            !event.void && !item.void && !is_directory_date && matches!(kind(item), ("write" | "delete", _) | (_, "move"))
+        });
+        let change = Change {
+            withdrawal,
+            ..Change::new(items.pop()?, Vec::new())
+        };
+        Some(Self {
+            event,
+            change,
+            has_more: !items.is_empty(),
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! A folder's size, last change and backlogs. Measuring them reads every path, so the result is cached until its [`Basis`] changes.
+//! A folder's size, recent changes and backlogs. Measuring them reads every path, so the result is cached until its [`Basis`] changes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use p2p_sync_proto::v1;
 use tokio::sync::Mutex;
 use tonic::Request;
 
-use super::changes::LastChange;
+use super::changes::RecentChange;
 use super::{empty, locked};
 
 /// How long a page waits. A later result appears with the next refresh.
@@ -25,7 +25,7 @@ pub(crate) struct LedgerFacts {
     pub(crate) files: u64,
     pub(crate) bytes: u64,
     pub(crate) local: LocalSize,
-    pub(crate) last_change: Option<LastChange>,
+    pub(crate) recent: Vec<RecentChange>,
     pub(crate) backlogs: Option<Backlogs>,
     /// The first few.
     pub(crate) conflicts: v1::ListConflictsResponse,
@@ -134,7 +134,7 @@ async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
             .fold(listed.loose_bytes, u64::saturating_add)
             .saturating_sub(local.group_ignored.1),
         local,
-        last_change: LastChange::find(rpcs).await,
+        recent: RecentChange::list(rpcs).await,
         backlogs: rpcs
             .backlogs(BacklogQuery {
                 member: None,

@@ -12,7 +12,7 @@ use p2p_sync_proto::words::{counted, device_text, listed};
 use tonic::Status;
 
 use super::ledger_facts::{Basis, LedgerFacts};
-use super::samples::Graph;
+use super::lock_queue::WantedLock;
 use super::{Report, Site, empty, folders, locked};
 use crate::time;
 use crate::ui::Mood;
@@ -32,11 +32,11 @@ pub(crate) struct Now {
     pub(crate) facts: Option<Arc<LedgerFacts>>,
     has_current_facts: bool,
     pub(crate) locks: v1::ListLocksResponse,
+    pub(crate) wanted_locks: Vec<WantedLock>,
     pub(crate) limits: v1::Limits,
     pub(crate) vault: Option<v1::Vault>,
     /// Bytes received and sent per second, by device id.
     pub(crate) peer_rates: BTreeMap<String, (u64, u64)>,
-    pub(crate) graph: Option<Graph>,
     /// Bytes received and sent per second, if the last two samples are recent.
     sampled: Option<(u64, u64)>,
 }
@@ -74,7 +74,7 @@ fn name_conflicts(findings: &mut [v1::Finding], first: &v1::ListConflictsRespons
 }
 
 impl Now {
-    /// Queries the folder, and takes a sample for the graph.
+    /// Queries the folder, and samples its traffic.
     pub(crate) async fn of(site: &Site) -> Result<Self, Status> {
         let rpcs = &site.rpcs;
         let (status, peers, progress) = futures::future::try_join3(
@@ -138,7 +138,7 @@ impl Now {
             peer_rates: peer_rates.collect(),
             overview,
             facts,
-            graph: samples.graph(),
+            wanted_locks: site.lock_queue.list(),
             sampled: samples.rates(),
         })
     }

@@ -99,11 +99,11 @@ const PHRASES: &[(&str, &str)] = &[
     ),
     (
         "withheld because an ignore rule applied earlier",
-        "It used to be ignored, and stays private until you share it under Pending",
+        "It used to be ignored, and stays private until you share it under Activity",
     ),
     (
         "it is withheld; move it away first, or run: syncctl ignore release PATH",
-        "a private file has that name. Move it away first, or share it under Pending",
+        "a private file has that name. Move it away first, or share it under Activity",
     ),
     (
         "This device is the group's only owner",

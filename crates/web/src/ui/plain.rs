@@ -50,7 +50,7 @@ pub(crate) fn refusal(refusal: &Refusal) -> Response<Body> {
     };
     let content = html! {
         p { (ui::message(&refusal.why)) }
-        p { a href="/" { "Go to the overview" } }
+        p { a href="/" { "Go to the first page" } }
     };
     let mut response = plain(title, &content);
     *response.status_mut() = refusal.status;

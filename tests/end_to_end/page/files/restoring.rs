@@ -56,17 +56,16 @@ fn a_file_that_another_device_has_locked_is_not_restored() -> Result<()> {
 fn pending_follows_a_conflict_whose_locked_file_cannot_be_replaced() -> Result<()> {
     let mut group = Group::of(2)?;
     let browser = Browser::open(&group[0])?;
-    let empty = get(&browser, "/questions")?
-        .expect(200, "Nothing pending")?
-        .text();
+    let empty = get(&browser, "/")?.expect(200, "Recent changes")?.text();
     let (live, state) = (
         value(&empty, r#"data-live=""#)?,
         value(&empty, r#"data-state=""#)?,
     );
     let update = format!("{live}?state={state}");
-    get(&browser, &update)?.expect(204, "")?;
+    let unchanged = get(&browser, &update)?.expect(200, "Recent changes")?.text();
+    ensure!(!unchanged.contains(r#"id="questions""#), "{unchanged}");
     change_apart(&mut group, &["plan.txt"], "anna's", "ben's")?;
-    let page = page_with(&browser, &update, "plan.txt")?;
+    let page = page_with(&browser, &update, "Conflict in plan.txt")?;
 
     group[1].ctl_ok(["lock", "plan.txt"])?;
     wait_for_state(&browser, "/files", "plan.txt", "locked by")?;
@@ -83,7 +82,7 @@ fn pending_follows_a_conflict_whose_locked_file_cannot_be_replaced() -> Result<(
     ensure!(group.settle()?.items.len() == 1);
     wait_until("nothing to be pending", PATIENCE, || {
         let page = get(&browser, &live)?.text();
-        Ok(if page.contains("Nothing pending") {
+        Ok(if page.contains("data-state") && !page.contains("Conflict in") {
             Ok(())
         } else {
             Err(page)

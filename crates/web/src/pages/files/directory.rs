@@ -75,7 +75,7 @@ pub(super) fn listing_query(query: &Query) -> Result<ListingQuery, Refusal> {
 pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Refusal> {
     let (at, wanted) = (time::parse(&query.text("at"))?, listing_query(query)?);
     let locks = match at {
-        None => Locks::held(site).await,
+        None => Locks::held(site).await.lasting(),
         Some(_) => Locks::default(),
     };
     let listing = listing::list(site, wanted.clone()).await?;

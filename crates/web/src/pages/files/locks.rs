@@ -24,6 +24,12 @@ impl Locks {
         Self(listed.map(|listed| listed.into_inner().locks).unwrap_or_default())
     }
 
+    /// Drops the locks that come and go with every save.
+    pub(crate) fn lasting(mut self) -> Self {
+        self.0.retain(|lock| lock.note != v1::Lock::SAVE_NOTE);
+        self
+    }
+
     fn covering(&self, path: &[u8]) -> Option<&v1::Lock> {
         let covers = |locked: &v1::LockedPath| match path.strip_prefix(&locked.path[..]) {
             Some([]) => true,

@@ -11,7 +11,7 @@ use tonic::{Request, Status};
 use super::{bytes, path_of};
 use crate::auth::Visitor;
 use crate::http::{Query, Refusal, link};
-use crate::paths::QUESTIONS;
+use crate::paths::OPEN_QUESTIONS;
 use crate::state::{Site, empty};
 use crate::time;
 use crate::ui::{self, Mood};
@@ -40,9 +40,9 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
         @if !held.is_empty() {
             section.narrow {
                 h2 { "A large change is waiting for your decision" }
-                p { "Restoring by date does not undo it. Restore those files under Pending." }
+                p { "Restoring by date does not undo it. Restore those files under Activity." }
                 @for warning in &held { p { (ui::message(&escape(warning.message.as_bytes()))) } }
-                a.button href=(visitor.at(QUESTIONS)) { "Review" }
+                a.button href=(visitor.at(OPEN_QUESTIONS)) { "Review" }
             }
         }
         section.narrow {

@@ -110,7 +110,7 @@ fn changes(visitor: &Visitor, query: &Query, plan: &v1::RewindResponse) -> Marku
         ul.effects {
             @if plan.has_changes() { li { "What is replaced or deleted stays as an old version, so you can undo this in the log." } }
             @if !plan.former_path.is_empty() { li { "It was called " (escape(&plan.former_path)) " then, and keeps its present name." } }
-            @if plan.may_be_held { li { "Other devices may wait until you accept this large change under Pending." } }
+            @if plan.may_be_held { li { "Other devices may wait until you accept this large change under Activity." } }
         }
         ul.restored {
             @for entry in entries.iter().take(MAX_LISTED) {

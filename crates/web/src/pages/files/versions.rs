@@ -16,7 +16,7 @@ use super::locks::Locks;
 use super::{state, steps, symbols};
 use crate::auth::Visitor;
 use crate::http::{Query, Refusal, link};
-use crate::paths::QUESTIONS;
+use crate::paths::OPEN_QUESTIONS;
 use crate::sections::{differences, merges};
 use crate::state::changes::Withdrawn;
 use crate::state::content::Content;
@@ -113,7 +113,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     h2 { "Status" }
                     @if let Some(state) = &state {
                         p { (ui::badge(state.mood, state.label)) @if copies.is_none() || state.mood != Mood::Idle { " " span.faint { (ui::message(&state.detail)) } } }
-                        @if state.conflict.is_some() { p { a href=(visitor.at(QUESTIONS)) { "Resolve the conflict" } } }
+                        @if state.conflict.is_some() { p { a href=(visitor.at(OPEN_QUESTIONS)) { "Resolve the conflict" } } }
                     }
                     @if let Some(copies) = copies { (copies) }
                     @else if can_download && selector.is_none() && !is_ignored { p { a href={ (here) "&copies=1" } { "Check which devices have it" } } }

@@ -140,7 +140,7 @@ fn ticket_field(entered: &Query, found: &[String]) -> Markup {
         label for="ticket" { "Invite" }
         textarea id="ticket" name="ticket" rows="3" placeholder="p2ps1\u{2026}" required autocapitalize="none"
             spellcheck="false" aria-describedby="ticket-hint" { (entered.text("ticket")) }
-        p.hint id="ticket-hint" { "Create it on the other device, with Add a device or under Members. That device must be online." }
+        p.hint id="ticket-hint" { "Create it on the other device, with Add a device or under Devices. That device must be online." }
     }
 }
 

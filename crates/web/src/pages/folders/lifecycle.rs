@@ -85,7 +85,7 @@ impl Subject<'_> {
         html! {
             @if candidates.is_empty() {
                 p { "All members of your other folders already have this one. Any other device needs an invite." }
-                div.acts { a.button href=(back) { "Back to members" } }
+                div.acts { a.button href=(back) { "Back to devices" } }
             } @else {
                 p { "The device gets an offer on its dashboard, now or when it connects. The offer lasts a week." }
                 label for="device" { "Device" }

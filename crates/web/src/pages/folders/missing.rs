@@ -70,7 +70,7 @@ pub(super) async fn confirm_copy(
         @if let Ok(Some(names)) = contents { p { "It contains " (names) "." } }
         ul.effects {
             li { "Every file is compared with the synced one, and nothing is deleted on other devices." }
-            @if folder.mode() != v1::FolderMode::SendOnly { li { "Missing and outdated files are downloaded. A file that was edited in the copy becomes a conflict copy, which you review under Pending." } }
+            @if folder.mode() != v1::FolderMode::SendOnly { li { "Missing and outdated files are downloaded. A file that was edited in the copy becomes a conflict copy, which you review under Activity." } }
             @if folder.mode() == v1::FolderMode::ReceiveOnly { li { "Nothing is sent, because this folder is receive-only." } }
             @else { li { strong { "All other files in it are shared with the folder's members." } } }
         }

@@ -90,7 +90,7 @@ pub(crate) fn stage(site: &Site, visitor: &Visitor) -> Markup {
             Some(Stage::Waiting(step)) => {
                 @let step = *step;
                 @let asked = step.asked.and_then(|it| it.device).unwrap_or_default();
-                p { "On " strong { (device_text(&asked)) } ", open " strong { "Pending" } " and enter this code:" }
+                p { "On " strong { (device_text(&asked)) } ", open " strong { "Activity" } " and enter this code:" }
                 p.digits { (step.code) }
                 p { (ui::badge(Mood::Busy, TITLE)) " This device's ID is " (short(&step.device.unwrap_or_default().id)) "." }
                 (visitor.form(PAIRING, &html! { button.quiet { "Cancel" } }))

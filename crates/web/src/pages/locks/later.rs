@@ -8,9 +8,10 @@ use p2p_sync_proto::words::{escape, escape_line};
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
-use crate::paths::{LOCK_LATER, LOCKING, LOCKS};
+use crate::paths::{LOCK_LATER, LOCKING};
 use crate::sections::locks;
 use crate::state::Site;
+use crate::state::lock_queue::WantedLock;
 use crate::ui::{self, Mood};
 
 pub(crate) const CANCEL: &str = "/locks/later/cancel";
@@ -24,7 +25,7 @@ pub(crate) fn dialog(visitor: &Visitor, query: &Query) -> Markup {
             "To avoid this, an owner can have a device that stays on grant the locks: see "
             a href=(visitor.at(LOCKING)) { "Lock settings" } " while both devices are online."
         }
-        (ui::submit("Lock when possible", &visitor.at(LOCKS)))
+        (ui::submit("Lock when possible", &visitor.at("/")))
     };
     let form = visitor.form(&link(LOCK_LATER, "path", path), &fields);
     ui::dialog(&format!("Lock {} later", escape(path)), None, &form)
@@ -48,23 +49,20 @@ pub(crate) fn cancel(site: &Site, query: &Query) -> String {
     }
 }
 
-pub(super) fn section(site: &Site, visitor: &Visitor) -> Markup {
-    let queue = site.lock_queue.list();
-    let rows = queue.iter().map(|wanted| {
-        let (mood, state, verb) = match &wanted.failure {
-            Some(failure) => (Mood::Bad, escape_line(failure.as_bytes()), "Dismiss"),
-            None => (
-                Mood::Idle,
-                "Waiting for the devices that grant locks".to_owned(),
-                "Cancel",
-            ),
-        };
-        let content = html! { strong { (escape(&wanted.path.path)) } p { (ui::message(&state)) } };
-        let button = visitor.form(
-            &link(CANCEL, "path", &wanted.path.path),
-            &html! { button.quiet { (verb) } },
-        );
-        ui::row(&ui::tile(mood, "unlock"), &content, &button)
-    });
-    html! { @if !queue.is_empty() { section { h2 { "Not locked yet" } ul.rows { @for row in rows { (row) } } } } }
+pub(super) fn row(visitor: &Visitor, wanted: &WantedLock) -> Markup {
+    let (mood, state, verb) = match &wanted.failure {
+        Some(failure) => (Mood::Bad, escape_line(failure.as_bytes()), "Dismiss"),
+        None => (
+            Mood::Idle,
+            "Waiting for the devices that grant locks".to_owned(),
+            "Cancel",
+        ),
+    };
+    let content = html! {
+        div.title { strong { (escape(&wanted.path.path)) } (ui::badge(mood, "Not locked yet")) }
+        p { (ui::message(&state)) }
+    };
+    let button = html! { button.quiet { (verb) } };
+    let button = visitor.form(&link(CANCEL, "path", &wanted.path.path), &button);
+    ui::row(&ui::tile(mood, "unlock"), &content, &button)
 }

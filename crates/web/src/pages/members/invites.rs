@@ -122,7 +122,7 @@ pub(crate) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
     let back = html! {
         @if invite.role() != v1::Role::Viewer { (dependence) }
         (arrival::watch(std::iter::once(&*invite.key)))
-        div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to members" } }
+        div.acts { a.button.quiet href=(visitor.at(MEMBERS)) { "Back to devices" } }
     };
     show(visitor, &invite, &back)
 }

@@ -5,13 +5,12 @@ mod summary;
 use maud::{Markup, html};
 use p2p_sync_proto::findings::{self, Code, Kind};
 use p2p_sync_proto::v1::{self, FolderState};
-use p2p_sync_proto::words::{counted, escape, size};
+use p2p_sync_proto::words::{counted, escape, rate_limit, size};
 
 use super::controls;
 use super::pausing::{PAUSE_ALL, RESUME_ALL};
 use crate::auth::Visitor;
 use crate::http::{Reply, page_of};
-use crate::pages::overview;
 use crate::paths::{ADD, ADD_DEVICE, DASHBOARD, JOIN, SETTINGS};
 use crate::sections::reports::{self, Row};
 use crate::sections::{attention, devices, facts, offers, pause_buttons};
@@ -83,7 +82,7 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
             dl.stats.slim.wide[needed == 0 && rates == (0, 0)] {
                 (ui::stat("Devices online", &online))
                 (ui::stat("To download", &size(needed)))
-                (overview::rates(rates, answered().find_map(|now| now.status.limits)))
+                (self::rates(rates, answered().find_map(|now| now.status.limits)))
             }
         }
         div.columns.even {
@@ -116,6 +115,21 @@ fn view(list: &List, visitor: &Visitor, rows: &[Row<'_>]) -> Markup {
                     }
                 }
                 (facts::of_device(list, &answered().collect::<Vec<_>>()))
+            }
+        }
+    }
+}
+
+/// Returns the entries of a `dl.stats` for the download and upload rate.
+fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Markup {
+    let limits = limits.unwrap_or_default();
+    html! {
+        @for (name, rate, limit) in [("Download rate", down, limits.download), ("Upload rate", up, limits.upload)] {
+            div {
+                dt { (name) }
+                dd { (size(rate)) "/s" }
+                @if let Some(limit) = limit { dd.hint { "limited to " (rate_limit(limit)) } }
+                @else if limits.of_devices && rate > 0 { dd.hint { "some devices have limits" } }
             }
         }
     }

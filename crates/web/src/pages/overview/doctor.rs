@@ -1,4 +1,4 @@
-//! The Health view: the findings of `syncctl doctor`, the most serious first.
+//! The findings of `syncctl doctor`, the most serious first.
 
 use maud::{Markup, html};
 use p2p_sync_proto::findings::{Code, Kind, is_about_absence, sort};
@@ -16,7 +16,7 @@ use crate::ui::{self, icon};
 const SECTIONS: [(Kind, &str); 3] = [
     (Kind::Problem, "Problems"),
     (Kind::Recommendation, "Recommendations"),
-    (Kind::Information, "Checks"),
+    (Kind::Information, "Other results"),
 ];
 
 pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
@@ -36,7 +36,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     };
     let again = html! { a.button.quiet href=(visitor.at(HEALTH)) { (icon("sync")) "Check again" } };
     Ok(html! {
-        (ui::heading("Health", &about, &again))
+        (ui::heading("Checks", &about, &again))
         @for (kind, title) in SECTIONS {
             @if kind.count(&findings) > 0 {
                 section { h2 { (title) } ul.rows { @for finding in kind.select(&findings) { (row(site, visitor, finding)) } } }

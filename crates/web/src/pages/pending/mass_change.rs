@@ -10,9 +10,8 @@ use tonic::{Code, Request, Status};
 
 use crate::auth::Visitor;
 use crate::http::Query;
-use crate::pages::pending;
 use crate::paths::QUESTIONS;
-use crate::state::Site;
+use crate::state::{Site, empty};
 use crate::{time, ui};
 
 /// The number of failed files that are named.
@@ -37,7 +36,7 @@ pub(super) fn question(site: &Site, visitor: &Visitor, change: &v1::MassChange) 
                 input type="hidden" name="device" value=(device.id);
                 input type="hidden" name="count" value=(change.count);
                 @if site.may_write() { button name="answer" value="restore" { "Restore the files" } }
-                @else { p { "This device sends no changes. To restore the files, open Pending on a device that does." } }
+                @else { p { "This device sends no changes. To restore the files, open Activity on a device that does." } }
                 @if site.rpcs.role().is_some_and(|role| role.may_write()) {
                     button.quiet.danger name="answer" value="delete" {
                         @if change.rewrites == 0 { "Delete on all devices" } @else { "Apply the changes everywhere" }
@@ -85,7 +84,7 @@ fn all_files(visitor: &Visitor, change: &v1::MassChange) -> Markup {
 }
 
 /// Returns the files that the restore of a mass change would bring back.
-pub(super) async fn files(site: &Site, query: &Query) -> Result<Markup, Status> {
+pub(crate) async fn files(site: &Site, query: &Query) -> Result<Markup, Status> {
     let mut report = undo(site, target(query), true).await?;
     report.retain(|file| file.outcome() != UndoOutcome::Unrelated);
     Ok(html! {
@@ -121,7 +120,7 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
                 return Ok(match remaining.len() as u64 {
                     0 => notice,
                     count => ui::warning(&format!(
-                        "{notice}\n{} still deleted or rewritten by that device. To restore them too, choose Undo below.",
+                        "{notice}\n{} still deleted or rewritten by that device. To restore them too, choose Undo for the earlier change below.",
                         counted(count, "more file is", "more files are")
                     )),
                 });
@@ -148,8 +147,9 @@ async fn applied_paths(site: &Site, form: &Query) -> BTreeSet<Vec<u8>> {
         return BTreeSet::new();
     }
     let (device, mut paths) = (form.text("device"), BTreeSet::new());
-    let (folder, _) = pending::status(site).await.unwrap_or_default();
-    for change in folder.applied_mass_changes {
+    let status = site.rpcs.get_status(empty()).await.ok();
+    let folder = status.and_then(|it| it.into_inner().status?.folder);
+    for change in folder.unwrap_or_default().applied_mass_changes {
         if change.device.iter().any(|it| it.id == device) {
             let preview = undo(site, format!("{device}@{}", change.change()), true).await;
             let open = preview

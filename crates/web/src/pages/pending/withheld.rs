@@ -7,7 +7,7 @@ use tonic::{Request, Status};
 
 use crate::auth::Visitor;
 use crate::http::Query;
-use crate::paths::{QUESTIONS, RELEASE};
+use crate::paths::RELEASE;
 use crate::sections::ignore_rules;
 use crate::sections::withheld::{fingerprint, list, named, url};
 use crate::state::Site;
@@ -21,7 +21,7 @@ async fn selected(site: &Site, query: &Query) -> Result<Vec<Vec<u8>>, Status> {
     let paths = list(site).await?.paths;
     if fingerprint(&paths) != query.text("all") {
         return Err(Status::aborted(
-            "The list has changed. Review it under Pending, and choose again.",
+            "The list has changed. Review it under Activity, and choose again.",
         ));
     }
     Ok(paths)
@@ -32,7 +32,7 @@ pub(crate) async fn confirmation(site: &Site, visitor: &Visitor, query: &Query) 
     let fields = html! {
         p { strong { "All members get a copy." } " A later ignore rule cannot undo that." }
         ul.effects { @for path in &paths { li { (escape(path)) } } }
-        (ui::confirm("Share", &visitor.at(QUESTIONS)))
+        (ui::confirm("Share", &visitor.at("/")))
     };
     Ok(ui::dialog(
         &format!("Share {}", named(&paths)),

@@ -28,8 +28,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
             @if site.rpcs.keeps_deleted() { "Files that other devices delete are kept forever. Other old versions" }
             @else { "Replaced and deleted files" }
             " are kept for " (kept)
-            ", in up to " (size(usage.max_bytes)) ". "
-            a href="#versions.keep" { "Change" }
+            ", in up to " (size(usage.max_bytes)) "."
         }
         table {
             thead { tr { th { "Kind" } th.right { "Versions" } th.right { "Size" } } }

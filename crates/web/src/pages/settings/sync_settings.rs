@@ -90,15 +90,12 @@ pub(crate) async fn answer(subject: &Subject<'_>, call: &mut Call) -> Option<Rep
     }
     call.settings = current(subject)
         .ok()
-        .map(|it| form(subject.visitor, &it, refused.as_ref()));
+        .map(|it| forms(subject.visitor, &it, refused.as_ref()));
     if call.path == SYNC_SETTINGS {
         // Unlike the other sections, this one works while the folder cannot start.
         if subject.folders.site(&subject.folder.name).is_none() {
-            return Some(Reply::view(
-                "Settings",
-                SETTINGS,
-                ui::dialog("Options", None, call.settings.as_ref()?),
-            ));
+            let forms = html! { @for form in call.settings.as_ref()? { (form) } };
+            return Some(ui::dialog_page("Options", SETTINGS, None, &forms));
         }
         SETTINGS.clone_into(&mut call.path);
     }
@@ -114,26 +111,51 @@ fn current(subject: &Subject<'_>) -> Result<Values, Status> {
     Ok(current)
 }
 
-/// All groups but the first are collapsed, unless they have unsaved edits.
-fn form(visitor: &Visitor, current: &Values, refused: Option<&Refused<'_>>) -> Markup {
-    let [(.., general), rest @ ..] = GROUPS;
+/// Returns the forms of the tabs General, Storage and Locking.
+fn forms(visitor: &Visitor, current: &Values, refused: Option<&Refused<'_>>) -> [Markup; 3] {
+    let [(.., general), (.., retention), (.., locking), more @ ..] = GROUPS;
+    let tabs = [
+        ("", general, &more[..]),
+        ("#tab-versions", retention, &[]),
+        ("#tab-locking", locking, &[]),
+    ];
+    let was_sent = |field: &Field| refused.is_some_and(|it| it.form.get(field.key).is_some());
+    let sent = tabs
+        .iter()
+        .find(|(_, fields, _)| fields.iter().any(was_sent))
+        .map_or("", |it| it.0);
+    tabs.map(|(tab, fields, more)| {
+        let refused = refused.filter(|_| tab == sent);
+        visitor.form(
+            &format!("{SYNC_SETTINGS}{tab}"),
+            &form(fields, more, current, refused),
+        )
+    })
+}
+
+/// The groups in `more` are collapsed, unless they have unsaved edits.
+fn form(
+    fields: &[Field],
+    more: &[(&str, &str, &[Field])],
+    current: &Values,
+    refused: Option<&Refused<'_>>,
+) -> Markup {
     let views = |fields: &[Field]| html! { @for it in fields { @if let Some(value) = current.get(it.key) { (it.view(value, refused)) } } };
     let is_edited =
         |fields: &[Field]| refused.is_some_and(|it| fields.iter().any(|field| field.is_edited(it.form)));
-    let fields = html! {
+    html! {
         @if let Some(refused) = refused {
             (ui::notice(&ui::failure(&refused.error)))
             @if refused.faults.is_empty() && is_edited(RETENTION) {
                 label.check { input type="checkbox" name="prune" value="1"; strong { "Delete the old versions beyond these limits" } }
             }
         }
-        (views(general))
-        @for (title, contents, fields) in rest {
+        (views(fields))
+        @for (title, contents, fields) in more {
             details.group open[is_edited(fields)] { summary { (title) " " span.hint { (contents) } } (views(fields)) }
         }
         div.sticky { button { "Save options" } }
-    };
-    visitor.form(SYNC_SETTINGS, &fields)
+    }
 }
 
 async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {

@@ -82,13 +82,14 @@ const warn = (text) => {
   setTimeout(check, PAUSE);
 })();
 
-// Keeps the element that has data-live up to date.
+// Keeps the element that has data-live up to date: as a whole, or each data-part that the answer has.
 (() => {
   const live = document.querySelector("[data-live]");
   if (!(live instanceof HTMLElement)) {
     return;
   }
-  let shown = "";
+  /** @type {Map<Element, string>} */
+  const shown = new Map();
   // Replacing a button between press and release would lose the click.
   let isPressed = false;
   live.addEventListener("pointerdown", () => (isPressed = true));
@@ -100,24 +101,27 @@ const warn = (text) => {
    * Identifies a control across updates, so that it keeps the keyboard focus.
    * @param {Element | null} element
    */
-  const place = (element) => element && live.contains(element) && (element.getAttribute("href") || element.id);
+  const place = (element) => element && (element.getAttribute("href") || element.id);
 
-  /** @param {string} html */
-  const show = (html) => {
+  /**
+   * @param {Element} part
+   * @param {string} html
+   */
+  const show = (part, html) => {
     const selection = getSelection();
-    const isSelecting = selection !== null && !selection.isCollapsed && live.contains(selection.anchorNode);
-    const isTyping = [...live.querySelectorAll("input")].some((it) => it.type === "text" && it.value !== it.defaultValue);
-    if (html === shown || isPressed || isSelecting || isTyping) {
+    const isSelecting = selection !== null && !selection.isCollapsed && part.contains(selection.anchorNode);
+    const isTyping = [...part.querySelectorAll("input")].some((it) => it.type === "text" && it.value !== it.defaultValue);
+    if (html === shown.get(part) || isPressed || isSelecting || isTyping) {
       return;
     }
-    const focused = place(document.activeElement);
-    shown = html;
-    const opened = [...live.querySelectorAll("details[open] > summary[id]")].map((it) => it.id);
-    live.innerHTML = html;
+    const focused = part.contains(document.activeElement) && place(document.activeElement);
+    shown.set(part, html);
+    const opened = [...part.querySelectorAll("details[open] > summary[id]")].map((it) => it.id);
+    part.innerHTML = html;
     for (const id of opened) {
       document.getElementById(id)?.parentElement?.setAttribute("open", "");
     }
-    const again = [...live.querySelectorAll("a, button, summary")].find((it) => focused && place(it) === focused);
+    const again = [...part.querySelectorAll("a, button, summary")].find((it) => focused && place(it) === focused);
     if (again instanceof HTMLElement) {
       again.focus({ preventScroll: true });
     }
@@ -127,12 +131,28 @@ const warn = (text) => {
     }
   };
 
+  /** @param {string} html */
+  const update = (html) => {
+    const parts = live.querySelectorAll("[data-part]");
+    if (parts.length === 0) {
+      show(live, html);
+      return;
+    }
+    const answer = new DOMParser().parseFromString(html, "text/html");
+    for (const part of parts) {
+      const next = answer.getElementById(part.id);
+      if (next) {
+        show(part, next.innerHTML);
+      }
+    }
+  };
+
   const renew = async () => {
     // A reload would cancel the navigation of a form that was sent.
     const isLeaving = () => document.querySelector("form[aria-busy]") !== null;
     if (!document.hidden && !isLeaving()) {
       try {
-        // The server answers 204 while the content that has this state is current.
+        // The server omits the part that has this state while it is current.
         const state = live.querySelector("[data-state]")?.getAttribute("data-state");
         const answer = await fetch((live.dataset.live ?? "") + (state ? `?state=${state}` : ""), POLL);
         const html = await answer.text();
@@ -150,9 +170,7 @@ const warn = (text) => {
           location.reload();
           return;
         } else if (answer.ok) {
-          if (answer.status !== 204) {
-            show(html);
-          }
+          update(html);
           warn("");
         } else if (answer.status === 401) {
           warn("You are signed out. Reload the page to sign in again.");
@@ -215,7 +233,7 @@ const warn = (text) => {
   const saved = new Map(forms.map((form) => [form, contents(form)]));
   // A form that was refused or previewed comes back with what was entered.
   const isPosted = document.body.hasAttribute("data-posted");
-  const edited = new Set(forms.filter((form) => isPosted && form.getAttribute("action") === location.pathname));
+  const edited = new Set(forms.filter((form) => isPosted && form.getAttribute("action") === location.pathname + location.hash));
   edited.forEach((form) => saved.delete(form));
   for (const form of forms) {
     form.addEventListener("input", () => (saved.get(form) === contents(form) ? edited.delete(form) : edited.add(form)));
@@ -366,12 +384,4 @@ document.addEventListener(
       menu.querySelector("summary")?.focus();
     }
   });
-})();
-
-// Shows the current view in a navigation bar that scrolls.
-(() => {
-  const current = document.querySelector(".sidebar nav [aria-current]");
-  if (current instanceof HTMLElement && current.parentElement) {
-    current.parentElement.scrollLeft = current.offsetLeft - (current.parentElement.clientWidth - current.offsetWidth) / 2;
-  }
 })();

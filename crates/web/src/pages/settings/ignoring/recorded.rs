@@ -108,7 +108,7 @@ fn explanation(files: &Recorded) -> Markup {
     }
 }
 
-/// Returns the warning for the Settings view. A folder that is too large for it has the finding in Health.
+/// Returns the warning for the Settings view. A folder that is too large for it has the finding among the checks.
 pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
     html! {
         @if let Ok(Ok(Some(files))) = tokio::time::timeout(PAGE_SEARCH, at_risk(site)).await {

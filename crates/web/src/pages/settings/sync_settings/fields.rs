@@ -38,18 +38,11 @@ const MODES: [(&str, &str, &str); 3] = [
 ];
 
 /// Each group's title, summary and fields.
-pub(super) const GROUPS: [(&str, &str, &[Field]); 7] = [
+pub(super) const GROUPS: [(&str, &str, &[Field]); 8] = [
     ("General", "", GENERAL),
-    (
-        "Old versions",
-        "How long they are kept, and in how much space",
-        RETENTION,
-    ),
-    (
-        "Working together",
-        "Mass deletions, merges and automatic locks",
-        SHARING,
-    ),
+    ("Old versions", "", RETENTION),
+    ("Automatic locks", "", LOCKING),
+    ("Working together", "Mass deletions and merges", SHARING),
     (
         "Notifications",
         "On the desktop, and about offline devices",
@@ -57,7 +50,7 @@ pub(super) const GROUPS: [(&str, &str, &[Field]); 7] = [
     ),
     ("Disk", "Permissions, free space and scans", DISK),
     ("Connections", "Addresses, join requests and relays", CONNECTIONS),
-    ("Advanced", "Lock files and the log's size", ADVANCED),
+    ("Advanced", "The log's size", ADVANCED),
 ];
 
 const GENERAL: &[Field] = &[
@@ -115,6 +108,9 @@ const SHARING: &[Field] = &[
         hint: "To stop merges, untick this on every device.",
         input: Input::Switch,
     },
+];
+
+const LOCKING: &[Field] = &[
     Field {
         key: "lock.automatic",
         label: "Lock files automatically while they change",
@@ -126,6 +122,12 @@ const SHARING: &[Field] = &[
         label: "Lock documents while they are open",
         hint: "For office, CAD and other known programs. Needs automatic locks.",
         input: Input::Switch,
+    },
+    Field {
+        key: "lock.files",
+        label: "Lock files of other programs",
+        hint: "A document is locked while its lock file exists. One per line, such as \"{name}.lock for psd psb\". {name} is the document's name, and {stem} that name without its extension.",
+        input: Input::Lines,
     },
 ];
 
@@ -217,20 +219,12 @@ const CONNECTIONS: &[Field] = &[
     },
 ];
 
-const ADVANCED: &[Field] = &[
-    Field {
-        key: "lock.files",
-        label: "Lock files of other programs",
-        hint: "A document is locked while its lock file exists. One per line, such as \"{name}.lock for psd psb\". {name} is the document's name, and {stem} that name without its extension.",
-        input: Input::Lines,
-    },
-    Field {
-        key: "ledger.author_quota",
-        label: "Warn when one device's changes fill the log with",
-        hint: "Finds a program that changes files all the time. 0 turns the warning off.",
-        input: Input::Quantity(Quantity::of(&["GiB", "MiB", "TiB"])),
-    },
-];
+const ADVANCED: &[Field] = &[Field {
+    key: "ledger.author_quota",
+    label: "Warn when one device's changes fill the log with",
+    hint: "Finds a program that changes files all the time. 0 turns the warning off.",
+    input: Input::Quantity(Quantity::of(&["GiB", "MiB", "TiB"])),
+}];
 
 pub(super) fn all() -> impl Iterator<Item = &'static Field> {
     GROUPS.iter().flat_map(|(.., fields)| *fields)

@@ -187,7 +187,7 @@ const PAGES: [(&str, &str, &str, &str); 12] = [
         "Syncing",
         "Download order",
         "priority, pull first",
-        "/settings#section-folder",
+        "/help/network.md#download-order-and-pausing",
     ),
     (
         "Locks",
