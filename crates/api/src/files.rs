@@ -24,7 +24,7 @@ pub trait Files {
     /// Lists the children that a directory had before a time.
     async fn list_before(&self, dir: Option<RelPath>, time: SystemTime) -> Result<Vec<Listed>, Status>;
 
-    /// Lists deletions below a directory, newest first.
+    /// Lists deletions below a directory, newest first. Without a filter, a subdirectory stands for the entries deleted with it.
     async fn list_deleted(
         &self,
         dir: Option<RelPath>,

@@ -429,13 +429,20 @@ fn deleted_files_are_listed_and_a_past_state_is_browsed_and_restored() -> Result
 
     let browser = Browser::open(&group[1])?;
     let deleted = get(&browser, "/deleted")?.expect(200, "Deleted by anna")?.text();
-    let mut names = values(&deleted, r#"href="/file?path="#);
-    ensure!(
-        names.first().is_some_and(|newest| newest == "gone.txt"),
-        "{names:?}"
-    );
-    names.sort();
-    ensure!(names == ["gone.txt", "trip/2.txt", "trip/day/1.txt"], "{names:?}");
+    for (query, expected) in [
+        ("", &["gone.txt", "trip/"][..]),
+        ("path=trip", &["trip/2.txt", "trip/day/"]),
+        ("path=trip/day", &["trip/day/1.txt"]),
+        ("q=1.txt", &["trip/day/1.txt"]),
+    ] {
+        let page = get(&browser, &format!("/deleted?{query}"))?.text();
+        let mut names = values(&page, r#"aria-label="Restore "#);
+        // The newest is first, and the entries of one deletion have no particular order.
+        if !query.is_empty() {
+            names.sort();
+        }
+        ensure!(names == expected, "{query}: {names:?}");
+    }
     ensure!(
         !get(&browser, "/deleted?q=GONE")?
             .expect(200, "gone.txt")?

@@ -216,6 +216,44 @@ fn below<'a, T>(
     near.filter(move |(other, _)| other.is_below(dir))
 }
 
+/// The deletion of a path.
+struct Deletion {
+    hlc: Hlc,
+    dot: Dot,
+    time_ms: u64,
+    /// The time of the newest version that it deleted.
+    written_ms: u64,
+}
+
+fn deletions(view: &StoreView, dir: Option<&RelPath>, history: &History) -> BTreeMap<RelPath, Deletion> {
+    let (mut all, dates) = (BTreeMap::new(), history.dates(view));
+    view.for_each_deleted(dir, |path, version| {
+        let written = version
+            .base
+            .iter()
+            .filter_map(|dot| dates.timeline.date(dot.device, dot.seq));
+        let deletion = Deletion {
+            hlc: version.hlc,
+            dot: version.dot,
+            time_ms: dates.timeline.date_of(version),
+            written_ms: written.max().unwrap_or(0),
+        };
+        all.insert(path, deletion);
+    });
+    all
+}
+
+/// Returns when the deletion of a directory began. That is after the last save in it, which a restore to that time must include.
+fn began(all: &BTreeMap<RelPath, Deletion>, dir: &RelPath, time_ms: u64) -> u64 {
+    // The deletion itself changes the times of subdirectories.
+    let files = below(all, dir).filter(|(path, _)| below(all, path).next().is_none());
+    let written_ms = files.map(|(_, it)| it.written_ms).max().unwrap_or(0);
+    let times = below(all, dir).map(|(_, it)| it.time_ms);
+    times
+        .filter(|time| *time > written_ms && time.saturating_add(SAME_DELETION_MS) >= time_ms)
+        .fold(time_ms, u64::min)
+}
+
 pub(super) fn deleted(
     view: &StoreView,
     dir: Option<&RelPath>,
@@ -224,26 +262,10 @@ pub(super) fn deleted(
     limit: usize,
     history: &History,
 ) -> Vec<Deleted> {
-    let mut all: BTreeMap<RelPath, (Hlc, Dot)> = BTreeMap::new();
-    view.for_each_deleted(dir, |path, deletion| {
-        all.insert(path, (deletion.hlc, deletion.dot));
-    });
+    let all = deletions(view, dir, history);
     let mut matching: Vec<_> = all.iter().filter(|(path, _)| filter.matches(path)).collect();
     // The sort is stable, so the paths of one event stay in order.
-    matching.sort_by_key(|(_, (hlc, _))| Reverse(*hlc));
-    let dates = history.dates(view);
-    let date = |(hlc, dot): &(Hlc, Dot)| {
-        dates
-            .timeline
-            .date(dot.device, dot.seq)
-            .unwrap_or_else(|| hlc.wall_ms())
-    };
-    let began = |path: &RelPath, time_ms: u64| {
-        let times = below(&all, path).map(|(_, deletion)| date(deletion));
-        times
-            .filter(|time| time.saturating_add(SAME_DELETION_MS) >= time_ms)
-            .fold(time_ms, u64::min)
-    };
+    matching.sort_by_key(|(_, deletion)| Reverse(deletion.hlc));
     let has_old_version = |path: &RelPath| {
         let mut contents = view
             .versions_of(path)
@@ -257,7 +279,10 @@ pub(super) fn deleted(
             && (has_old_version(path) || below(&all, path).any(|(it, _)| has_old_version(it)))
     };
     let (mut events, mut renamed) = (Events::default(), None);
-    let rows = matching.into_iter().filter_map(|(path, deletion @ (hlc, dot))| {
+    let mut row = |path: &RelPath,
+                   Deletion {
+                       hlc, dot, time_ms, ..
+                   }: &Deletion| {
         let is_kept = events.is_withdrawal(view, *dot) && !was_removed_here(path);
         if is_kept || events.is_move(view, *dot) || view.next_live_below(Some(path), None).is_some() {
             return None;
@@ -278,9 +303,24 @@ pub(super) fn deleted(
             entry: last.entry?,
             by: dot.device,
             seq: dot.seq,
-            time_ms: date(deletion),
-            began_ms: began(path, date(deletion)),
+            time_ms: *time_ms,
+            began_ms: began(&all, path, *time_ms),
         })
+    };
+    // A deleted directory stands for the entries that went with it, except in a search and in its own list.
+    let mut parents: BTreeMap<RelPath, Option<u64>> = BTreeMap::new();
+    let rows = matching.into_iter().filter_map(|(path, deletion)| {
+        let parent = path.parent().filter(|it| filter.is_empty() && Some(it) != dir);
+        let began_ms = parent.and_then(|parent| {
+            *parents.entry(parent).or_insert_with_key(|parent| {
+                let listed = row(parent, all.get(parent)?)?;
+                listed.entry.node.is_dir().then_some(listed.began_ms)
+            })
+        });
+        if began_ms.is_some_and(|began_ms| deletion.time_ms >= began_ms) {
+            return None;
+        }
+        row(path, deletion)
     });
     rows.skip(skip).take(limit).collect()
 }

@@ -91,6 +91,37 @@ fn pending_follows_a_conflict_whose_locked_file_cannot_be_replaced() -> Result<(
 }
 
 #[test]
+fn a_deleted_directory_is_restored_with_the_saves_that_followed_an_earlier_deletion() -> Result<()> {
+    let group = Group::of(2)?;
+    let anna = &group[0];
+    for path in ["work/early.txt", "work/report.txt"] {
+        anna.write(path, "first")?;
+    }
+    group.settle()?;
+    fs::remove_file(anna.path("work/early.txt"))?;
+    group.settle()?;
+    for path in ["work/late.txt", "work/report.txt"] {
+        anna.write(path, "final")?;
+    }
+    let before = group.settle()?;
+    fs::remove_dir_all(anna.path("work"))?;
+    group.settle()?;
+    let browser = Browser::open(&group[1])?;
+    let page = get(&browser, "/deleted")?.text();
+    let at = value(&page, "/restore?path=work&amp;at=")?;
+    post(&browser, &format!("/restore?path=work&at={at}"), "")?.expect(200, "Restored")?;
+    ensure!(group.settle()?.items.len() == before.items.len());
+    for path in ["work/late.txt", "work/report.txt"] {
+        ensure!(fs::read_to_string(anna.path(path))? == "final", "{path}");
+    }
+    ensure!(
+        values(&page, r#"aria-label="Restore "#) == ["work/", "work/early.txt"],
+        "{page}"
+    );
+    Ok(())
+}
+
+#[test]
 fn a_renamed_directory_is_not_listed_as_deleted() -> Result<()> {
     let group = Group::of(2)?;
     let anna = &group[0];
@@ -110,9 +141,6 @@ fn a_renamed_directory_is_not_listed_as_deleted() -> Result<()> {
     let page = get(&Browser::open(anna)?, "/deleted")?.text();
     let mut names = values(&page, r#"aria-label="Restore "#);
     names.sort();
-    ensure!(
-        names == ["proj/gone/", "proj/gone/d.txt", "proj/sub/b.txt"],
-        "{names:?}"
-    );
+    ensure!(names == ["proj/gone/", "proj/sub/b.txt"], "{names:?}");
     Ok(())
 }

@@ -96,6 +96,7 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted, locations:
     );
     let label = format!("Restore {name}");
     let actions = html! {
+        @if node.is_dir() && path != dir { a href=(link(&visitor.at("/deleted"), "path", path)) aria-label={ "Contents of " (name) } { "Contents" } }
         @if site.may_write() {
             @if node.is_dir() {
                 a.button.quiet href=(before("/restore")) aria-label=(label) { (icon("restore")) "Restore\u{2026}" }
