@@ -183,6 +183,17 @@ class FileActions:
         web.click("Deleted")
         web.until("a thumbnail", "return document.images[0].naturalWidth > 0")
 
+    def open_a_pdf(self) -> None:
+        web, path = self.web, "projects/residential/2026/riverside house/second floor/electrical/plan.pdf"
+        (self.cleo.folder / path).parent.mkdir(parents=True)
+        pages = "2 0 obj<</Type/Pages/Count 1/Kids[3 0 R]>>endobj\n3 0 obj<</Type/Page/Parent 2 0 R/MediaBox[0 0 200 100]>>endobj"
+        self.publish({path: f"%PDF-1.4\n1 0 obj<</Type/Catalog/Pages 2 0 R>>endobj\n{pages}\ntrailer<</Root 1 0 R>>\n%%EOF\n"})
+        web.open(f"{self.cleo.url}/file?path={quote(path)}")
+        web.see("Files / … / electrical / plan.pdf")
+        web.audit("pdf")
+        web.click("Open PDF")
+        expect(web.script("return document.contentType"), "application/pdf", "the document that the browser shows")
+
     def read_bursts(self) -> None:
         web, cleo = self.web, self.cleo
         web.open(f"{cleo.url}/log")
@@ -320,6 +331,7 @@ class FileActions:
             self.keep_unsynced_files,
             self.rename,
             self.view_photos,
+            self.open_a_pdf,
             self.read_bursts,
             self.select,
             self.rewind_and_undo,

@@ -407,6 +407,31 @@ fn oversized_images_and_requests_are_refused_without_being_read() -> Result<()> 
 }
 
 #[test]
+fn only_a_pdf_is_served_inline() -> Result<()> {
+    let group = Group::of(1)?;
+    group[0].write("plan.PDF", "%PDF-1.4")?;
+    group[0].write("page.html", "<script>")?;
+    group.settle()?;
+    let browser = Browser::open(&group[0])?;
+    get(&browser, "/file?path=plan.PDF")?.expect(200, "/download?path=plan.PDF&amp;inline=1")?;
+    for (query, kind, disposition) in [
+        ("plan.PDF&inline=1", "application/pdf", "inline;"),
+        ("plan.PDF", "application/octet-stream", "attachment;"),
+        ("page.html&inline=1", "application/octet-stream", "attachment;"),
+    ] {
+        let response = get(&browser, &format!("/download?path={query}"))?;
+        ensure!(
+            response.header("content-type") == kind
+                && response.header("content-disposition").starts_with(disposition)
+                && response.header("x-content-type-options") == "nosniff",
+            "{}",
+            response.head
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn deleted_files_are_listed_and_a_past_state_is_browsed_and_restored() -> Result<()> {
     let group = Group::of(2)?;
     for path in [

@@ -1,7 +1,7 @@
 //! The file browser: directories, a file's versions, deleted files, past states, downloads and uploads.
 //!
-//! Bytes of a synced file reach the browser in three ways only, none of which it can execute: as an attachment of an opaque type
-//! ([`content`]), as escaped text in a page, and as an image that the daemon has encoded itself ([`thumbnails`]).
+//! Bytes of a synced file reach the browser in three ways only, none of which runs in the UI's origin: as an opaque attachment or a
+//! PDF ([`content`]), as escaped text in a page, and as an image that the daemon has encoded itself ([`thumbnails`]).
 
 pub(crate) mod actions;
 mod compare;

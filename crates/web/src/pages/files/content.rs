@@ -29,6 +29,11 @@ fn download_name(name: &[u8]) -> String {
     text.map_or_else(|| escape(name), str::to_owned)
 }
 
+pub(super) fn is_pdf(path: &[u8]) -> bool {
+    path.to_ascii_lowercase().ends_with(b".pdf")
+}
+
+/// With `inline`, a PDF goes to the browser's viewer. `nosniff` keeps other contents of that name from being rendered.
 pub(super) async fn download(site: &Site, call: &Call) -> Result<Response<Body>, Refusal> {
     let (path, content) = Content::of(site, &call.query, u64::MAX).await?;
     let (size, tag, asked) = (content.size, format!("\"{}\"", content.tag), &call.transfer);
@@ -45,17 +50,21 @@ pub(super) async fn download(site: &Site, call: &Call) -> Result<Response<Body>,
     };
     let range = range.unwrap_or(0..size);
     let name = encoded(download_name(path.file_name()).as_bytes());
+    let (kind, disposition) = match call.query.get("inline") {
+        Some(_) if is_pdf(path.as_bytes()) => ("application/pdf", "inline"),
+        _ => ("application/octet-stream", "attachment"),
+    };
     let headers = [
         (CONTENT_LENGTH, (range.end - range.start).to_string()),
         (
             CONTENT_DISPOSITION,
-            format!("attachment; filename*=UTF-8''{name}"),
+            format!("{disposition}; filename*=UTF-8''{name}"),
         ),
         (ACCEPT_RANGES, "bytes".to_owned()),
         (ETAG, tag),
     ];
     let extent = extent.map(|extent| (CONTENT_RANGE, format!("bytes {extent}/{size}")));
-    let mut response = typed("application/octet-stream", body(content, range));
+    let mut response = typed(kind, body(content, range));
     *response.status_mut() = status;
     for (name, value) in headers.into_iter().chain(extent) {
         let value = HeaderValue::try_from(value).map_err(|error| Status::internal(error.to_string()))?;

@@ -10,6 +10,7 @@ use p2p_sync_proto::words::{device_text, escape, escape_line, role, size};
 use p2p_sync_texts::is_text;
 use tonic::{Code, Request, Status};
 
+use super::content::is_pdf;
 use super::lineage::{self, Mark, number};
 use super::location::Locations;
 use super::locks::Locks;
@@ -92,7 +93,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         div.heading {
             (steps(visitor, bytes))
             div.acts {
-                @if can_download { a.button href=(url("/download")) { (icon("download")) "Download" } }
+                @if can_download && is_pdf(bytes) { a.button href={ (url("/download")) "&inline=1" } { "Open PDF" } }
+                @if can_download { a.button.quiet[is_pdf(bytes)] href=(url("/download")) { (icon("download")) "Download" } }
                 a.button.quiet href=(link(&visitor.at("/log"), "path", bytes)) { (icon("log")) "Show in the log" }
             }
         }
@@ -134,7 +136,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                         p { a href={ (here) "&skip=" (skip.saturating_add(VERSIONS)) } { "Older versions" } }
                     }
                 }
-                @if let Err(why) = &shown { p.faint { "No preview. " (why) } }
+                @if let Some(why) = shown.as_ref().err().filter(|_| !(can_download && is_pdf(bytes))) { p.faint { "No preview. " (why) } }
             }
         }
     })
@@ -245,7 +247,7 @@ fn row(
     let other = other.filter(|_| can_compare(&version)).filter(can_compare);
     let actions = html! {
         @if kind == v1::VersionKind::File {
-            a href=(visitor.at(&at("/file"))) { "View" }
+            a href=(visitor.at(&if is_pdf(path) { at("/download") + "&inline=1" } else { at("/file") })) { "View" }
             a href=(visitor.at(&at("/download"))) { "Download" }
         }
         @if let Some(other) = other {
