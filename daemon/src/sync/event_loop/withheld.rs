@@ -56,7 +56,9 @@ impl IgnoreState {
             0
         };
         for page in 0..=last {
-            match std::fs::read(page_path(&self.folder, page)) {
+            // Damage withholds every new file until the user releases it, so one failed read is not enough.
+            let read = || std::fs::read(page_path(&self.folder, page));
+            match read().or_else(|_| read()) {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 // An unreadable page counts as damaged.
                 copy => engine.restore_kept_back(&copy.unwrap_or_default()),
