@@ -222,7 +222,13 @@ fn a_save_over_a_file_that_was_moved_in_keeps_the_conflict_copy() -> Result<()> 
         eventually("the swap", || {
             Ok(fs::read(group[0].path(name)).is_ok_and(|it| it == other.as_bytes()))
         })?;
-        group[0].write(name, format!("second {name}"))?;
+        for save in ["second", "third"] {
+            let text = format!("{save} {name}");
+            group[0].write(name, &text)?;
+            eventually("the save", || {
+                Ok(fs::read(group[1].path(name)).is_ok_and(|it| it == text.as_bytes()))
+            })?;
+        }
     }
     ensure!(group.settle()?.conflict_copies().len() == 2);
     Ok(())

@@ -86,11 +86,14 @@ impl GlobalState {
         // A save over a file that was moved here continues that file, and not the one that it displaced.
         let was_moved_here =
             |dot: &Dot| matches!(store.item_at(*dot), Some(Item::Put(put)) if store.is_moved_in(*dot, &put));
-        if let Some(have) = have
-            && saves.iter().any(|save| !have.dots.contains(save))
-            && have.dots.iter().any(was_moved_here)
-        {
-            saves.clear();
+        if let Some(have) = have {
+            // Neither do further saves: what an earlier one left is not theirs to replace.
+            let was_left =
+                |save: &Dot| (have.dots.iter()).any(|dot| dot.device == save.device && dot.seq > save.seq);
+            saves.retain(|save| !have.dots.contains(save) && !was_left(save));
+            if !saves.is_empty() && have.dots.iter().any(was_moved_here) {
+                saves.clear();
+            }
         }
         if matches!(after.node, Node::File { .. }) {
             saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
