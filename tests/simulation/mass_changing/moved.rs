@@ -33,6 +33,26 @@ fn files_that_were_rewritten_before_their_rename_was_published_come_back() {
     assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
 }
 
+/// The scanner leaves out a file that changes while it is read.
+#[test]
+fn a_rewritten_file_that_is_reported_after_the_rename_comes_back() {
+    let mut peers = group_with_dir();
+    peers.report_dirs_as(0, &[path("e")], 7_000);
+    let mut rewritten = files("e", 150, 2);
+    let late = rewritten.remove(55);
+    peers.witness(0, &[rewritten, vec![(path("d"), None)], gone("d", 150)].concat());
+    peers.pass(3_000);
+    assert_eq!(counts(&peers), [149; 3]);
+    peers.witness(0, &[late]);
+    peers.pass(60_000);
+    assert_eq!(counts(&peers), [150; 3]);
+    peers.restart(1);
+    reconnect(&mut peers, 1);
+    assert_eq!(counts(&peers), [150; 3]);
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &[files("e", 150, 1), gone("d", 150)].concat());
+}
+
 #[test]
 fn new_files_with_the_old_names_are_neither_undone_nor_taken_for_the_rewritten_ones() {
     for (is_published, is_restarted) in [(true, false), (true, true), (false, false), (false, true)] {

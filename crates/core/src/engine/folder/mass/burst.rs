@@ -57,6 +57,8 @@ pub(in crate::engine) struct Burst {
     /// The contents that the held changes of this and of earlier bursts wrote. They are nobody's work.
     pub(super) tainted: BTreeSet<ContentHash>,
     last_event: Hlc,
+    /// The directory moves of the last event that had any.
+    last_moves: Vec<DirMove>,
 }
 
 impl Burst {
@@ -190,6 +192,8 @@ impl Burst {
                     .as_ref()
                     .is_some_and(|from| !is_temporary(from, put));
                 self.add_change((path, dot), (is_lossless, moved_here), old.get(path), excuses);
+            } else if put.base.is_empty() && !is_restore {
+                self.add_late_end((dot, put), hlc, excuses);
             }
         }
         for (dot, path, item) in items(event, log) {
@@ -218,6 +222,7 @@ impl Burst {
             for (path, change) in self.changes.iter_mut().filter(|(path, _)| is_in_moved_dir(path)) {
                 change.has_left |= change.kind == LossKind::Deletion || ended.contains(path);
             }
+            self.last_moves.clone_from(&dir_moves);
         }
         for (dot, put) in puts.iter().filter(|(_, put)| !put.flags.metadata) {
             let has_content = |path: &RelPath| {
@@ -417,6 +422,25 @@ impl Burst {
         let excuse = excuses.find(from, before, &version);
         self.insert(&put.path, Replacement::new(&version, (from, before), excuse))
             .then_some(())
+    }
+
+    /// Turns a deletion from a moved directory into a rewrite if the file appears at its new path without a pause. The
+    /// scanner leaves a file out of a move if it changes while it is read.
+    fn add_late_end(&mut self, (dot, put): (Dot, &Put), hlc: Hlc, excuses: &mut Excuses<'_>) -> Option<()> {
+        if put.moved_from.is_some() || put.entry.node.is_dir() {
+            return None;
+        }
+        let from = (self.last_moves.iter()).find_map(|moved| put.path.rebased(&moved.to, &moved.from))?;
+        let deletion = self.changes.get(&from).filter(|change| {
+            change.kind == LossKind::Deletion
+                && change.has_left
+                && elapsed_ms(change.hlc, hlc) <= PAUSE_MS
+                && !self.selected.contains(&from)
+        })?;
+        self.add_moved_rewrite((dot, put), (deletion.last, &from), excuses)?;
+        self.changes.remove(&from);
+        self.unevaluated.insert(from);
+        Some(())
     }
 
     fn insert(&mut self, path: &RelPath, change: Option<Replacement>) -> bool {
