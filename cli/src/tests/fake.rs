@@ -10,7 +10,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 
 pub(crate) fn sample_status() -> v1::Status {
     v1::Status {
-        version: "0.3.0".into(),
+        version: "0.4.0".into(),
         device: Some(v1::Device {
             id: "0a0a0a0a0a0a".into(),
             name: "atlas".into(),

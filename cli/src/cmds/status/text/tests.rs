@@ -36,7 +36,7 @@ Folder    /srv/sync, 12,480 items
 Group     07070707, 1 of 2 other devices connected; this device: owner
 Device    atlas (Anna), 0a0a0a0a
 Address   192.0.2.7:22010
-Daemon    p2p-sync 0.3.0, up 1d 1h since 1970-01-12 13:46
+Daemon    p2p-sync 0.4.0, up 1d 1h since 1970-01-12 13:46
 "
     );
 }
