@@ -108,5 +108,8 @@ fn the_log_hides_automatic_locks_also_when_following() -> Result<()> {
             "{text}"
         );
     }
+    group[0].ctl_ok(["unlock", "explicit"])?;
+    let log = group[0].ctl_ok(["log"])?;
+    ensure!(log.contains(" unlock explicit\n"), "{log}");
     Ok(())
 }

@@ -8,4 +8,4 @@ mod text;
 
 pub(super) use self::bursts::{end_of_burst, summarized};
 pub(super) use self::json::{EventJson, ItemJson, items, kind};
-pub(super) use self::text::{author, heading, judged, lines, render, role_then, time};
+pub(super) use self::text::{author, heading, judged, lines, name_unlocked, render, role_then, time};

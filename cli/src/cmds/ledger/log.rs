@@ -4,7 +4,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::follow_events_response::Change;
 use serde::Serialize;
 
-use super::event::{EventJson, end_of_burst, heading, lines, summarized};
+use super::event::{EventJson, end_of_burst, heading, lines, name_unlocked, summarized};
 use crate::args::LogArgs;
 use crate::exit::Failure;
 use crate::output::{Stop, table};
@@ -72,6 +72,9 @@ pub(super) async fn list(session: &mut Session<'_>, args: LogArgs) -> Result<(),
         events: listed.events.iter().map(EventJson::of).collect(),
         more: listed.more,
     };
+    if !args.all {
+        name_unlocked(&mut listed.events);
+    }
     session
         .out
         .answer(&json, || render(&listed, args.all, args.path.is_some()))

@@ -1,5 +1,7 @@
 //! Events and items as lines of text.
 
+use std::collections::BTreeMap;
+
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 
@@ -156,6 +158,31 @@ fn lock_text(item: &v1::LockGrantItem) -> (&'static str, String, String) {
         more.push_str(&format!(", {}", escape(item.note.as_bytes())));
     }
     ("lock", paths.join(", "), more)
+}
+
+/// Replaces the id of each ended or broken lock by its paths, if the lock was taken in one of these events.
+pub(in crate::cmds::ledger) fn name_unlocked(events: &mut [v1::Event]) {
+    let mut locked = BTreeMap::new();
+    for event in &*events {
+        let author = event.author.as_ref().map_or("", |author| short(&author.id));
+        for item in &event.items {
+            if let Some(What::LockGrant(lock)) = &item.what {
+                locked.insert(
+                    format!("{author}-{}-{}", event.seq, item.index),
+                    lock_text(lock).1,
+                );
+            }
+        }
+    }
+    for item in events.iter_mut().flat_map(|event| &mut event.items) {
+        if let Some(
+            What::LockEnd(v1::LockEndItem { grant, .. }) | What::LockBreak(v1::LockBreakItem { grant, .. }),
+        ) = &mut item.what
+            && let Some(paths) = locked.get(grant)
+        {
+            grant.clone_from(paths);
+        }
+    }
 }
 
 /// Returns an item as [`render`], with a remark if it has no effect.
