@@ -3,8 +3,8 @@
 //! `released/COMMIT.tar.gz` holds the folders and state directories of three stopped devices, with times to the nanosecond:
 //! versions of docs/plan.txt and a lock on it, a conflict copy, a policy, a removed member, a link, an empty directory and a
 //! name that is not UTF-8. f20f8cf adds a person; a19c34f adds three voters, ignore rules, an excluded directory and a
-//! bandwidth limit; later releases have the same as a19c34f. `released/COMMIT.json` holds what the devices reported,
-//! without values that change by themselves.
+//! bandwidth limit; later releases have the same as a19c34f. 67d04ca adds own saves, an undo, and atlas's vault with its phrase.
+//! `released/COMMIT.json` holds what the devices reported, without values that change by themselves.
 //! Archives are never regenerated: a release that stores something new adds one.
 
 use std::fs;
@@ -16,6 +16,8 @@ use flate2::read::GzDecoder;
 use p2p_sync_tests::harness::{Device, PATIENCE, Tree, wait_until};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use serde_json::Value;
+
+use crate::vault::{Disk, back_up, text};
 
 /// The devices, the owner first.
 const NAMES: [&str; 3] = ["atlas", "laptop", "nas"];
@@ -62,6 +64,55 @@ fn what_2dd3333_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/2dd3333.json");
     let devices = open_with_settings(include_bytes!("released/2dd3333.tar.gz"), said, 34, 0)?;
     video_comes_back(&devices)
+}
+
+#[test]
+fn what_67d04ca_stored_opens_whole() -> Result<()> {
+    let said = include_str!("released/67d04ca.json");
+    let devices = open_with_settings(include_bytes!("released/67d04ca.tar.gz"), said, 38, 0)?;
+    video_comes_back(&devices)
+}
+
+#[test]
+fn the_own_saves_of_67d04ca_restore_without_another_device() -> Result<()> {
+    let mut nas = Device::new("nas")?;
+    unpack(include_bytes!("released/67d04ca.tar.gz"), &nas)?;
+    keep_old_versions(&nas)?;
+    // The sync replaced nas's save, so it is also an old version.
+    fs::remove_dir_all(nas.path(".p2p-sync/versions/20270105"))?;
+    nas.start()?;
+    nas.wait_in_sync()?;
+    let output = nas.state().with_file_name("restored");
+    let version = ["--version", "c20c2dbd-1-0", "-o", text(&output)];
+    nas.ctl_ok(["restore", "docs/plan.txt"].into_iter().chain(version))?;
+    let hash = blake3::hash(&fs::read(output)?).to_hex();
+    ensure!(hash.starts_with("3ea064b70a412743"), "{hash}");
+    Ok(())
+}
+
+#[test]
+fn the_vault_of_67d04ca_is_exported_and_continued() -> Result<()> {
+    let archive = include_bytes!("released/67d04ca.tar.gz");
+    let home = tempfile::tempdir()?;
+    tar::Archive::new(GzDecoder::new(&archive[..])).unpack(&home)?;
+    let vault = Disk {
+        location: home.path().join("atlas/vault"),
+        phrase: fs::read_to_string(home.path().join("atlas/vault-phrase"))?,
+        home,
+    };
+    let mut atlas = Device::new("atlas")?;
+    unpack(archive, &atlas)?;
+    keep_old_versions(&atlas)?;
+    vault.exports(&[], &atlas.tree()?)?;
+
+    // The stored location does not exist here.
+    atlas.start()?;
+    atlas.ctl_ok(["vault", "remove"])?;
+    vault.add(&atlas)?;
+    atlas.write("later", "saved after the upgrade")?;
+    back_up(&atlas)?;
+    atlas.ctl_ok(["vault", "check", "--read-data"])?;
+    vault.exports(&[], &atlas.tree()?)
 }
 
 /// Checks an archive with ignore rules and an excluded directory. `outdated` devices must advertise new capabilities.

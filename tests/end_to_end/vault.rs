@@ -66,7 +66,7 @@ impl Disk {
         ))
     }
 
-    fn exports(&self, args: &[&str], expected: &Tree) -> Result<()> {
+    pub(crate) fn exports(&self, args: &[&str], expected: &Tree) -> Result<()> {
         let (ctl, tree) = self.export(args)?;
         let differences = expected.differences(&tree);
         ensure!(
