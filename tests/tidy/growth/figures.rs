@@ -1,4 +1,4 @@
-//! Sizes of crates, types and functions, and their text form: one `KIND PLACE [NAME] NUMBER` per line.
+//! Sizes of types and functions, and their text form: one `KIND PLACE NAME NUMBER` per line.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -70,14 +70,15 @@ impl fmt::Display for Figures {
 
 #[test]
 fn figures_may_fall_or_vanish_but_not_rise_or_appear() -> Result<()> {
-    let limits: Figures = "# note\ncrate a 10\ncrate b 10\ncrate c 10\nfunction a/x.rs f 80\n".parse()?;
-    let measured: Figures = "crate a 9\ncrate b 10\ncrate c 11\ncrate d 1\n".parse()?;
+    let limits: Figures =
+        "# note\nmethods x A 10\nmethods x B 10\nmethods x C 10\nfunction a/x.rs f 80\n".parse()?;
+    let measured: Figures = "methods x A 9\nmethods x B 10\nmethods x C 11\nmethods x D 1\n".parse()?;
     assert_eq!(
         measured.above(&limits),
-        ["crate c 11 (the limit is 10)", "crate d 1 (not listed)"]
+        ["methods x C 11 (the limit is 10)", "methods x D 1 (not listed)"]
     );
-    assert!("crate a ten".parse::<Figures>().is_err());
-    assert!("crate a 1\ncrate a 2".parse::<Figures>().is_err());
+    assert!("methods x A ten".parse::<Figures>().is_err());
+    assert!("methods x A 1\nmethods x A 2".parse::<Figures>().is_err());
     Ok(())
 }
 

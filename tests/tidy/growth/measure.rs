@@ -17,7 +17,7 @@ const FUNCTION_LINES: usize = 70;
 const METHODS: usize = 120;
 const ENGINE_METHODS: usize = 100;
 
-/// Returns the lines of each crate outside `tests` and `fuzz`, and the figures of its large types and long functions.
+/// Returns the large types and long functions of the crates outside `tests` and `fuzz`.
 pub(super) fn product() -> Result<Figures> {
     let mut figures = Figures::default();
     for manifest in source::files("")? {
@@ -58,7 +58,6 @@ fn one_crate(name: &str, files: &[(String, PathBuf)]) -> Result<Figures> {
 
     let (mut figures, mut methods) = (BTreeMap::new(), BTreeMap::new());
     for (path, file) in measured {
-        *figures.entry(format!("crate {name}")).or_default() += count(&file.is_code);
         for (function, lines) in file.functions {
             let lines = count(&file.is_code[lines]);
             if lines > FUNCTION_LINES {
@@ -215,16 +214,25 @@ mod tests {
 
     #[test]
     fn code_counts_wherever_it_is_and_tests_do_not() -> Result<()> {
-        let lib = "//! Docs.\n#[cfg(any(test, fuzzing))]\nmod samples;\n\nmod b;\n#[cfg(test)]\nmod tests {\n}\nstruct After;";
-        let b = "impl B {\n    #[cfg(test)]\n    fn f() {}\n}\n#[cfg(test)]\nmod tests;\n#[cfg(not(test))]\nfn g() {}";
+        let long = |name| format!("fn {name}() {{\n{}}}\n", "g();\n".repeat(69));
+        let (hidden, counted) = (long("hidden"), long("counted"));
+        let lib = format!(
+            "#[cfg(any(test, fuzzing))]\nmod samples;\nmod b;\n#[cfg(test)]\nmod tests {{\n{hidden}}}\n{counted}"
+        );
+        let b = format!(
+            "impl B {{\n#[cfg(test)]\n{hidden}}}\n#[cfg(test)]\nmod tests;\n#[cfg(not(test))]\n{counted}"
+        );
         let files = [
-            ("a/src/lib.rs", lib),
+            ("a/src/lib.rs", &*lib),
             ("a/src/samples.rs", "mod deep;"),
-            ("a/src/samples/deep.rs", "struct Sample;"),
-            ("a/src/b.rs", b),
-            ("a/src/b/tests.rs", "struct Test;"),
+            ("a/src/samples/deep.rs", &hidden),
+            ("a/src/b.rs", &b),
+            ("a/src/b/tests.rs", &hidden),
         ];
-        assert_eq!(measure(&files)?, "crate a 6\n");
+        assert_eq!(
+            measure(&files)?,
+            "function a/src/b.rs counted 71\nfunction a/src/lib.rs counted 71\n"
+        );
         Ok(())
     }
 
@@ -235,7 +243,7 @@ mod tests {
         let text = format!("{}impl A {{\n{}}}", function("fits", 70), function("long", 71));
         assert_eq!(
             measure(&[("a/src/lib.rs", &text)])?,
-            "crate a 143\nfunction a/src/lib.rs long 71\n"
+            "function a/src/lib.rs long 71\n"
         );
         Ok(())
     }
@@ -246,12 +254,12 @@ mod tests {
         let rest = "impl<'a> T for b::A<'a> { fn f() {} } fn read(a: &A) {} fn write(a: &mut A) {}";
         assert_eq!(
             measure(&[("a/src/lib.rs", &inherent), ("a/src/b.rs", rest)])?,
-            "crate a 2\nmethods a A 121\n"
+            "methods a A 121\n"
         );
-        assert_eq!(measure(&[("a/src/lib.rs", &inherent)])?, "crate a 1\n");
+        assert_eq!(measure(&[("a/src/lib.rs", &inherent)])?, "");
         assert_eq!(
             measure(&[(&format!("{ENGINE}.rs"), &inherent)])?,
-            format!("crate a 1\nmethods {ENGINE} A 119\n")
+            format!("methods {ENGINE} A 119\n")
         );
         Ok(())
     }
