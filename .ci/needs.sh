@@ -11,8 +11,7 @@ S3_SERVER=$CARGO_TARGET_DIR/s3-server
 # Servers are unpacked here, because installing their packages would start them on all interfaces.
 SERVERS=$CARGO_TARGET_DIR/servers
 TOOLS=$CARGO_TARGET_DIR/release-tools
-mapfile -t RELEASES < tests/releases.txt
-LAST_RELEASE=${RELEASES[-1]}
+LAST_RELEASE=$(tail -n 1 tests/releases.txt)
 PATH=$PATH:$SERVERS/usr/bin:$SERVERS/usr/sbin:$TOOLS/bin
 
 has() { command -v "$1" > /dev/null; }
@@ -171,7 +170,7 @@ needs() {
       need python3
       { has chromium && has chromedriver; } || install_packages chromium chromium-driver fonts-dejavu-core
       ;;
-    old-releases | releases | api)
+    old-release | releases)
       need git python3
       git cat-file -e "$LAST_RELEASE^{commit}" || skip "needs the git history"
       ;;

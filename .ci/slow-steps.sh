@@ -3,13 +3,12 @@
 # Sources are git pathspecs, in which `*` also matches slashes.
 
 # Each group takes about the same time.
-TURNS=("programs systemd" "api releases" "web roles" "model samba transfer")
+TURNS=("programs systemd" "releases" "web roles" "model samba transfer")
 
 PYTHON_LAB="tests/system/twohosts.py tests/system/programs_group.py"
 PACKAGE="tests/system/sdboot packaging systemd"
 
 declare -A SOURCES=(
-  [api]=".ci/compare-api .ci/api-breaks tests/releases.txt proto/p2psync/v1 proto/build.rs"
   [model]="tests/model tests/src/model* crates/core/src/lock*"
   [programs]="tests/system/suite-programs tests/system/programs_* tests/system/twohosts.py packaging/desktop
     crates/core/src/file_set* crates/folder/src/file_set* daemon/src/sync/history/git*"
