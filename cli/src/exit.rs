@@ -27,9 +27,6 @@ pub(crate) const SEE_LOG: &str = "check the log (add --user for a user service):
 
 const ADD_VAULT: &str = "add one: syncctl vault add DIR";
 
-/// Why a command fails that an older daemon does not know.
-pub(crate) const TOO_OLD: &str = "TOO_OLD";
-
 /// A command that did not succeed.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]

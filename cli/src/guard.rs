@@ -15,9 +15,9 @@ struct ConfirmJson {
     restore: bool,
 }
 
-pub(crate) async fn run(session: &mut Session<'_>, device: String, restore: bool) -> Result<(), Stop> {
+pub(crate) async fn run(session: &mut Session<'_>, device: String) -> Result<(), Stop> {
     let request = v1::ConfirmDeletesRequest {
-        restore,
+        restore: false,
         device: device.clone(),
     };
     session
@@ -28,16 +28,10 @@ pub(crate) async fn run(session: &mut Session<'_>, device: String, restore: bool
         .map_err(|failure| point_to_holder(failure, &device))?;
     let json = ConfirmJson {
         schema: "p2psync.confirm-deletes/1",
-        restore,
+        restore: false,
     };
-    session.out.answer(&json, || {
-        let what = if restore {
-            "Restoring the files"
-        } else {
-            "Applying the changes on all devices"
-        };
-        format!("{what}; to wait: syncctl wait --for in-sync")
-    })
+    let text = "Applying the changes on all devices; to wait: syncctl wait --for in-sync";
+    session.out.answer(&json, || text.to_owned())
 }
 
 /// Deletions that a device's own guard holds are not published, so only that device can answer for them.

@@ -39,10 +39,7 @@ pub(crate) async fn warn(session: &mut Session<'_>) -> Option<LastCopies> {
     let found = match session.call_on(TIMEOUT, call).await {
         Ok(found) => found,
         Err(failure) => {
-            if failure
-                .grpc
-                .is_some_and(|code| !matches!(code, Code::Unimplemented | Code::NotFound))
-            {
+            if failure.grpc.is_some_and(|code| code != Code::NotFound) {
                 session.warn("cannot check whether only this device can restore some deleted files");
             }
             return None;

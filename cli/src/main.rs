@@ -481,9 +481,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             dry_run,
             only,
         }) => guard::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
-        Some(Command::ConfirmDeletes { device, restore, .. }) => {
-            guard::run(session, device.unwrap_or_default(), restore).await
-        }
+        Some(Command::ConfirmDeletes { device, .. }) => guard::run(session, device.unwrap_or_default()).await,
         Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
         Some(Command::Pause {

@@ -31,7 +31,7 @@ pub(crate) struct Tree {
     environment: Environment,
     timeout: Duration,
     channel: Mutex<Option<Channel>>,
-    /// The group that the daemon named first. Older daemons name none.
+    /// The group that the daemon named first.
     group: OnceLock<String>,
 }
 

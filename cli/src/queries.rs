@@ -6,7 +6,7 @@ use p2p_sync_proto::v1::web_service_client::WebServiceClient;
 use p2p_sync_proto::{FOLDER_METADATA, findings, v1};
 
 use crate::client::{Channel, Locks, MAX_RESPONSE, Vaults};
-use crate::exit::{Exit, Failure, TOO_OLD};
+use crate::exit::{Exit, Failure};
 use crate::output::Stop;
 use crate::{CALL_TIMEOUT, Client, Session};
 
@@ -43,7 +43,7 @@ pub(crate) async fn overview(
     session.in_time(CALL_TIMEOUT, call).await
 }
 
-/// Returns the findings of a daemon that has no overview.
+/// Returns the findings in a status, for a folder whose overview is unavailable.
 pub(crate) fn findings_in(status: &v1::Status) -> Vec<v1::Finding> {
     let mut all: Vec<_> = status.warnings.iter().map(findings::of_warning).collect();
     findings::sort(&mut all);
@@ -84,19 +84,6 @@ pub(crate) async fn peers(session: &Session<'_>) -> Result<Vec<v1::Peer>, Failur
 pub(crate) async fn peers_and_relays(session: &Session<'_>) -> Result<v1::ListPeersResponse, Failure> {
     let call = async |mut client: Client| client.list_peers(v1::ListPeersRequest {}).await;
     session.call(CALL_TIMEOUT, call).await
-}
-
-/// Fails if the daemon predates automatic voters and the handover on leaving, because it would ignore their parameters.
-pub(crate) async fn require_handover(session: &Session<'_>) -> Result<(), Failure> {
-    if voters(session).await?.automatic.is_some() {
-        return Ok(());
-    }
-    let failure = Failure::new(
-        Exit::Protocol,
-        TOO_OLD,
-        "The running daemon is too old for this command",
-    );
-    Err(failure.hint("upgrade and restart it; compare the versions: syncctl version"))
 }
 
 pub(crate) async fn voters(session: &Session<'_>) -> Result<v1::ListVotersResponse, Failure> {

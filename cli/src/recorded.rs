@@ -34,7 +34,7 @@ pub(crate) fn describe(paths: &[Vec<u8>], total: u64) -> String {
     )
 }
 
-/// Warns if the folder has no other member, and one would learn of ignored files. An older daemon cannot tell.
+/// Warns if the folder has no other member, and one would learn of ignored files.
 pub(crate) async fn warn(session: &mut Session<'_>) {
     let peers = queries::status(session).await.unwrap_or_default().peers;
     if peers.is_some_and(|it| it.total == 0)

@@ -2,6 +2,7 @@
 
 mod discovery;
 mod fake;
+mod folders;
 mod joining;
 mod ledger;
 mod limits;
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use p2p_sync_proto::socket_path::RuntimeEnv;
 use p2p_sync_proto::v1::control_service_server::ControlServiceServer;
+use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use p2p_sync_proto::v1::ledger_service_server::LedgerServiceServer;
 use p2p_sync_proto::v1::limit_service_server::LimitServiceServer;
 use tempfile::TempDir;
@@ -37,6 +39,7 @@ fn start() -> Daemon {
     let incoming = UnixListenerStream::new(UnixListener::bind(&socket).unwrap());
     let server = tonic::transport::Server::builder()
         .add_service(ControlServiceServer::new(Fake))
+        .add_service(FolderServiceServer::new(Fake))
         .add_service(LedgerServiceServer::new(Fake))
         .add_service(LimitServiceServer::new(Fake));
     let server = members::serve(server);

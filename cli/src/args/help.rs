@@ -61,8 +61,7 @@ Examples:
   syncctl limit --reset";
 
 pub(super) const PROGRESS: &str = "\
-Files over 1 MiB are listed individually while they are transferred. Devices
-that run an older release may not report how much they still need.
+Files over 1 MiB are listed individually while they are transferred.
 
 Examples:
   syncctl progress

@@ -122,8 +122,6 @@ written to standard output.
 Without --role, an owner on a terminal is asked whose device it is. Your own
 device becomes an admin.
 
-Older releases do not accept the short tickets from --short and --qr.
-
 Examples:
   syncctl invite create
   syncctl invite create --qr

@@ -17,7 +17,7 @@ use tonic::transport;
 use super::selection::{self, path_of};
 use super::{Ambiguity, CONNECT_PAUSE, Channel, Client, Environment, Folders, HOW_TO_START, connect};
 use crate::args::Global;
-use crate::exit::{Exit, Failure, TOO_OLD};
+use crate::exit::{Exit, Failure};
 use crate::output::shell;
 use crate::{CALL_TIMEOUT, time_is_up};
 
@@ -111,15 +111,7 @@ async fn reach_once(
     let Purpose::Folder { ambiguity, path } = wanted else {
         return Ok(selection::unselected(&connection));
     };
-    let Some(mut list) = selection::list(&connection, timeout).await? else {
-        return match global.folder {
-            None => Ok(selection::unselected(&connection)),
-            Some(_) => Err(
-                Failure::new(Exit::Protocol, TOO_OLD, "This daemon is too old for --folder")
-                    .hint("restart or upgrade it, or use --sync-dir"),
-            ),
-        };
-    };
+    let mut list = selection::list(&connection, timeout).await?;
     if let Some(name) = &global.folder {
         let path = real_path(&here.join(name)).ok().filter(|_| name.contains('/'));
         let is_meant = |folder: &&v1::Folder| {
@@ -161,10 +153,7 @@ async fn select_dir(
     dir: &Path,
     timeout: Duration,
 ) -> Result<Option<Channel>, Failure> {
-    let Some(list) = selection::list(connection, timeout).await? else {
-        let channel = selection::unselected(connection);
-        return Ok(is_same_dir(&folder_of(channel.clone(), timeout).await?, dir).then_some(channel));
-    };
+    let list = selection::list(connection, timeout).await?;
     let found = list
         .folders
         .iter()

@@ -9,7 +9,7 @@ use p2p_sync_proto::{FOLDER_METADATA, reason, v1};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
-use tonic::{Code, Request, Status, transport};
+use tonic::{Request, Status, transport};
 
 use super::Folders;
 use crate::exit::{Exit, Failure};
@@ -65,25 +65,14 @@ pub(super) fn path_of(folder: &v1::Folder) -> &Path {
     Path::new(OsStr::from_bytes(&folder.path))
 }
 
-/// Lists a daemon's folders; `None` if it is an older one, which has exactly one and would ignore a selection.
 pub(super) async fn list(
     connection: &transport::Channel,
     timeout: Duration,
-) -> Result<Option<v1::ListFoldersResponse>, Failure> {
+) -> Result<v1::ListFoldersResponse, Failure> {
     let mut client = Folders::new(unselected(connection));
     let call = client.list_folders(v1::ListFoldersRequest { without_status: true });
-    match tokio::time::timeout(timeout, call)
-        .await
-        .map_err(|_| time_is_up(timeout))?
-    {
-        Ok(list) => Ok(Some(list.into_inner())),
-        // An older daemon denies unknown methods to read-only users.
-        Err(status) if status.code() == Code::Unimplemented => Ok(None),
-        Err(status) => match Failure::from(status) {
-            failure if failure.reason == reason::CALLER_READS_ONLY => Ok(None),
-            failure => Err(failure),
-        },
-    }
+    let list = tokio::time::timeout(timeout, call).await;
+    Ok(list.map_err(|_| time_is_up(timeout))??.into_inner())
 }
 
 /// Selects a folder when the command line names none.

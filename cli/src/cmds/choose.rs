@@ -236,7 +236,7 @@ fn obstacles(last: &v1::LeaveOutResponse) -> Vec<String> {
 async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Stop> {
     let paths = read(session, &typed).await?;
     let whole = matches!(&paths[..], [path] if path.is_empty());
-    let taken = if whole && ends_opt_in(session).await? {
+    let taken = if whole && queries::set_opt_in(session, false).await? {
         whole_folder(session).await?
     } else {
         let call = async |channel: Channel| {
@@ -255,13 +255,6 @@ async fn with(session: &mut Session<'_>, typed: Vec<OsString>) -> Result<(), Sto
         still_out: taken.still_out.iter().map(|path| JsonPath::new(path)).collect(),
     };
     session.out.answer(&json, || render_with(&taken))
-}
-
-async fn ends_opt_in(session: &Session<'_>) -> Result<bool, Failure> {
-    match queries::set_opt_in(session, false).await {
-        Err(failure) if failure.grpc == Some(tonic::Code::Unimplemented) => Ok(false),
-        result => result,
-    }
 }
 
 /// Adds up what is included once opt-in mode has ended.

@@ -57,7 +57,7 @@ pub(crate) async fn run(
             .locate_contents(request)
             .await
     };
-    // An older daemon cannot ask the members, and a caller who may only read is not allowed to.
+    // A caller who may only read is not allowed to ask the members.
     let found = session.call_on(CALL_TIMEOUT, call).await.unwrap_or_default();
     let versions = page.versions.iter().map(|version| {
         let holders = found.of(&version.content).into_iter().flat_map(|it| &it.holders);

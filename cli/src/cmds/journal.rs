@@ -69,10 +69,12 @@ fn render(journal: &v1::GetJournalResponse) -> String {
         text.push_str("\nNo files are in use\n");
     } else {
         text.push_str("\nIn use now:\n");
-        let uses = journal.in_use_for.iter().map(Some).chain(std::iter::repeat(None));
-        let rows = journal.in_use_paths.iter().zip(uses).map(|(path, uses)| {
-            let uses = uses.into_iter().flat_map(v1::PathUses::uses);
-            let uses: Vec<&str> = uses.filter_map(|path_use| Some(name(path_use)?.1)).collect();
+        let paths = journal.in_use_paths.iter();
+        let rows = paths.zip(&journal.in_use_for).map(|(path, uses)| {
+            let uses: Vec<&str> = uses
+                .uses()
+                .filter_map(|path_use| Some(name(path_use)?.1))
+                .collect();
             vec![format!("  {}", escape(path)), uses.join(", ")]
         });
         text.push_str(&table(&rows.collect::<Vec<_>>()));
@@ -127,15 +129,6 @@ Journal size: 2.0 KiB
             serde_json::to_string(&json(&journal)).unwrap(),
             r#"{"schema":"p2psync.journal/1","last_stop_clean":false,"recovered_paths":[{"path":"docs/a","path_hex":null}],"in_use_paths":[{"path":"docs/a","path_hex":null},{"path":"video","path_hex":null}],"in_use_for":[["hashed","locked"],["served"]],"open_installs":1,"size_bytes":2048}"#
         );
-    }
-
-    #[test]
-    fn the_journal_of_an_older_daemon_has_no_uses() {
-        let text = render(&v1::GetJournalResponse {
-            in_use_for: Vec::new(),
-            ..journal()
-        });
-        assert!(text.contains("In use now:\n  docs/a\n  video\n"), "{text}");
     }
 
     #[test]

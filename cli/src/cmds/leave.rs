@@ -26,8 +26,8 @@ struct LeaveJson<'a> {
     new_owner: &'a str,
     new_voters: &'a [String],
     released_locks: u64,
-    #[serde(serialize_with = "or_null")]
-    partial_copy_on: &'a str,
+    /// Always null; keys are never removed.
+    partial_copy_on: (),
     #[serde(serialize_with = "or_null")]
     unverified: &'a str,
     last_copies: Option<LastCopies>,
@@ -53,9 +53,6 @@ pub(crate) async fn run(
     let last_copies = last_copies::warn(session).await;
     let question = "Leave the group? This device will stop syncing and keep its files.";
     confirm(session, yes, question)?;
-    if to.is_some() {
-        queries::require_handover(session).await?;
-    }
     if !force && !session.out.json && session.err_width().is_some() {
         session.note(
             "Waiting until other members have verified their copies of this device's files; Ctrl-C cancels",
@@ -69,12 +66,6 @@ pub(crate) async fn run(
     let left = session.call(LEAVE_TIMEOUT, call).await?;
     if left.still_listed {
         session.warn("the other devices were not told; on one of them, run: syncctl member remove DEVICE");
-    }
-    if !left.partial_copy_on.is_empty() {
-        let name = escape(left.partial_copy_on.as_bytes());
-        session.warn(&format!(
-            "{name} excludes or ignores some directories; check that another device has them before you delete this copy"
-        ));
     }
     if !left.unverified.is_empty() {
         let reason = prose(&left.unverified);
@@ -90,7 +81,7 @@ pub(crate) async fn run(
         new_owner: &left.new_owner,
         new_voters: &left.new_voters,
         released_locks: left.released_locks,
-        partial_copy_on: &left.partial_copy_on,
+        partial_copy_on: (),
         unverified: &left.unverified,
         last_copies,
     };

@@ -2,7 +2,6 @@
 
 mod everywhere;
 
-use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
@@ -139,10 +138,6 @@ async fn carry_out(session: &mut Session<'_>, mut request: v1::RemoveMemberReque
     let peers = queries::peers_and_relays(session).await.unwrap_or_default().peers;
     if let Some(warning) = p2p_sync_proto::words::unaware_of_removal(&peers, &done.removed) {
         session.warn(&warning);
-    }
-    let warnings = queries::status(session).await.unwrap_or_default().warnings;
-    if let Some(served) = warnings.iter().find(|it| it.code == Code::FORMER_MEMBER_SERVED) {
-        session.warn(&crate::output::prose(&served.message));
     }
     warn_about_invites(session).await;
     let json = RemovalJson {

@@ -38,7 +38,7 @@ struct Json {
 
 pub(crate) async fn run(session: &mut Session<'_>, directory: &Path) -> Result<(), Stop> {
     let tree = Tree::connect(session).await?;
-    // An older daemon fails here, before anything is mounted.
+    // A folder that is not running fails here, before anything is mounted.
     tree.entry(Vec::new(), None, false).await?;
     let folders = client::all_folders(session.device_channel().await?, session.timeout(CALL_TIMEOUT)).await?;
     let dir = mount_point(&session.environment.current_dir.join(directory), &folders)?;

@@ -54,7 +54,6 @@ pub(crate) async fn run(session: &mut Session<'_>, path: Option<OsString>, print
         valid_seconds: page.valid_for.map(|time| time.seconds),
     };
     session.out.answer(&json, || escape(page.url.as_bytes()))?;
-    // An older daemon does not know this call.
     if !session.out.json
         && let Ok(access) = crate::queries::web_access(session).await
         && !access.problem.is_empty()

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::Session;
 use crate::output::{JsonPath, Stop};
 use crate::progress::text::{self, Style};
-use crate::progress::{Block, can_move, fetch, follow, too_old};
+use crate::progress::{Block, can_move, fetch, follow};
 use crate::view::{DeviceJson, folder_state};
 
 /// Columns of what is printed once.
@@ -133,9 +133,7 @@ pub(crate) async fn run(session: &mut Session<'_>, follows: bool) -> Result<(), 
     if follows {
         return keep_showing(session).await;
     }
-    let Some(progress) = fetch(session).await? else {
-        return Err(too_old().into());
-    };
+    let progress = fetch(session).await?;
     let style = Style {
         bars: session.out.is_terminal,
         width: WIDTH,

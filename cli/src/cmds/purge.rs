@@ -156,7 +156,6 @@ async fn follow(
 }
 
 async fn show(session: &mut Session<'_>, purges: &[v1::Purge]) -> Result<(), Stop> {
-    // An older daemon has no vault.
     if purges.iter().any(|purge| !purge.waiting.is_empty())
         && let Ok(Some(vault)) = queries::vault(session).await
         && let Some(why) = match vault.state() {

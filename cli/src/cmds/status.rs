@@ -25,13 +25,12 @@ pub(crate) async fn run(session: &mut Session<'_>) -> Result<(), Stop> {
             env!("CARGO_PKG_VERSION")
         );
     }
-    // An older daemon has no vault.
+    // A folder that is starting or has failed answers only the status.
     let vault = queries::vault(session).await.ok().flatten();
     let text = if session.out.json {
         String::new()
     } else {
-        // Without it, because the daemon is older or stops just now, there is still the rest.
-        let progress = progress::fetch(session).await.ok().flatten();
+        let progress = progress::fetch(session).await.ok();
         let peers = queries::peers(session).await.unwrap_or_default();
         let overview = queries::overview(session, None).await.ok();
         let rest = text::Rest {

@@ -33,13 +33,7 @@ async fn usage(session: &mut Session<'_>) -> Result<(), Stop> {
     let usage = session.call_on(TIMEOUT, call).await?;
     let call = async |channel| {
         let mut client = OwnSaveServiceClient::new(channel);
-        match client.get_own_save_usage(v1::GetOwnSaveUsageRequest {}).await {
-            // An older daemon keeps none.
-            Err(status) if status.code() == tonic::Code::Unimplemented => {
-                Ok(tonic::Response::new(v1::GetOwnSaveUsageResponse::default()))
-            }
-            result => result,
-        }
+        client.get_own_save_usage(v1::GetOwnSaveUsageRequest {}).await
     };
     let own = session.call_on(TIMEOUT, call).await?;
     let copies = own.copies.unwrap_or_default();

@@ -34,10 +34,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: VotersCommand) -> Re
             session.out.answer(&json(voters), || text)
         }
         VotersCommand::Set { devices, force } => set(session, Some(devices), force).await,
-        VotersCommand::Auto { force } => {
-            queries::require_handover(session).await?;
-            set(session, None, force).await
-        }
+        VotersCommand::Auto { force } => set(session, None, force).await,
     }
 }
 

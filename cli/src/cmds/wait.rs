@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use self::state::Condition;
 use crate::args::{Awaited, Global};
 use crate::client::{self, Environment};
-use crate::exit::{Exit, Failure, TOO_OLD};
+use crate::exit::{Exit, Failure};
 use crate::output::{Output, Stop, prose};
 use crate::progress::{Block, is_visible, show, show_vault};
 use crate::{Keyboard, Session};
@@ -185,8 +185,7 @@ impl Wait<'_> {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
-            let can_change = failure.exit == Exit::Unavailable && failure.reason != TOO_OLD
-                || failure.reason == reason::VAULT_OFFLINE;
+            let can_change = failure.exit == Exit::Unavailable || failure.reason == reason::VAULT_OFFLINE;
             if !can_change || self.deadline.is_none() {
                 return Err(failure);
             }

@@ -8,7 +8,7 @@ use p2p_sync_proto::v1::undo_service_client::UndoServiceClient;
 use p2p_sync_proto::v1::{self, UndoOutcome};
 use p2p_sync_proto::words::{counted, files_by_directory};
 use serde::Serialize;
-use tonic::{Code, Response};
+use tonic::Response;
 
 use crate::exit::{Exit, Failure};
 use crate::output::{JsonPath, Stop, escape, prose};
@@ -50,14 +50,8 @@ pub(crate) async fn run(
         Some(dir) => place::of(session, &dir).await?,
         None => Vec::new(),
     };
-    let is_whole = path.is_empty();
-    let report = match restore(session, &device, path, dry_run).await {
-        // An older daemon restores without a report.
-        Err(failure) if failure.grpc == Some(Code::Unimplemented) && !dry_run && is_whole => {
-            return super::run(session, device, true).await;
-        }
-        report => report.map_err(|failure| super::point_to_holder(failure, &device))?,
-    };
+    let report = restore(session, &device, path, dry_run).await;
+    let report = report.map_err(|failure| super::point_to_holder(failure, &device))?;
     let files = report.files.iter().map(|file| FileJson {
         path: JsonPath::new(&file.path),
         outcome: describe(file).0,
@@ -168,9 +162,6 @@ fn text(report: &v1::RestoreChangesResponse, dry_run: bool) -> String {
     let wait = "to wait: syncctl wait --for in-sync";
     if dry_run {
         lines.push(format!("Would restore {files}; nothing was changed"));
-    } else if report.device.is_none() && report.files.is_empty() {
-        // An older daemon neither waits for the files nor lists them.
-        lines.push(format!("Downloading the deleted files; {wait}"));
     } else if !paths_with(report, &RESTORED).is_empty()
         || paths_with(report, &[UndoOutcome::Failed]).is_empty()
     {

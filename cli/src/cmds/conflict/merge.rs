@@ -7,7 +7,6 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::settle_conflict_request::File;
 use p2p_sync_texts::{Merged, is_text, merge};
 use serde::Serialize;
-use tonic::Code;
 
 use super::program::{self, Texts};
 use super::{Named, version, who};
@@ -99,8 +98,6 @@ async fn has_own_program(session: &Session<'_>, named: &Named) -> Result<bool, F
     let call = async |channel: Channel| Conflicts::new(channel).merge_conflict(request).await;
     match session.call_on(PROGRAM_TIMEOUT, call).await {
         Ok(done) => Ok(!done.program.is_empty()),
-        // An older daemon knows no programs.
-        Err(failure) if failure.grpc == Some(Code::Unimplemented) => Ok(false),
         Err(failure) => Err(named.explain(failure)),
     }
 }

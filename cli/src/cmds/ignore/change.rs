@@ -56,7 +56,7 @@ pub(super) async fn add(
             .count_matches(v1::CountMatchesRequest { patterns })
             .await
     };
-    // An older daemon cannot count.
+    // The rules are stored, so a failed count must not fail the command.
     let found = session
         .call_on(CALL_TIMEOUT, call)
         .await

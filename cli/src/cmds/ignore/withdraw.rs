@@ -42,7 +42,7 @@ fn names(
         .collect()
 }
 
-/// Warns about ignored files that the other members would wait for. An older daemon cannot tell.
+/// Warns about ignored files that the other members would wait for.
 pub(super) async fn warn(session: &mut Session<'_>) {
     let peers = queries::status(session).await.unwrap_or_default().peers;
     if peers.is_none_or(|it| it.total == 0) {

@@ -35,7 +35,7 @@ pub(super) struct Rest<'a> {
     pub(super) vault: Option<&'a v1::Vault>,
     pub(super) peers: &'a [v1::Peer],
     pub(super) details: &'a [v1::PeerDetails],
-    /// `None` if the daemon is too old to list them.
+    /// `None` if the overview is unavailable.
     pub(super) findings: Option<&'a [v1::Finding]>,
 }
 

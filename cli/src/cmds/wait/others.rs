@@ -14,7 +14,7 @@ use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress, SettleRequest}
 use super::{Met, daemon};
 use crate::client::Channel;
 use crate::exit::{Exit, Failure};
-use crate::output::{escape, prose};
+use crate::output::prose;
 use crate::progress::{counted, follow, is_nobody_whole, lack, names};
 
 /// How long progress must stand still before local-only files end the wait. They may have just been removed.
@@ -24,7 +24,7 @@ const LOCAL_ONLY_GRACE: Duration = Duration::from_secs(3);
 const CHECK_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn wait(channel: Channel, quick: bool, missing: &RefCell<String>) -> Result<Met, Failure> {
-    until_delivered(channel.clone(), is_delivered, missing).await?;
+    until_delivered(channel.clone(), missing).await?;
     let mut request = SettleRequest {
         until_synced: false,
         scan: !quick,
@@ -32,25 +32,15 @@ pub(super) async fn wait(channel: Channel, quick: bool, missing: &RefCell<String
     loop {
         daemon::settle(channel.clone(), request, missing).await?;
         request.scan = false;
-        until_delivered(channel.clone(), is_delivered, missing).await?;
-        let Some(copies) = daemon::check_copies(channel.clone(), quick, missing).await? else {
-            let progress = until_delivered(channel, is_everywhere, missing).await?;
-            return Ok(met(&progress, Some("this device's daemon runs an older release")));
-        };
+        until_delivered(channel.clone(), missing).await?;
+        let copies = daemon::check_copies(channel.clone(), quick, missing).await?;
         if copies.lacking == 0 {
             // Only the check shows that all scanned changes are published, and it needs just one device for each file.
-            let progress = until_delivered(channel, is_delivered, missing).await?;
-            if quick {
-                return Ok(Met {
-                    text: describe(&progress),
-                    verified: Some(false),
-                });
-            }
-            let names: Vec<String> =
-                (copies.unverified_on.iter().map(|it| escape(it.name.as_bytes()))).collect();
-            let reason =
-                (!names.is_empty()).then(|| format!("an older release runs on {}", names.join(", ")));
-            return Ok(met(&progress, reason.as_deref()));
+            let progress = until_delivered(channel, missing).await?;
+            return Ok(Met {
+                text: describe(&progress),
+                verified: Some(!quick && copies.unverified_on.is_empty()),
+            });
         }
         let text = format!("may have the only copy of {}", copies.lacking_text);
         if !copies.transient {
@@ -64,35 +54,17 @@ pub(super) async fn wait(channel: Channel, quick: bool, missing: &RefCell<String
     }
 }
 
-/// Returns the answer, with the reason if some copies could not be verified.
-fn met(progress: &Progress, unverified: Option<&str>) -> Met {
-    let remark = unverified.map(|reason| format!("\nThe copies were not verified: {reason}; keep this one"));
-    Met {
-        text: describe(progress) + &remark.unwrap_or_default(),
-        verified: Some(unverified.is_none()),
-    }
-}
-
-fn is_everywhere(progress: &Progress) -> bool {
-    progress.elsewhere() == Elsewhere::Everywhere
-}
-
 /// Returns whether all connected devices have what is published, even if each of them excludes something.
 fn is_delivered(progress: &Progress) -> bool {
     let is_done = |holds| matches!(holds, Holds::All | Holds::Chosen | Holds::Away);
     let is_sent = progress.unpublished + progress.held == 0 && progress.local_only.is_empty();
-    is_everywhere(progress)
+    progress.elsewhere() == Elsewhere::Everywhere
         || progress.elsewhere() == Elsewhere::NotYet
             && is_sent
             && progress.devices.iter().all(|it| is_done(it.holds()))
 }
 
-/// Returns the first progress that meets a condition.
-async fn until_delivered(
-    channel: Channel,
-    is_met: fn(&Progress) -> bool,
-    missing: &RefCell<String>,
-) -> Result<Progress, Failure> {
+async fn until_delivered(channel: Channel, missing: &RefCell<String>) -> Result<Progress, Failure> {
     let mut stream = follow(channel).await?;
     let mut local_only = String::new();
     loop {
@@ -110,7 +82,7 @@ async fn until_delivered(
         if let Some(failure) = in_vain(&progress) {
             return Err(failure);
         }
-        if is_met(&progress) {
+        if is_delivered(&progress) {
             return Ok(progress);
         }
         missing.replace(what_is_missing(&progress));
