@@ -67,11 +67,9 @@ impl Browser {
         self.request("GET", path, "")
     }
 
-    /// Returns the default folder's Activity view, by way of a released address that redirects to it.
+    /// Returns the default folder's Activity view.
     pub(crate) fn activity(&self) -> Result<String> {
-        let response = self.get("/questions")?;
-        let target = response.lines().find_map(|line| line.strip_prefix("location: "));
-        target.map_or_else(|| Ok(response.clone()), |target| self.get(target))
+        self.get("/")
     }
 
     /// Submits a form, and returns the Activity view with its result.

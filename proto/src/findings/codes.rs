@@ -6,7 +6,6 @@ use crate::v1::Severity;
 
 /// The properties of a code.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Entry {
     pub(super) kind: Kind,
     /// The severity as a status warning. A check of `doctor` knows more, and sets its own.
@@ -57,7 +56,6 @@ macro_rules! codes {
     ($($(#[doc = $manual:literal])* $code:ident: $entry:expr,)*) => {
         /// The stable identifier of a finding. It compares equal to its name.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        #[non_exhaustive]
         #[expect(non_camel_case_types, missing_docs, reason = "a search for a code finds its uses and its row")]
         pub enum Code { $($code,)* }
 
@@ -103,7 +101,7 @@ codes! {
     CLOCK_SKEW: PROBLEM,
     CLOCK_UNSET: PROBLEM,
     /// [Resolve the conflict copies](versions.md#resolving-a-conflict).
-    CONFLICTS: PROBLEM.button("/questions", "Review").notify(),
+    CONFLICTS: PROBLEM.button("/#questions", "Review").notify(),
     /// A file was [damaged or unreadable](disks.md#damaged-files). Check the disk.
     DAMAGE_REPAIRED: PROBLEM.notify(),
     /// A file was either damaged or edited without a new time. [Choose between the two
@@ -117,7 +115,7 @@ codes! {
     DATABASE_REBUILT: PROBLEM.notify(),
     /// Files disappeared while the daemon was not watching, or during the first sync. [Restore or
     /// confirm](#many-files-are-gone).
-    DELETIONS_HELD: BLOCKING.button("/questions", "Review").notify(),
+    DELETIONS_HELD: BLOCKING.button("/#questions", "Review").notify(),
     /// A member has been offline for longer than `[notify] absent_after`. Connect or [remove it](members.md#removing-a-device).
     DEVICE_ABSENT: PROBLEM.button("/members", "Devices").notify(),
     /// Two machines use the same key, as after cloning or restoring a whole machine. Run `syncctl leave --force` on one and
@@ -153,7 +151,7 @@ codes! {
     FILES_REVERTED: RECOMMENDATION.button("/#questions", "Review"),
     /// Formerly ignored entries are [withheld](ignoring.md#withheld-files). Run `syncctl ignore release PATH`, or ignore them
     /// again.
-    FILES_WITHHELD: PROBLEM.button("/questions", "Review").notify(),
+    FILES_WITHHELD: PROBLEM.button("/#questions", "Review").notify(),
     /// A program kept writing to a replaced file. Compare the `(displaced …)` file, then rename or delete it.
     FILE_DISPLACED: PROBLEM,
     /// A synced file got a name that a [built-in pattern](ignoring.md#built-in-patterns) ignores, so other devices delete it.
@@ -170,8 +168,6 @@ codes! {
     /// The file system does not report remote changes, so scans find them.
     FOLDER_SHARED: RECOMMENDATION,
     FOLDER_STARTING: STATE,
-    /// A build before 0.1.0 still sends files to a senior owner that has left. Upgrade or remove that build's device.
-    FORMER_MEMBER_SERVED: PROBLEM,
     /// Two devices changed one git ref. Merge the [conflict ref](programs.md#git), then delete it.
     GIT_DIVERGED: PROBLEM,
     /// A repository lacks objects or cannot be repaired here. Install `git`, connect the other devices, and run `git fsck`.
@@ -198,11 +194,11 @@ codes! {
     /// The `--join` ticket is used, expired, unknown or for another group. Join with a new one.
     JOIN_FAILED: BLOCKING,
     /// Many local files differ from the group's. [Choose which to keep](getting-started.md#joining-with-existing-files).
-    JOIN_HELD: BLOCKING.button("/questions", "Review").notify(),
+    JOIN_HELD: BLOCKING.button("/#questions", "Review").notify(),
     /// You accepted an offer while its sender was offline. The folder joins when that device connects.
     JOIN_QUEUED: PROBLEM.button("/", "Activity"),
     /// A device asks to join. Run `syncctl approve` if you recognise it.
-    JOIN_REQUESTED: PROBLEM.button("/questions", "Review").notify(),
+    JOIN_REQUESTED: PROBLEM.button("/#questions", "Review").notify(),
     /// This device has asked to join by name. Run `syncctl approve` on the other one.
     JOIN_UNAPPROVED: PROBLEM.button("/pairing", "Show the code"),
     /// No address in the `--join` ticket responds. Start the other daemon, or see [Network](network.md).
@@ -222,10 +218,10 @@ codes! {
     /// Losing this device would leave no owner. Add one, and back up the [recovery phrase](members.md#recovery-phrase).
     LONE_OWNER: RECOMMENDATION.button("/members", "Devices"),
     /// A device deleted or rewrote many files. [Restore or confirm](#many-files-are-gone).
-    MASS_CHANGES: BLOCKING.button("/questions", "Review").notify(),
+    MASS_CHANGES: BLOCKING.button("/#questions", "Review").notify(),
     /// A mass change was too slow or scattered to be held. [Undo it](#many-files-are-gone), or accept it with `syncctl
     /// confirm-deletes DEVICE`.
-    MASS_CHANGE_APPLIED: PROBLEM.button("/questions", "Review").notify(),
+    MASS_CHANGE_APPLIED: PROBLEM.button("/#questions", "Review").notify(),
     /// [Upgrade](upgrading.md) this device or the named members.
     MEMBER_OUTDATED: PROBLEM,
     /// Free the [metrics](monitoring.md#prometheus) address, or change `[metrics] listen`.

@@ -22,10 +22,6 @@ fn a_folder_has_four_views_and_released_addresses_still_work() -> Result<()> {
         "{links}"
     );
     for base in ["", "/folder/folder"] {
-        for path in ["/questions", "/questions/now", "/locks", "/locks/now"] {
-            let response = browser.get(&format!("{base}{path}"))?;
-            ensure!(response.contains(&format!("location: {base}/\r")), "{response}");
-        }
         for path in ["/log", "/health", "/members"] {
             ensure!(
                 browser

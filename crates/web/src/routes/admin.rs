@@ -15,7 +15,7 @@ use crate::paths::{
     BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCK_LATER, LOCKS, MEMBERS,
     NEW_LOCK, QUESTIONS, RELEASE, REVERTED, SETTINGS, WITHDRAW,
 };
-use crate::sections::{Call, limits};
+use crate::sections::Call;
 use crate::state::Site;
 use crate::ui;
 
@@ -128,7 +128,6 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
                     .is_ok_and(|it| it.undelivered == 0);
             (if is_finished { IGNORE_RULES } else { WITHDRAW }, done)
         }
-        "/limits" => (SETTINGS, limits::save(site, form).await),
         "/prune" => (SETTINGS, storage::prune(site, query).await),
         "/recovery" => match recovery::show(site, visitor).await {
             Ok(view) => return Ok(Reply::view("Recovery phrase", SETTINGS, view)),

@@ -8,7 +8,6 @@ use maud::html;
 use p2p_sync_proto::v1;
 
 use super::admin;
-use crate::http::response::to;
 use crate::http::{Query, Refusal, Reply, page_of};
 use crate::pages::files::{self, locks, parts, restore};
 use crate::pages::folders::nearby;
@@ -25,9 +24,6 @@ use crate::ui;
 /// How long a view of one of several folders may take. A browser has only six connections for all folders.
 const VIEW_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Released addresses of views that are part of Activity.
-const MERGED: [&str; 4] = [QUESTIONS, "/questions/now", LOCKS, "/locks/now"];
-
 /// `site` is `None` while the folder is starting.
 pub(super) async fn answer(
     site: Option<Arc<Site>>,
@@ -43,9 +39,6 @@ pub(super) async fn answer(
     };
     if call.form.is_none() && matches!(&*call.path, "/" | "/now") {
         return front_page(site, folder, list, &call).await;
-    }
-    if call.form.is_none() && MERGED.contains(&&*call.path) && call.query.get("device").is_none() {
-        return to(&call.visitor.at("/")).map(Reply::Raw);
     }
     let site = site.ok_or_else(|| unavailable("is starting or recovering; try again shortly."))?;
     let is_limited =

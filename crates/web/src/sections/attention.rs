@@ -8,7 +8,7 @@ use p2p_sync_proto::words::{counted, escape_line};
 
 use super::manual;
 use crate::auth::Visitor;
-use crate::paths::{DEVICE, MOVE, QUESTIONS, REVERTED};
+use crate::paths::{DEVICE, MOVE, OPEN_QUESTIONS, REVERTED};
 use crate::state::Now;
 use crate::ui::{self, Mood};
 
@@ -33,7 +33,7 @@ fn mood(finding: &v1::Finding) -> Mood {
 
 /// Returns whether a finding is answered by a prompt in the Activity view.
 pub(crate) fn is_question(code: &str) -> bool {
-    Entry::of(code).button.is_some_and(|(to, _)| to == QUESTIONS)
+    Entry::of(code).button.is_some_and(|(to, _)| to == OPEN_QUESTIONS)
 }
 
 /// Returns a finding's row. A button replaces the commands of its fix.

@@ -83,11 +83,6 @@ pub(crate) async fn section(
     })
 }
 
-/// Returns `None` for an unchanged value, so that it keeps following the configuration.
-fn changed(form: &Query, name: &str, limit: Option<&v1::SpeedLimit>) -> Result<Option<String>, Status> {
-    Ok(Some(fields::to_rule(form, name)?).filter(|text| text != rule(limit)))
-}
-
 /// Checks the edited limits, and returns their requests.
 pub(crate) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::SetLimitsRequest>, Status> {
     let checked = |name: &str| {
@@ -116,19 +111,6 @@ pub(crate) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::
     let changes =
         |it: &v1::SetLimitsRequest| it.download.is_some() || it.upload.is_some() || it.exempt_lan.is_some();
     Ok([total, each].into_iter().filter(changes).collect())
-}
-
-/// Serves `/limits` of earlier releases, whose form has no original values.
-pub(crate) async fn save(site: &Site, form: &Query) -> Result<String, Status> {
-    let limits = now::current_limits(site).await?;
-    let all = limits.all.unwrap_or_default();
-    let request = v1::SetLimitsRequest {
-        upload: changed(form, "upload", all.upload.as_ref())?,
-        download: changed(form, "download", all.download.as_ref())?,
-        exempt_lan: Some(form.get("exempt").is_some()).filter(|exempt| *exempt != limits.exempt_lan),
-        ..Default::default()
-    };
-    set(site, request).await
 }
 
 pub(crate) async fn set(site: &Site, request: v1::SetLimitsRequest) -> Result<String, Status> {

@@ -73,9 +73,7 @@ pub(super) fn topic(place: &str) -> &'static str {
 }
 
 pub(crate) fn find(name: &str) -> Option<&'static str> {
-    // Earlier releases served this page, so its URL keeps working.
-    let name = name.replace("web-files.md", "web-ui.md");
-    let page = PAGES.iter().find(|(known, _)| *known == name.as_str());
+    let page = PAGES.iter().find(|(known, _)| *known == name);
     page.map(|(_, text)| *text)
 }
 

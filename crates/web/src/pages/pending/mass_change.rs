@@ -6,7 +6,7 @@ use futures::TryStreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, UndoOutcome};
 use p2p_sync_proto::words::{counted, escape, files_by_directory, held_changes, mass_change};
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -108,36 +108,25 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
     }
     if restore {
         let mut remaining = applied_paths(site, form).await;
-        match undo(site, target(form), false).await {
-            // A control service that runs without a daemon has only `ConfirmDeletes`.
-            Err(status) if status.code() == Code::Unimplemented => {}
-            report => {
-                let report = report?;
-                let notice = summary(&report)?;
-                for file in report.iter().filter(|it| it.outcome() != UndoOutcome::Unrelated) {
-                    remaining.remove(&file.path);
-                }
-                return Ok(match remaining.len() as u64 {
-                    0 => notice,
-                    count => ui::warning(&format!(
-                        "{notice}\n{} still deleted or rewritten by that device. To restore them too, choose Undo for the earlier change below.",
-                        counted(count, "more file is", "more files are")
-                    )),
-                });
-            }
+        let report = undo(site, target(form), false).await?;
+        let notice = summary(&report)?;
+        for file in report.iter().filter(|it| it.outcome() != UndoOutcome::Unrelated) {
+            remaining.remove(&file.path);
         }
+        return Ok(match remaining.len() as u64 {
+            0 => notice,
+            count => ui::warning(&format!(
+                "{notice}\n{} still deleted or rewritten by that device. To restore them too, choose Undo for the earlier change below.",
+                counted(count, "more file is", "more files are")
+            )),
+        });
     }
     rpcs.confirm_deletes(Request::new(v1::ConfirmDeletesRequest {
-        restore,
+        restore: false,
         device: name,
     }))
     .await?;
-    Ok(if restore {
-        "The files are being restored."
-    } else {
-        "The changes are being applied on all devices."
-    }
-    .to_owned())
+    Ok("The changes are being applied on all devices.".to_owned())
 }
 
 /// For an answer about held changes, returns the files of the device's applied ones. One deletion can be split between the two,
