@@ -19,23 +19,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(out.join("methods.rs"), methods(&compiler)?)?;
     tonic_prost_build::configure().compile_fds(compiler.file_descriptor_set())?;
     let api = out.join("p2psync.v1.rs");
-    fs::write(&api, add_defaults(erase_types(fs::read_to_string(&api)?))?)?;
+    fs::write(&api, erase_types(fs::read_to_string(&api)?))?;
     Ok(())
-}
-
-/// Gives a default to each method that was added to a released service, so that older implementations still compile.
-fn add_defaults(mut code: String) -> Result<String, String> {
-    for name in ["refuse_join", "list_withheld", "release_withheld"] {
-        // Only the server's trait has it without `pub`.
-        let start = code.find(&format!("  async fn {name}("));
-        let end = start.and_then(|start| Some(start + code[start..].find(';')?));
-        let end = end.ok_or_else(|| format!("The generated code has no trait method {name}"))?;
-        code.replace_range(
-            end..=end,
-            " { drop(request); Err(tonic::Status::unimplemented(\"\")) }",
-        );
-    }
-    Ok(code)
 }
 
 /// Makes the generated code use `src/erased.rs`. If a later generator writes other code, that is kept: it is only slower to

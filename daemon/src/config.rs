@@ -17,7 +17,7 @@ mod merge_with;
 mod mistakes;
 mod monitoring;
 mod notify;
-pub mod paths;
+pub(crate) mod paths;
 mod retention;
 mod scrub;
 mod show;
@@ -35,27 +35,27 @@ use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_proto::words::shell_word;
 
 use crate::config::paths::{Environment, PathsError, SocketPlace};
-use crate::support::logging;
-use crate::support::user_program::ENV_JOIN;
-use crate::transfer::bandwidth::Limits;
-pub use cli::{Cli, Subcommand};
-pub use folders::Folders;
+pub(crate) use cli::{Cli, Subcommand};
+pub(crate) use folders::Folders;
 pub(crate) use hooks::PATHS;
-pub use layer::{Layer, Modes};
+pub(crate) use layer::{Layer, Modes};
 use mistakes::Mistakes;
 pub(crate) use monitoring::DEFAULT_ABSENT_AFTER;
 pub(crate) use notify::NOTICE;
-pub use p2p_sync_daemon_web::Web;
+use p2p_sync_daemon_support::logging;
+use p2p_sync_daemon_support::user_program::ENV_JOIN;
+use p2p_sync_daemon_transfer::bandwidth::Limits;
+pub(crate) use p2p_sync_daemon_web::Web;
 pub(crate) use retention::DEFAULT_OWN_SAVES;
-pub use retention::MaxSize;
+pub(crate) use retention::MaxSize;
 pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::Values;
 
 /// The exit code for a configuration error (EX_CONFIG); systemd does not start the daemon again after it.
-pub const EXIT_CONFIG: u8 = 78;
+pub(crate) const EXIT_CONFIG: u8 = 78;
 
 /// The port that devices listen on by default.
-pub use crate::support::address::DEFAULT_PORT;
+pub(crate) use p2p_sync_daemon_support::address::DEFAULT_PORT;
 
 /// Whether files are locked while they are being changed, by default.
 const AUTOMATIC_LOCKS: bool = true;
@@ -95,7 +95,6 @@ pub(crate) const CHANGEABLE: [&str; 25] = [
 
 /// Why the daemon cannot be configured.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ConfigError {
     /// The file cannot be read.
     #[error("Cannot read {}", path.display())]
@@ -129,7 +128,7 @@ pub enum ConfigError {
 
 /// What the daemon runs with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The device's name, for people.
     pub name: String,
     /// The folder: absolute, without symbolic links as far as it exists. It need not exist.
@@ -162,7 +161,7 @@ pub struct Settings {
     pub group: Option<String>,
     /// The group whose members may use the socket to read.
     pub read_only_group: Option<String>,
-    /// Multiaddresses to listen on. If the user named none and the port is taken, use [`Settings::any_port`].
+    /// Multiaddresses to listen on.
     pub listen: Vec<String>,
     /// Whether the user named no address to listen on.
     pub listen_is_default: bool,
@@ -246,7 +245,7 @@ impl Settings {
     ///
     /// # Errors
     /// Any [`ConfigError`]; the exit code for it is [`EXIT_CONFIG`].
-    pub fn resolve(cli: &Cli) -> Result<Self, ConfigError> {
+    pub(crate) fn resolve(cli: &Cli) -> Result<Self, ConfigError> {
         Self::resolve_in(cli, &Environment::current()?)
     }
 
@@ -254,7 +253,7 @@ impl Settings {
     ///
     /// # Errors
     /// Any [`ConfigError`].
-    pub fn resolve_in(cli: &Cli, environment: &Environment) -> Result<Self, ConfigError> {
+    pub(crate) fn resolve_in(cli: &Cli, environment: &Environment) -> Result<Self, ConfigError> {
         let file = config_file(cli, environment)?;
         let mut layer = cli.layer();
         layer.fill_from(layer::from_environment(environment)?);
@@ -345,12 +344,6 @@ impl Settings {
             passed_over,
         })
     }
-
-    /// Returns the addresses to listen on if the default port is taken: the same, with a port that is free.
-    #[must_use]
-    pub fn any_port() -> Vec<String> {
-        listen_on(0)
-    }
 }
 
 /// Where the daemon works.
@@ -397,7 +390,7 @@ impl Places {
 
 /// Returns the text of a first start: what was created, and how to add a second device.
 #[must_use]
-pub fn print_first_start(settings: &Settings, device: &str, socket: &Path) -> String {
+pub(crate) fn print_first_start(settings: &Settings, device: &str, socket: &Path) -> String {
     let syncctl = match &settings.socket {
         SocketPlace::Named(path) => format!("syncctl --socket {}", shell_word(path)),
         SocketPlace::Own { .. } if socket.file_name().is_some_and(|n| n == "control.sock") => {

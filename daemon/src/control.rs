@@ -55,27 +55,14 @@ mod waiting;
 mod watch;
 
 pub(crate) use caller::require_own_user;
-pub use caller::{Access, Reach};
+pub(crate) use caller::{Access, Reach};
 pub(crate) use convert::summary;
 pub(crate) use merges::describe as describe_merge;
 pub(crate) use naming::invite_id;
 pub(crate) use naming::other_device;
-pub use server::{ControlService, ServeError, refuse_waiting};
+pub(crate) use server::{ControlService, refuse_waiting};
 pub(crate) use server::{Router, Served, Target, serve_folders};
-pub use socket::{ControlSocket, SocketError};
+pub(crate) use socket::{ControlSocket, SocketError};
 pub(crate) use status::{from_error, with_reason};
 pub(crate) use transfers::pause_end;
 pub(crate) use vault::location_status;
-
-// The paths that earlier releases gave to the types of `sync::api`; see also `compat.rs`.
-#[doc(hidden)]
-pub use crate::sync::api::{
-    Approved, Backend, COMMAND_QUEUE, ChoiceCommand, ConflictCommand, ControlCommand, ControlError, JoinStep,
-    Joined, JournalSummary, LedgerCommand, MAX_INVITE_USES, NOTIFICATION_QUEUE, Obstacle, PairingCommand,
-    QuarantineCommand, ReplyTo, StatusSnapshot, Warning, WhyAnswer,
-    history::{
-        Accepted, AtHand, Dropped, HistoryPage, PathVersion, Pick, QuarantinePage, QuarantinePlace,
-        Quarantined, RestoreProblem, RestoreStep, VersionPart,
-    },
-    ledger::{EventRef, FollowPart, ProveTarget, Proven, VerifyStep},
-};

@@ -17,16 +17,15 @@ mod options;
 pub(crate) mod read_only;
 mod repair;
 mod running;
-pub mod settings;
+pub(crate) mod settings;
 mod socket;
 pub(crate) mod standby;
 mod wiring;
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, Notification};
+use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{broadcast, mpsc, watch};
@@ -34,24 +33,24 @@ use tokio::task::JoinHandle;
 use tracing::info;
 
 use self::binding::Bound;
-pub use self::error::DaemonError;
+pub(crate) use self::error::DaemonError;
 use self::opened::Opened;
-pub use self::options::Options;
+pub(crate) use self::options::Options;
 pub(crate) use self::options::Shared;
 use self::running::{Ends, Running};
 use crate::control::Served;
-use crate::network::StreamOpener;
-use crate::support::identity;
 use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
-pub use crate::sync::event_loop::changing::{Changeable, Changer};
+pub(crate) use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::health::Health;
 pub(crate) use binding::{
     check_not_vanished, has_synced_files, is_present, make_folder_dir, make_private_dir,
 };
 pub(crate) use grace::Grace;
+use p2p_sync_daemon_network::StreamOpener;
+use p2p_sync_daemon_support::identity;
 pub(crate) use repair::repair;
 pub(crate) use socket::bind_place as bind_socket;
-pub use socket::refuse_callers;
+pub(crate) use socket::refuse_callers;
 
 /// Name of the database in the state directory.
 pub(crate) const STORE: &str = "store.sqlite";
@@ -60,9 +59,8 @@ const TEXTS: &str = "texts";
 
 /// A running daemon.
 #[derive(Debug)]
-pub struct Daemon {
+pub(crate) struct Daemon {
     device: DeviceId,
-    fresh: bool,
     control: mpsc::Sender<ControlCommand>,
     pub(crate) requests: mpsc::Sender<crate::sync::api::LoopRequest>,
     changer: Changer,
@@ -70,8 +68,6 @@ pub struct Daemon {
     documents: Arc<crate::sync::documents::Documents>,
     pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,
     status: watch::Receiver<Arc<StatusSnapshot>>,
-    notifications: broadcast::Sender<Notification>,
-    socket: Option<PathBuf>,
     /// The gRPC services, for a device's socket.
     served: Served,
     opener: StreamOpener,
@@ -86,7 +82,7 @@ impl Daemon {
     ///
     /// # Errors
     /// Any [`DaemonError`].
-    pub fn start(options: Options) -> Result<Self, DaemonError> {
+    pub(crate) fn start(options: Options) -> Result<Self, DaemonError> {
         Self::start_with(options, None)
     }
 
@@ -96,7 +92,7 @@ impl Daemon {
         binding::check(&options)?;
         binding::make_folder_dir(&options.folder)?;
         binding::make_private_dir(&options.state_dir)?;
-        let (secret, fresh) = identity::load_or_create(&options.state_dir)?;
+        let (secret, _) = identity::load_or_create(&options.state_dir)?;
         let mut opened = tokio::task::block_in_place(|| Opened::open(&options))?;
         let (stop, stopping) = watch::channel(false);
         let (control, control_inbox) = mpsc::channel(COMMAND_QUEUE);
@@ -112,7 +108,6 @@ impl Daemon {
         snapshot.was_bare = opened.bound == Bound::Bare;
         let (status, status_view) = watch::channel(Arc::new(snapshot));
         let socket = socket::bind(&options)?;
-        let socket_path = socket.as_ref().map(|socket| socket.path().to_owned());
         let backend = Backend {
             commands: control.clone(),
             status: status_view.clone(),
@@ -176,7 +171,6 @@ impl Daemon {
         let task = tokio::task::spawn_blocking(run);
         Ok(Self {
             device,
-            fresh,
             control,
             requests,
             changer,
@@ -184,8 +178,6 @@ impl Daemon {
             documents,
             arrivals,
             status: status_view,
-            notifications,
-            socket: socket_path,
             served,
             opener,
             stop,
@@ -196,20 +188,8 @@ impl Daemon {
 
     /// Returns this device's id.
     #[must_use]
-    pub const fn device(&self) -> DeviceId {
+    pub(crate) const fn device(&self) -> DeviceId {
         self.device
-    }
-
-    /// Returns whether the device's key was made by this start.
-    #[must_use]
-    pub const fn is_fresh(&self) -> bool {
-        self.fresh
-    }
-
-    /// Returns where the control socket is.
-    #[must_use]
-    pub fn socket(&self) -> Option<&Path> {
-        self.socket.as_deref()
     }
 
     pub(crate) fn served(&self) -> Served {
@@ -222,30 +202,24 @@ impl Daemon {
 
     /// Returns the way to give commands.
     #[must_use]
-    pub fn control(&self) -> mpsc::Sender<ControlCommand> {
+    pub(crate) fn control(&self) -> mpsc::Sender<ControlCommand> {
         self.control.clone()
     }
 
     /// Returns the way to change settings.
     #[must_use]
-    pub fn changer(&self) -> Changer {
+    pub(crate) fn changer(&self) -> Changer {
         self.changer.clone()
     }
 
     /// Returns the newest status, and those to come.
     #[must_use]
-    pub fn status(&self) -> watch::Receiver<Arc<StatusSnapshot>> {
+    pub(crate) fn status(&self) -> watch::Receiver<Arc<StatusSnapshot>> {
         self.status.clone()
     }
 
-    /// Returns what happens from now on.
-    #[must_use]
-    pub fn notifications(&self) -> broadcast::Receiver<Notification> {
-        self.notifications.subscribe()
-    }
-
     /// Completes when the store, the journal or a service such as the network has failed. Only a new start resumes syncing.
-    pub fn storage_failed(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn storage_failed(&self) -> impl Future<Output = ()> + use<> {
         let mut has_failed = self.has_failed.clone();
         async move {
             if has_failed.wait_for(|has_failed| *has_failed).await.is_err() {
@@ -261,7 +235,7 @@ impl Daemon {
     ///
     /// # Cancel safety
     /// Not cancel safe: dropping the future stops nothing in order.
-    pub async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), DaemonError> {
+    pub(crate) async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), DaemonError> {
         tokio::select! {
             () = shutdown => {
                 let _ = self.stop.send(true);
@@ -278,6 +252,6 @@ pub(crate) async fn report_to_systemd(name: String, mut status: watch::Receiver<
     status.mark_changed();
     while status.changed().await.is_ok() {
         let summary = crate::control::summary(&status.borrow_and_update());
-        crate::support::systemd::folder_status(&name, Some(summary));
+        p2p_sync_daemon_support::systemd::folder_status(&name, Some(summary));
     }
 }

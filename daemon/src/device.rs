@@ -44,15 +44,15 @@ use self::hosts::Hosts;
 use self::plan::Plan;
 pub(crate) use self::program::Program;
 use self::registry::Registry;
-pub use self::supervisor::runtime;
+pub(crate) use self::supervisor::runtime;
 use crate::config::Settings;
 use crate::control::metrics::Exporter;
 use crate::daemon::DaemonError;
-use crate::network::ReceivedOffer;
-use crate::support::systemd;
 use crate::sync::adapters::Traffic;
 use crate::sync::adapters::lending::Lenders;
-use crate::transfer::bandwidth::Limiter;
+use p2p_sync_daemon_network::ReceivedOffer;
+use p2p_sync_daemon_support::systemd;
+use p2p_sync_daemon_transfer::bandwidth::Limiter;
 
 /// How long the start waits for one of several folders. A slower one keeps starting while the others are served.
 const START_PATIENCE: Duration = Duration::from_secs(10);

@@ -1,14 +1,14 @@
 //! The `p2p_sync_daemon` program and its subcommands. It is not an API; to embed the daemon, use [`crate::node`].
 
-pub mod demo;
-pub mod manual;
-pub mod relay;
+pub(crate) mod demo;
+mod entry;
+pub(crate) mod manual;
+pub(crate) mod relay;
 mod reload;
 mod restart;
-pub mod salvage;
+pub(crate) mod salvage;
 mod signals;
-#[doc(hidden)] // Internal.
-pub mod vault;
+pub(crate) mod vault;
 
 use std::sync::Arc;
 
@@ -16,22 +16,22 @@ use futures::FutureExt as _;
 use p2p_sync_daemon_web::Ending;
 use tokio::sync::watch;
 
-pub use self::reload::Reloader;
+pub use self::entry::main;
+pub(crate) use self::reload::Reloader;
 use self::restart::Invocation;
-pub use self::signals::Signals;
+pub(crate) use self::signals::Signals;
 use crate::config::{Cli, Settings};
 use crate::daemon::DaemonError;
-#[doc(hidden)] // Internal.
-pub use crate::device::overrides::overridden_settings;
-pub use crate::device::owner::check_owner;
-pub use crate::device::runtime;
+pub(crate) use crate::device::overrides::overridden_settings;
+pub(crate) use crate::device::owner::check_owner;
+pub(crate) use crate::device::runtime;
 use crate::device::{Device, Program, last_failure};
-use crate::support::logging::Log;
-use crate::support::systemd;
+use p2p_sync_daemon_support::logging::Log;
+use p2p_sync_daemon_support::systemd;
 
 /// The device of the daemon program, with its sockets and its reports to systemd.
 #[derive(Debug)]
-pub struct Service {
+pub(crate) struct Service {
     device: Arc<Device>,
     ending: watch::Receiver<Option<Ending>>,
     invocation: Invocation,
@@ -42,17 +42,17 @@ impl Service {
     ///
     /// # Errors
     /// The list of folders cannot be used.
-    pub fn launch(cli: &Cli, settings: Settings, log: Log) -> Result<(Self, Reloader), DaemonError> {
+    pub(crate) fn launch(cli: &Cli, settings: Settings, log: Log) -> Result<(Self, Reloader), DaemonError> {
         let (invocation, (sender, ending)) = (Invocation::current(), watch::channel(None));
         let program = Program {
             cli: cli.clone(),
-            log: log.clone(),
+            log,
             ending: sender,
             is_restarted: restart::is_restarted(),
             waits_for_folder: std::env::var_os("P2P_SYNC_WAIT_FOR_FOLDER").is_some_and(|value| value == "1"),
         };
         let device = Device::launch(settings.clone(), cli.rebind, Some(program))?;
-        let reloader = Reloader::of_device(cli.clone(), settings, log, Arc::clone(&device));
+        let reloader = Reloader::new(cli.clone(), settings, Arc::clone(&device));
         Ok((
             Self {
                 device,
@@ -67,7 +67,7 @@ impl Service {
     ///
     /// # Errors
     /// The only folder cannot start, or the socket cannot be used.
-    pub async fn started(&self) -> Result<(), DaemonError> {
+    pub(crate) async fn started(&self) -> Result<(), DaemonError> {
         self.device.started().await
     }
 
@@ -75,7 +75,7 @@ impl Service {
     ///
     /// # Errors
     /// The only folder had failed.
-    pub async fn stop(self) -> Result<(), DaemonError> {
+    pub(crate) async fn stop(self) -> Result<(), DaemonError> {
         systemd::stopping();
         self.device.stop().await
     }
@@ -84,7 +84,7 @@ impl Service {
     ///
     /// # Errors
     /// The only folder had failed.
-    pub async fn shut_down(self, hurry: impl Future<Output = ()>) -> Result<(), DaemonError> {
+    pub(crate) async fn shut_down(self, hurry: impl Future<Output = ()>) -> Result<(), DaemonError> {
         systemd::stopping();
         tokio::select! {
             biased;
@@ -98,8 +98,11 @@ impl Service {
     ///
     /// # Errors
     /// The only folder had failed, or the program cannot be started again.
-    #[doc(hidden)] // Internal.
-    pub async fn run(mut self, signals: &mut Signals, reloader: &mut Reloader) -> Result<(), DaemonError> {
+    pub(crate) async fn run(
+        mut self,
+        signals: &mut Signals,
+        reloader: &mut Reloader,
+    ) -> Result<(), DaemonError> {
         let ending = tokio::select! {
             () = signals.wait(reloader) => None,
             asked = self.ending.wait_for(Option::is_some) => asked.ok().and_then(|ending| *ending),
@@ -125,6 +128,6 @@ impl Service {
 }
 
 /// Records why the daemon is not running, for `syncctl`. `folder` is `None` if the configuration is invalid.
-pub fn record_failure(folder: Option<&std::path::Path>, error: &dyn std::error::Error) {
+pub(crate) fn record_failure(folder: Option<&std::path::Path>, error: &dyn std::error::Error) {
     last_failure::record(folder, error);
 }

@@ -1,7 +1,7 @@
 //! Tests that memory is returned to the system. A separate binary: it sets the allocator and measures the whole process.
 #![cfg(target_pointer_width = "64")]
 
-use p2p_sync_daemon::support::memory::{Allocator, give_back};
+use p2p_sync_daemon_support::memory::{Allocator, give_back};
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;

@@ -9,7 +9,6 @@ use crate::words::{counted, device_text, listed};
 impl LocateContentsRequest {
     /// Returns the request for the files among these versions.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn of(versions: &[PathVersion]) -> Self {
         let files = versions.iter().filter(|it| it.kind() == VersionKind::File);
         let contents = files.map(|file| ContentRef {
@@ -22,7 +21,6 @@ impl LocateContentsRequest {
     }
 }
 
-#[doc(hidden)] // Internal.
 impl LocateContentsResponse {
     /// Returns the location of a content.
     #[must_use]
@@ -40,7 +38,6 @@ impl LocateContentsResponse {
 impl ContentLocation {
     /// Returns the names of the holders, such as `laptop (paused) and nas`.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn holder_names(&self) -> String {
         let names = self.holders.iter().filter_map(|holder| {
             let name = device_text(holder.device.as_ref()?);
@@ -57,7 +54,6 @@ impl ContentLocation {
 impl ListLastCopiesResponse {
     /// Returns a sentence that counts the files, without its final stop.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn summary(&self) -> String {
         let files = counted(self.total, "deleted file", "deleted files");
         match names(&self.unanswered) {

@@ -23,7 +23,6 @@ const SEE_MANUAL: &str = "look up ";
 
 /// What a finding asks of the user, in order of urgency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Kind {
     /// Something does not work, or awaits a decision.
     Problem,
@@ -79,14 +78,12 @@ impl Kind {
 
 impl Status {
     /// Returns the first warning with this code.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub fn warning(&self, code: Code) -> Option<&Warning> {
         self.warnings.iter().find(|it| it.code == code)
     }
 
     /// Returns whether there is a warning with this code.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub fn has_warning(&self, code: Code) -> bool {
         self.warning(code).is_some()

@@ -1,37 +1,28 @@
 //! Wire formats of p2p-sync: the control API ([`v1`]) and the messages between daemons (`peer`), with the conventions
 //! that client and server share.
 //!
-//! The supported API is [`v1`], [`reason`] and the constants. The `.proto` files also mark the read-only methods (`method`).
+//! The supported API is [`v1`], [`reason`] and the constants; the other modules may change in any release.
+//! The `.proto` files also mark the read-only methods (`method`).
 //!
 //! The messages are generated from `p2psync/`; domain types are converted to and from them by hand at the edge of the
 //! daemon.
 
 mod availability;
-#[doc(hidden)] // Internal.
 pub mod bursts;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod conflict;
 mod erased;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod findings;
 mod health;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod home_path;
 mod lock;
 mod merge;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod method;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod phrase;
 pub mod reason;
 mod rewind;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod socket_path;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod vault;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod when;
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod words;
 
 /// The control API, package `p2psync.v1`.
@@ -47,7 +38,6 @@ pub mod v1 {
 }
 
 /// The messages between daemons, package `p2psync.peer`.
-#[cfg_attr(not(internal_docs), doc(hidden))]
 pub mod peer {
     /// Version 1.
     #[allow(

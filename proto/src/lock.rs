@@ -21,7 +21,6 @@ impl Lock {
 
 impl ListLocksResponse {
     /// Returns the voter if there is only one, so that no device can lock without it.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub fn sole_voter(&self) -> Option<&Voter> {
         self.voters
@@ -30,7 +29,6 @@ impl ListLocksResponse {
     }
 
     /// Returns whether locking fails now, but works again once offline voters return.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub fn awaits_voters(&self) -> bool {
         let members = self.voters.iter().filter(|voter| !voter.removed);

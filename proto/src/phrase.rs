@@ -38,7 +38,6 @@ pub fn read(text: &str) -> Result<[u8; 32], String> {
 }
 
 /// Says which other folders a reused phrase opens.
-#[doc(hidden)] // Internal.
 #[must_use]
 pub fn reuse_text(folders: Vec<String>) -> String {
     match listed(folders) {

@@ -3,7 +3,6 @@
 use crate::v1::{RewindAction, RewindEntry, RewindResponse};
 use crate::words::{escape, number};
 
-#[doc(hidden)] // Internal.
 impl RewindAction {
     /// Returns its name in text and JSON.
     #[must_use]
@@ -20,7 +19,6 @@ impl RewindAction {
     }
 }
 
-#[doc(hidden)] // Internal.
 impl RewindEntry {
     /// Returns its path or paths, and its note.
     #[must_use]
@@ -37,7 +35,6 @@ impl RewindEntry {
     }
 }
 
-#[doc(hidden)] // Internal.
 impl RewindResponse {
     /// Appends the next part of a response.
     pub fn append(&mut self, mut part: Self) {

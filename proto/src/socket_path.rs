@@ -15,11 +15,7 @@ pub const MAX_LEN: usize = 107;
 /// The name of the socket of a user's first daemon, and of the machine's.
 pub const COMMON_NAME: &str = "control.sock";
 
-/// The socket of the machine's own daemon.
-pub const SYSTEM_SOCKET: &str = "/run/p2p-sync/control.sock";
-
 /// The file in a folder that names the socket of its daemon, as `1 PATH`, where 1 is the format's version.
-#[doc(hidden)] // Internal.
 pub const SOCKET_RECORD: &str = ".p2p-sync/socket-path";
 
 /// Environment variables that decide where sockets are.

@@ -310,7 +310,6 @@ pub fn lack(device: &DeviceProgress) -> Option<String> {
 
 /// Warns about the members that cannot have heard of a removal from this device.
 #[must_use]
-#[doc(hidden)] // Internal.
 pub fn unaware_of_removal(peers: &[crate::v1::Peer], removed: &[crate::v1::Device]) -> Option<String> {
     let offline = peers.iter().filter(|peer| {
         peer.state() == crate::v1::PeerState::Disconnected && peer.role() != crate::v1::Role::Unspecified

@@ -18,10 +18,10 @@ use p2p_sync_core::engine::{Request, RequestId, Response, StateView};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
-use p2p_sync_daemon::network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkService};
-use p2p_sync_daemon::store::Store;
-use p2p_sync_daemon::support::identity;
-use p2p_sync_daemon::transfer::{ContentIndex, Provider, TransferStats};
+use p2p_sync_daemon_network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkService};
+use p2p_sync_daemon_store::Store;
+use p2p_sync_daemon_support::identity;
+use p2p_sync_daemon_transfer::{ContentIndex, Provider, TransferStats};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, fill_file};
 
 use crate::settle_without_conflict;

@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
+use libp2p::identity::Keypair;
 use libp2p::swarm::SwarmEvent;
-use libp2p::{SwarmBuilder, noise, relay, tcp, yamux};
+use libp2p::{Swarm, relay, swarm};
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_daemon_network::relay_transport;
 use p2p_sync_tests::harness::{Device, Group, PATIENCE};
 
 use crate::healing::{IN_SYNC, wait_for_log, wait_for_status};
@@ -19,12 +21,10 @@ async fn start_faulty_relay() -> Result<String> {
     let address = [0x12, 8, 4, 127, 0, 0, 1, 6, 0, 1];
     // A length, then `HopMessage { type: STATUS, reservation, status: OK }`.
     let response = [&[27, 0x08, 2, 0x1a, 21][..], &expiry, &address, &[0x28, 100]].concat();
-    let mut swarm = SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)?
-        .with_behaviour(|_| libp2p_stream::Behaviour::new())?
-        .with_swarm_config(|config| config.with_idle_connection_timeout(Duration::from_secs(600)))
-        .build();
+    let key = Keypair::generate_ed25519();
+    let config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(Duration::from_secs(600));
+    let (transport, local) = (relay_transport(&key, None)?, key.public().to_peer_id());
+    let mut swarm = Swarm::new(transport, libp2p_stream::Behaviour::new(), local, config);
     let mut requests = swarm.behaviour().new_control().accept(relay::HOP_PROTOCOL_NAME)?;
     swarm.listen_on("/ip4/127.0.0.1/tcp/0".parse()?)?;
     let address = loop {

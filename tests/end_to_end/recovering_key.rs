@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use bip39::{Language, Mnemonic};
-use p2p_sync_daemon::store::Store;
+use p2p_sync_daemon_store::Store;
 use p2p_sync_tests::harness::{Device, settle};
 
 use crate::folders::{add, dir, share, status, text, until};

@@ -17,7 +17,7 @@ use p2p_sync_sim::world::{Moment, Observer, World};
 /// Like the daemon, the simulator sends `ScrubInput::Changes` in place of `Input::LocalChanges`. Longer searches do
 /// produce `MergeInput::Cancel`.
 const NEVER_PRODUCED: &str = "
-    Command::Leave Command::Pair Command::ResolveJoin Command::WhoHolds Command::Why
+    Command::Leave Command::Pair Command::ResolveJoin Command::Why
     CopiesInput::Cancel CopiesInput::CheckSaves CopiesInput::Compare
     EngineInput::Reconfigure EngineInput::Summary EngineInput::UtcOffset
     FolderInput::FetchFirst FolderInput::Override FolderInput::PauseUntil FolderInput::ReplyWhenDurable FolderInput::Withdraw

@@ -512,7 +512,6 @@ impl TestGroup {
             }
             Output::Reply { reply, .. } => device.replies.push(reply),
             Output::Rescan(paths) => device.rescans.extend(paths),
-            Output::Vouch(vouch) => self.take(index, crate::vouching::answer(&vouch)),
             Output::Look { no, .. } => self.inbox.push_back((index, Input::Looked(no))),
             Output::Announce { group } => device.announced = Some(group),
             Output::Dial { address } => device.dialed.push(address),

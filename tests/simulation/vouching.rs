@@ -4,22 +4,13 @@ mod verified;
 
 use p2p_sync_core::engine::scrub::Check;
 use p2p_sync_core::engine::{
-    Command, CommandId, CopyDepth, CopyReport, CopyState, ExcludeRequest, FileAt, Holders, InboundId, Input,
-    Output, Reply, Request, Response, Vouch,
+    CommandId, CopyDepth, CopyReport, CopyState, ExcludeRequest, FileAt, InboundId, Input, LeaveError,
+    Request, Response,
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::device;
 
 use crate::test_group::{File, TestGroup};
-
-/// Vouches for all files that the engine believes to be there: these folders have no disk.
-pub(crate) fn answer(vouch: &Vouch) -> Output {
-    let held = vouch.files.iter().map(Option::is_some).collect();
-    Output::Respond {
-        id: vouch.id,
-        response: Response::Holds(held),
-    }
-}
 
 impl TestGroup {
     /// Reports the files of a device's next scrub job as intact; returns whether there was a job.
@@ -67,12 +58,30 @@ fn shared(peers: &mut TestGroup, names: &[&str]) -> Vec<FileAt> {
     asked.collect()
 }
 
-fn holders(peers: &mut TestGroup, asker: usize, files: &[FileAt]) -> Holders {
-    peers.command(asker, Command::WhoHolds(files.to_vec()));
-    match peers.devices[asker].replies.pop() {
-        Some(Ok(Reply::Holders(holders))) => holders,
-        other => panic!("{other:?}"),
-    }
+/// Returns for each file whether another device has verified its copy.
+fn elsewhere(peers: &mut TestGroup, asker: usize, files: &[FileAt]) -> Vec<bool> {
+    let is_verified = |file: &FileAt| {
+        let (now, device) = (peers.now(), &mut peers.devices[asker]);
+        (device.engine).check_copies(
+            CHECK,
+            Some(&file.path),
+            CopyDepth::Bytes,
+            now,
+            device.store.durable(),
+        );
+        peers.flush(asker);
+        let report = peers.check_report(asker).expect("a result");
+        report.devices.values().any(|state| *state == CopyState::Verified)
+    };
+    files.iter().map(is_verified).collect()
+}
+
+/// Returns the answer of device 1 to a question.
+fn answer(peers: &mut TestGroup, digest: [u8; 32], files: Vec<FileAt>) -> Response {
+    let (from, id) = (peers.devices[0].id(), InboundId(1 << 40));
+    let request = Request::Holds { digest, files };
+    peers.tell(1, Input::Request { from, id, request });
+    peers.answers[&id].clone()
 }
 
 fn ignore(peers: &mut TestGroup, index: usize, pattern: &str) {
@@ -83,28 +92,20 @@ fn ignore(peers: &mut TestGroup, index: usize, pattern: &str) {
 fn a_device_vouches_for_what_it_has_and_not_for_what_it_ignores() {
     let mut peers = TestGroup::pair();
     let files = shared(&mut peers, &["a", "b"]);
-    let known = Holders {
-        here: vec![true, true],
-        elsewhere: vec![true, true],
-        asked: 1,
-    };
-    assert_eq!(holders(&mut peers, 0, &files), known);
+    assert_eq!(elsewhere(&mut peers, 0, &files), [true, true]);
     let other = FileAt {
         content: files[1].content,
         path: files[0].path.clone(),
     };
-    let found = holders(&mut peers, 0, &[other]);
-    assert_eq!(
-        (found.here, found.elsewhere),
-        (vec![false], vec![false]),
-        "of other bytes"
-    );
+    let digest = *b"p2p-sync/copies1\x01 fifteen bytes ";
+    let missing = Response::Holds(vec![true, false, false]);
+    assert_eq!(answer(&mut peers, digest, vec![other]), missing, "of other bytes");
 
     // That it lacks nothing says nothing of what it ignores.
     ignore(&mut peers, 1, "/a");
-    assert_eq!(holders(&mut peers, 0, &files).elsewhere, [false, true]);
+    assert_eq!(elsewhere(&mut peers, 0, &files), [false, true]);
     peers.pass(60_000);
-    assert_eq!(holders(&mut peers, 0, &files).elsewhere, [false, true]);
+    assert_eq!(elsewhere(&mut peers, 0, &files), [false, true]);
     let status = peers.devices[0].engine.status();
     assert!(status.peers.iter().any(|peer| peer.in_sync));
 }
@@ -115,40 +116,35 @@ fn two_that_let_go_of_a_file_at_once_do_not_rely_on_each_other() {
     let files = shared(&mut peers, &["a"]);
     // Both found before that the other has it.
     for device in [0, 1] {
-        assert_eq!(holders(&mut peers, device, &files).elsewhere, [true]);
+        assert_eq!(elsewhere(&mut peers, device, &files), [true]);
     }
     for device in [0, 1] {
         ignore(&mut peers, device, "/a");
     }
     for device in [0, 1] {
-        assert_eq!(holders(&mut peers, device, &files).elsewhere, [false]);
+        assert_eq!(elsewhere(&mut peers, device, &files), [false]);
     }
 }
 
 #[test]
-fn no_answer_and_that_of_an_older_daemon_vouch_for_nothing() {
+fn a_missing_or_malformed_answer_vouches_for_nothing() {
     let mut peers = TestGroup::pair();
     let files = shared(&mut peers, &["a"]);
     peers.forges_answer = Box::new(|_, request| match request {
         Request::Holds { .. } => Some(Response::Same),
         _ => None,
     });
-    assert_eq!(holders(&mut peers, 0, &files).elsewhere, [false]);
+    assert_eq!(elsewhere(&mut peers, 0, &files), [false]);
     peers.forges_answer = Box::new(|_, request| match request {
         Request::Holds { .. } => Some(Response::Holds(vec![true, true])),
         _ => None,
     });
-    assert_eq!(
-        holders(&mut peers, 0, &files).elsewhere,
-        [false],
-        "of the wrong length"
-    );
+    assert_eq!(elsewhere(&mut peers, 0, &files), [false], "of the wrong length");
     peers.forges_answer = Box::new(|_, _| None);
     peers.loses_question = Box::new(|_, _, request| matches!(request, Request::Holds { .. }));
-    assert_eq!(holders(&mut peers, 0, &files).elsewhere, [false]);
+    assert_eq!(elsewhere(&mut peers, 0, &files), [false]);
     peers.disconnect(0, 1);
-    let alone = holders(&mut peers, 0, &files);
-    assert_eq!((alone.asked, alone.elsewhere), (0, vec![false]));
+    assert_eq!(elsewhere(&mut peers, 0, &files), [false]);
 }
 
 #[test]
@@ -171,7 +167,7 @@ fn hashing_may_take_longer_than_a_request_and_a_file_ignored_meanwhile_does_not_
 }
 
 #[test]
-fn an_older_release_permits_no_eviction_and_is_named_by_the_commands_that_remove_nothing() {
+fn an_answer_with_one_flag_for_each_file_permits_no_eviction_and_no_departure() {
     let mut peers = TestGroup::pair();
     let files = shared(&mut peers, &["d/a"]);
     peers.forges_answer = Box::new(|_, request| match request {
@@ -182,24 +178,20 @@ fn an_older_release_permits_no_eviction_and_is_named_by_the_commands_that_remove
     request.dirs.extend(files[0].path.parent());
     let device = &mut peers.devices[1];
     (device.engine.exclude(CHECK, request, now, device.store.durable())).expect("started");
-    peers.flush(1);
+    peers.pass(300_000);
     let eviction = peers.devices[1].engine.take_eviction_report();
-    assert!(eviction.removed.is_empty() && eviction.obstacles[&files[0].path].contains("older release"));
+    assert!(eviction.removed.is_empty() && eviction.obstacles[&files[0].path].contains("did not answer"));
 
     peers.start_check(1);
-    let report = peers.check_report(1).expect("a result");
-    assert!(report.lacking.is_empty() && report.unverified_on == [peers.devices[0].id()].into());
-    let reason = peers.leave(1, None).expect("left").unverified;
-    assert!(reason.is_some_and(|reason| reason.contains(&peers.name(0))));
+    peers.pass(300_000);
+    let lacking = peers.check_report(1).expect("a result").lacking;
+    assert_eq!(lacking, [(files[0].path.clone(), CopyState::NoAnswer)].into());
+    assert!(matches!(peers.leave(1, None), Err(LeaveError::OnlyCopy(_))));
 }
 
 #[test]
-fn an_older_release_gets_one_flag_for_each_file() {
+fn a_question_without_a_depth_confirms_no_copy() {
     let mut peers = TestGroup::pair();
     let files = shared(&mut peers, &["a", "b"]);
-    ignore(&mut peers, 1, "/a");
-    let (from, id, digest) = (peers.devices[0].id(), InboundId(1 << 40), [1; 32]);
-    let request = Request::Holds { digest, files };
-    peers.tell(1, Input::Request { from, id, request });
-    assert_eq!(peers.answers[&id], Response::Holds(vec![false, true]));
+    assert_eq!(answer(&mut peers, [1; 32], files), Response::Ack);
 }

@@ -9,5 +9,4 @@ pub mod main_job;
 pub mod model;
 pub mod soak;
 
-#[doc(hidden)]
 pub use p2p_sync_sim as sim;

@@ -108,7 +108,10 @@ const CRATE_ARROWS: [(&str, &[&str]); 20] = [
         "p2p_sync_tests",
         &[
             "p2p_sync_core",
-            "p2p_sync_daemon",
+            "p2p_sync_daemon_network",
+            "p2p_sync_daemon_store",
+            "p2p_sync_daemon_support",
+            "p2p_sync_daemon_transfer",
             "p2p_sync_folder",
             "p2p_sync_item_messages",
             "p2p_sync_manual",
@@ -185,19 +188,18 @@ const CORE_ORDER: [&str; 18] = [
 /// Modules in rows, from the bottom up. A module uses only those in earlier rows.
 type Layers = &'static [&'static [&'static str]];
 
-/// The crates that the daemon re-exports as modules, below all its own.
+/// The crates with the daemon's services.
 const DAEMON_CRATES: [&str; 4] = ["network", "store", "support", "transfer"];
 
 /// The daemon's top-level modules.
 const DAEMON_LAYERS: Layers = &[
-    &["lock", "watcher"],
+    &["journal", "lock", "network", "watcher"],
     &["config"],
     &["sync"],
     &["control"],
     &["daemon"],
     &["device"],
     &["program", "node"],
-    &["compat"],
     &["lib", "main"],
 ];
 
@@ -419,7 +421,6 @@ fn folder_services_are_independent() -> Result<()> {
 }
 
 /// Returns the differences between `layers` and the modules in `src`, and the imports that do not point to a lower layer.
-/// Aliases for earlier releases are in no layer, so importing one is a violation.
 fn layer_violations(src: &str, prefix: &str, layers: Layers) -> Result<Vec<String>> {
     let listed: BTreeSet<String> = layers.concat().into_iter().map(str::to_owned).collect();
     let mut findings: Vec<String> = listed
@@ -429,7 +430,7 @@ fn layer_violations(src: &str, prefix: &str, layers: Layers) -> Result<Vec<Strin
     let layer = |name: &str| layers.iter().position(|row| row.contains(&name));
     for Edge { from, to, place } in edges(src, prefix)? {
         let points_down = layer(&to).is_some() && layer(&to) < layer(&from);
-        if from != to && !points_down && !DAEMON_CRATES.contains(&to.as_str()) {
+        if from != to && !points_down {
             findings.push(format!("{place}: {from} uses {to}"));
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
-use p2p_sync_daemon::transfer::FetchTiming;
+use p2p_sync_daemon_transfer::FetchTiming;
 use p2p_sync_sim::rng::Rng;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use p2p_sync_core::engine::{FetchFailure, FetchJob};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_daemon::transfer::{FetchEvent, FetchHandle, FetchTiming, Fetcher, Provider, TransferStats};
+use p2p_sync_daemon_transfer::{FetchEvent, FetchHandle, FetchTiming, Fetcher, Provider, TransferStats};
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_sim::rng::Rng;
 use tempfile::TempDir;

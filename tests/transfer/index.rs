@@ -7,7 +7,7 @@ use p2p_sync_core::content::Manifest;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
-use p2p_sync_daemon::transfer::ContentIndex;
+use p2p_sync_daemon_transfer::ContentIndex;
 use tokio::sync::mpsc;
 
 /// Outlasts the runs of a device.

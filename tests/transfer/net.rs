@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
-use p2p_sync_daemon::transfer::{BoxStream, OpenError, Provider, StreamSource};
+use p2p_sync_daemon_transfer::{BoxStream, OpenError, Provider, StreamSource};
 use p2p_sync_sim::rng::Rng;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::sync::watch;

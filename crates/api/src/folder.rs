@@ -82,7 +82,6 @@ pub trait FolderApi:
 
 /// The kind of a folder's failure, which decides the remedies that the web UI offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Failure {
     /// Nothing is at the folder's path.
     Gone,

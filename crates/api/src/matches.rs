@@ -9,7 +9,6 @@ use p2p_sync_proto::words::counted;
 use super::walk::{self, Walk};
 
 #[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
 pub struct Matches {
     /// Includes the files in matched directories.
     pub files: u64,

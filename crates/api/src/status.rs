@@ -10,7 +10,6 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 
 /// Tells apart errors that share a released reason. It is the source of their status, so only this process sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Cause {
     /// The invite is unknown to the other device, or was revoked.
     BadInvite,

@@ -14,15 +14,6 @@ pub use rights::{LiveGrant, Position, Rank, Rights, Span, Writable, level};
 pub use scope::{Scopes, ScopesError};
 
 // A type alias would not let callers import the variants.
-#[doc(hidden)]
-#[deprecated(note = "renamed to `RoleChange`")]
-pub use history::RoleChange as Deed;
-#[doc(hidden)]
-#[deprecated(note = "renamed to `GrantChange`")]
-pub type GrantDeed = GrantChange;
-#[doc(hidden)]
-#[deprecated(note = "renamed to `Fork`")]
-pub type Branch = Fork;
 
 /// The role of a device, in ascending order of permissions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -18,7 +18,6 @@ pub type ChunkHash = [u8; 32];
 
 /// Why chunk hashes are not a valid manifest of a content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ManifestError {
     /// The number of chunk hashes does not match the size.
     #[error("Expected {expected} chunks for {size} bytes, found {actual}")]

@@ -15,7 +15,6 @@ pub const MAX_ELEMENTS: u32 = 131_072;
 
 /// Why bytes are not a valid deterministic document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum EncodingError {
     /// The bytes end within an element.
     #[error("The CBOR data is truncated")]

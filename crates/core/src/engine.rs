@@ -35,7 +35,6 @@ pub mod merging;
 mod peers;
 pub mod purging;
 mod replica;
-#[doc(hidden)] // Internal.
 pub mod rewind;
 pub mod scrub;
 mod timers;
@@ -43,20 +42,16 @@ mod timers;
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
-#[doc(hidden)] // Internal.
 pub use api::rewinding::Unsettled;
-#[doc(hidden)] // Internal.
 pub use api::{
     callback::Callback, copies::CopiesInput, driving::EngineInput, driving::EngineOutput,
     folder::FolderInput, mass_changes::MassInput, members::MemberInput, merges::MergeInput,
     purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput, vault::VaultInput,
 };
-#[doc(hidden)] // Internal.
 pub use folder::follow::hidden::HiddenEdit;
 pub use folder::join_progress::removed::RemovedCopies;
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
-#[doc(hidden)] // Internal.
 pub use folder::publish::lost::LostChanges;
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::publish::withdrawing::WithdrawalReport;
@@ -73,7 +68,6 @@ pub use replica::rebuild::backup::Backup;
 pub use replica::recovery_keys::RecoveryStatus;
 pub use replica::rollback::{OwnLogName, OwnLogSize};
 pub use replica::upgrade::capabilities::UpgradeStatus;
-#[doc(hidden)] // Internal.
 pub use replica::vault::{VaultAccess, VaultErasure, VaultSetting};
 pub use replica::verdict::Verdict;
 pub use replica::versions::version_of;
@@ -251,12 +245,6 @@ impl SyncEngine {
     /// Returns the paths that lack a content.
     pub fn paths_lacking(&self, content: &ContentHash) -> impl Iterator<Item = &RelPath> {
         self.parts.folder.work.paths_lacking(content)
-    }
-
-    /// Returns the identifier of the ignore rules, once they are applied to all paths; `None` while that is under way.
-    #[must_use]
-    pub fn ignores_by(&self) -> Option<[u8; 32]> {
-        self.parts.folder.ignoring.applied()
     }
 
     /// Returns how much this device lacks. A path whose content is complete and only waits to be installed counts as a path, but

@@ -11,7 +11,6 @@ use crate::tree::Fingerprint;
 
 /// The part that a file plays in its set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Role {
     /// Belongs to the program on this device, such as a write-ahead log or a lock file. Never published, installed or removed.
     Companion,

@@ -14,7 +14,3 @@ pub mod set;
 pub use fence::{Fence, Fences, Past, Standing};
 pub use path::{Applied, Origin, PathState, Version, WriteOrder, behind};
 pub use rebuilt::{Operation, Rebuilt};
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `Operation`")]
-pub use rebuilt::Operation as Said;

@@ -10,7 +10,6 @@ use data_encoding::HEXLOWER;
 
 /// Why bytes or text are not a valid identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum IdError {
     /// The length does not match this kind of identifier.
     #[error("Invalid {kind}: expected {expected} bytes, found {actual}")]

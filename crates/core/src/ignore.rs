@@ -7,7 +7,6 @@ mod naming;
 
 use std::sync::Arc;
 
-#[doc(hidden)]
 pub use self::naming::Naming;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
@@ -20,7 +19,6 @@ pub const FILE_MAX: u64 = 64 << 10;
 
 /// An anchored pattern, rewritten for the new name of a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MovedPattern {
     /// The pattern that the user wrote, such as `/site/.env`.
     pub origin: String,
@@ -38,7 +36,6 @@ impl MovedPattern {
 
 /// The result of the patterns that only this device's user can change, from the most private to the least.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum OwnVerdict {
     /// They ignore the path.
     Ignored,
@@ -50,7 +47,6 @@ pub enum OwnVerdict {
 
 /// An entry that the scanner has seen, with the facts by which it is recognised after a rename.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Sighting {
     /// Where it was.
     pub path: RelPath,
@@ -65,13 +61,10 @@ pub struct Sighting {
     /// Its creation time, if the file system records one.
     pub born_ns: Option<i64>,
     /// Whether the file system keeps inode numbers across a mount.
-    #[doc(hidden)]
     pub keeps_inodes: bool,
     /// Checksums of the names in a directory that has no creation time.
-    #[doc(hidden)]
     pub names: Vec<u32>,
     /// Where the entry is now, if only the watcher saw it at `path`.
-    #[doc(hidden)]
     pub renamed_to: Option<RelPath>,
 }
 
@@ -112,7 +105,6 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
     }
 
     /// Returns how the patterns name an ignored entry.
-    #[doc(hidden)]
     fn naming(&self, path: &RelPath, _is_dir: bool) -> Naming {
         match path.parent().is_some_and(|dir| self.is_ignored(&dir, true)) {
             true => Naming::Contents,
@@ -122,13 +114,11 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
     }
 
     /// Returns whether patterns are missing because they exceed a limit or cannot be read.
-    #[doc(hidden)]
     fn is_partial(&self) -> bool {
         false
     }
 
     /// Returns the path of the configuration file from which patterns were read; empty if there is none.
-    #[doc(hidden)]
     fn configuration(&self) -> &[u8] {
         &[]
     }
@@ -154,7 +144,6 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
     }
 
     /// Returns the content of the [`GROUP_FILE`] in the folder, and whether other versions of it apply too.
-    #[doc(hidden)]
     fn group_file(&self) -> Option<(ContentHash, bool)> {
         None
     }

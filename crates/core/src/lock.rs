@@ -23,12 +23,6 @@ pub mod reconfiguration;
 mod resource;
 mod voter;
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `reconfiguration`")]
-pub mod succession {
-    pub use super::reconfiguration::*;
-}
-
 pub use attempt::{Attempt, Progress};
 pub use claim::{Certificate, CertificateError, Claim, Nonce, Token, Vote};
 pub use lease::Lease;

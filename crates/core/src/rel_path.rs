@@ -12,7 +12,6 @@ pub const OWN_DIR: &[u8] = b".p2p-sync";
 
 /// Why bytes are not a valid path of the folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum RelPathError {
     /// The path is empty or too long.
     #[error("A path must be 1 to 4096 bytes long")]
@@ -129,7 +128,6 @@ impl RelPath {
 
     /// Returns this path after `from` was renamed to `to`; `None` if it is not within `from`, or would become too long.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn rebased(&self, from: &Self, to: &Self) -> Option<Self> {
         let rest = self.is_within(from).then(|| &self.0[from.0.len()..])?;
         Self::parse([&to.0, rest].concat()).ok()

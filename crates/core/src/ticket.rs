@@ -42,7 +42,6 @@ const CHECKSUM_LEN: usize = 4;
 
 /// Why a text is not a valid ticket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum TicketError {
     /// It does not start with [`PREFIX`].
     #[error("Invalid ticket: it must start with p2ps1")]

@@ -40,7 +40,6 @@ use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 use self::built_in::BUILT_IN;
 use self::compile::Building;
 pub use self::compile::check;
-#[doc(hidden)] // Internal.
 pub use self::edit::RuleFile;
 pub use self::edit::change;
 pub use self::git_dirs::register_git_dir;
@@ -57,7 +56,6 @@ pub const GROUP_FILE: &str = p2p_sync_core::ignore::GROUP_FILE;
 
 /// Why the rules cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum IgnoreError {
     /// The file of patterns cannot be read. Continuing without it could publish files that were meant to stay on this device.
     #[error("Cannot read {}", path.display())]
@@ -201,8 +199,7 @@ impl RuleSource {
         }
     }
 
-    /// Names the configuration file of the patterns, so that its loss is not taken for an edit. Internal.
-    #[doc(hidden)]
+    /// Names the configuration file of the patterns, so that its loss is not taken for an edit.
     #[must_use]
     pub fn with_configuration(self, configuration: PathBuf) -> Self {
         Self {
@@ -231,8 +228,7 @@ impl RuleSource {
         self.backup.as_deref().map_or(Ok(()), backup::start_generation)
     }
 
-    /// Brings back the patterns that were added after the restored backup was made. Internal.
-    #[doc(hidden)]
+    /// Brings back the patterns that were added after the restored backup was made.
     pub fn recover_patterns(&self) -> std::io::Result<()> {
         self.backup
             .as_deref()

@@ -60,13 +60,11 @@ pub use self::restore::{RestoreJob, RestoreOutcome};
 pub use self::served::FileServer;
 use self::session::Session;
 use self::slots::OwnDirs;
-#[doc(hidden)] // Internal.
 pub use self::untracked::untracked_move;
 use self::versions::Keep;
 pub use self::versions::{
     Kept, KeptFile, Maintained, Maintenance, PathHistory, Prune, Purged, Retention, SizeLimit, Usage,
 };
-#[doc(hidden)] // Internal.
 pub use self::versions::{SavedFiles, Saves};
 use crate::free_space::{Reserve, SharedReserve};
 use crate::in_use::InUse;
@@ -82,7 +80,6 @@ const GROUP_MAX: usize = 512;
 
 /// Why the installer cannot work.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum InstallerError {
     /// A file operation failed.
     #[error(transparent)]

@@ -166,7 +166,6 @@ impl JournalService {
 
     /// Returns the log that was last written to in a folder, without locking the folder or changing its journal.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn read_last_own_log(sync_dir: &Path) -> Option<OwnLog> {
         let root = Root::open(sync_dir).ok()?;
         let dir_path = own_dir::resolve(root.path(), OsStr::from_bytes(OWN_DIR));
@@ -300,14 +299,6 @@ impl JournalService {
     #[must_use]
     pub fn was_clean(&self) -> bool {
         self.found.clean
-    }
-
-    /// Returns whether there was no journal.
-    #[doc(hidden)]
-    #[deprecated(note = "use `was_clean`, which is also true without a journal")]
-    #[must_use]
-    pub fn was_missing(&self) -> bool {
-        self.found.missing
     }
 
     /// Returns whether records in the middle of the journal were damaged.

@@ -16,7 +16,6 @@ pub mod in_use;
 pub mod installer;
 pub mod journal;
 pub mod lock_files;
-#[doc(hidden)]
 pub mod own_dir;
 pub mod root_dir;
 pub mod saved_text;
@@ -26,7 +25,6 @@ pub mod stignore;
 pub mod vfs;
 pub mod volume;
 pub mod word_file;
-#[doc(hidden)]
 pub mod work_dir;
 
 pub use p2p_sync_platform::acl;

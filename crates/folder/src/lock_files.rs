@@ -39,7 +39,6 @@ static DEFAULT: LazyLock<Conventions> = LazyLock::new(|| {
 });
 
 /// The built-in conventions, and those of the configuration.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conventions(Arc<[Convention]>);
 

@@ -140,20 +140,6 @@ pub fn fingerprint_of(stat: &Stat) -> Fingerprint {
     read_stat(&status_of(stat)).fingerprint()
 }
 
-#[doc(hidden)]
-#[deprecated(note = "renamed to `fingerprint_of`")]
-#[must_use]
-pub fn print_of(stat: &Stat) -> Fingerprint {
-    fingerprint_of(stat)
-}
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `is_dir_fingerprint`")]
-#[must_use]
-pub fn is_dir_print(fingerprint: &Fingerprint) -> bool {
-    is_dir_fingerprint(fingerprint)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

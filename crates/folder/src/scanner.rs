@@ -42,7 +42,6 @@ use p2p_sync_core::time::BootInstant;
 use p2p_sync_core::tree::{Fingerprint, Installed};
 
 use self::durable::Disk;
-#[doc(hidden)] // Internal.
 pub use self::problems::is_unread;
 use self::walk::{TOGETHER, Walk};
 use crate::checksums::Checksums;
@@ -79,7 +78,6 @@ pub trait InstalledIndex: Send + Sync {
         false
     }
     /// Returns the content of the file that is expected, at any path, with exactly this fingerprint.
-    #[doc(hidden)] // Internal.
     fn content_with(&self, _fingerprint: &Fingerprint) -> Option<ContentHash> {
         None
     }
@@ -99,7 +97,6 @@ pub trait DirWatch: Send + Sync {
     /// Returns whether the watches cover the whole folder, so that every change causes a hint.
     fn is_complete(&self) -> bool;
     /// Is not called: the engine finds a moved file by its inode.
-    #[doc(hidden)]
     fn moved_away(&self) -> Vec<RelPath> {
         Vec::new()
     }
@@ -109,7 +106,6 @@ pub trait DirWatch: Send + Sync {
     }
     /// Like [`Self::take_former_paths`], for entries that may have moved on since they were read; those get `None`. `is_there`
     /// says whether the entry with an index is still at its path.
-    #[doc(hidden)] // Internal.
     fn trace(&self, paths: &[&RelPath], _is_there: &dyn Fn(usize) -> bool) -> Vec<Option<Vec<RelPath>>> {
         self.take_former_paths(paths).into_iter().map(Some).collect()
     }
@@ -121,7 +117,6 @@ pub trait DirWatch: Send + Sync {
 
 /// Why a scan failed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ScanError {
     /// A file operation failed.
     #[error(transparent)]
@@ -276,14 +271,13 @@ impl Scanner {
     }
 
     /// Sets which names count for [`ScanReport::lock_files`].
-    #[doc(hidden)]
     #[must_use]
     pub fn with_conventions(self, conventions: Conventions) -> Self {
         Self { conventions, ..self }
     }
 
     /// Passes the topmost ignored entries, the directories on which patterns depend, and the entries of each portion of changes to `send`,
-    /// before that portion. They are for [`SyncEngine::handle_sightings`](p2p_sync_core::engine::SyncEngine::handle_sightings).
+    /// before that portion. They are for [`SelectionInput::Sightings`](p2p_sync_core::engine::SelectionInput::Sightings).
     #[must_use]
     pub fn with_sightings(self, send: impl Fn(Vec<Sighting>) + Send + Sync + 'static) -> Self {
         Self {
@@ -293,19 +287,12 @@ impl Scanner {
     }
 
     /// Makes scans fail once `is_restored` says that a backup was copied over the folder. Internal.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_restore_check(self, is_restored: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         Self {
             is_restored: Box::new(is_restored),
             ..self
         }
-    }
-
-    /// Has no effect; [sightings](Self::with_sightings) include the directories in which patterns are anchored.
-    #[must_use]
-    pub const fn with_ignored_anchors(self) -> Self {
-        self
     }
 
     /// Returns whether the index has an entry at a path.
@@ -333,7 +320,6 @@ impl Scanner {
     }
 
     /// Forgets which entries were reported at new paths, to free their memory.
-    #[doc(hidden)] // Internal.
     pub fn forget_arrivals(&self) {
         self.arrived().clear();
     }

@@ -82,7 +82,6 @@ pub fn what(item: &Item, device: ToDevice) -> Option<What> {
 
 /// Returns the file changes of an event, for finding its burst.
 #[must_use]
-#[doc(hidden)] // Internal.
 pub fn activity(event: &VerifiedEvent) -> Option<Activity> {
     let moves = event.dir_moves();
     let is_moved = |path: &RelPath| moves.iter().any(|it| path.rebased(&it.from, &it.to).is_some());

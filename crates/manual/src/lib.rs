@@ -18,7 +18,6 @@ pub use reference::markdown;
 pub use settings::SettingsPage;
 
 /// The text of `--version`: the version, and the commit if it is known. Internal.
-#[doc(hidden)]
 pub const LONG_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("COMMIT_SUFFIX"));
 
 /// The section of the manual for commands.

@@ -7,7 +7,6 @@ use libp2p::multiaddr::Protocol;
 
 /// The reach of an address, the widest first; where one address must be chosen, it is the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[doc(hidden)] // Internal.
 pub enum Reach {
     /// The Internet.
     Public,
@@ -91,7 +90,6 @@ fn network_of(address: &Multiaddr) -> Option<Vec<u8>> {
 }
 
 /// Returns whether an address leads through another device, whose address it begins with.
-#[doc(hidden)] // Internal.
 pub fn is_relayed(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }

@@ -13,7 +13,7 @@ use libp2p::identity::Keypair;
 use libp2p::request_response::{self, ProtocolSupport};
 use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{PeerId, StreamProtocol, Swarm, connection_limits, dcutr, identify, ping, relay, swarm};
+use libp2p::{PeerId, StreamProtocol, Swarm, connection_limits, dcutr, identify, relay, swarm};
 use p2p_sync_core::engine::GossipMessage;
 use p2p_sync_core::merkle;
 use p2p_sync_proto::peer::v1 as wire;
@@ -69,7 +69,6 @@ pub(super) struct Behaviour {
     pub(super) join: request_response::Behaviour<FrameCodec<JoinExchange>>,
     pub(super) lan: Toggle<request_response::Behaviour<FrameCodec<LanExchange>>>,
     pub(super) seen: Seen,
-    ping: ping::Behaviour,
 }
 
 /// The behaviours for members only.
@@ -119,8 +118,6 @@ pub(super) fn build_swarm(
 /// Idle connections are the normal state of a folder in sync. Strangers are closed by the service's own rule, and dead
 /// lines fail by themselves, so this is only what catches a mistake in those.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
-/// libp2p's ping is here to answer older releases, which drop a silent connection. This one sends probes (`keep_alive`).
-const PING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Changed addresses are pushed, so asking for them again is only a safety net.
 const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 /// The heartbeat only repairs the mesh; announcements are forwarded as they arrive. libp2p's default is one second.
@@ -147,7 +144,7 @@ const MAX_SEEN_STREAMS: usize = 2;
 const MAX_ADDRESSES_STREAMS: usize = 4;
 /// Summaries in flight on one connection; further ones are dropped.
 const MAX_SUMMARY_STREAMS: usize = 8;
-/// Bytes of a broadcast. A header that does not fit is not broadcast: gossip is a hint. Older daemons take 8 KiB, topic and
+/// Bytes of a broadcast. A header that does not fit is not broadcast: gossip is a hint. The limit is 8 KiB, topic and
 /// lengths included.
 pub(super) const MAX_GOSSIP: usize = (8 << 10) - 64;
 /// What libp2p calls the size of a broadcast is the size of all that has come and is not taken apart yet: the rest of one
@@ -178,7 +175,6 @@ fn build_behaviour(trust_lan: bool, keypair: &Keypair) -> Result<Behaviour, Netw
         join,
         lan: Toggle::from(lan),
         seen: seen(ProtocolSupport::Outbound),
-        ping: ping::Behaviour::new(ping_config()),
     })
 }
 
@@ -237,13 +233,8 @@ const MAX_CIRCUIT_TIME: Duration = Duration::from_secs(12 * 3600);
 /// In effect, a reservation lasts as long as its connection. libp2p panics if one expires while it is being renewed. Clients
 /// also reject an expiry that is in the past by their own clock.
 const RESERVATION_TIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// Connections that one member may ask for in an hour, refused ones included: older releases look for each absent member once a
-/// minute.
+/// Connections that one member may ask for in an hour, refused ones included. A search for an absent member takes one.
 const MAX_CIRCUITS_PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("3 600 is not 0");
-
-pub(super) fn ping_config() -> ping::Config {
-    ping::Config::new().with_interval(PING_INTERVAL)
-}
 
 /// Returns what forwards connections between others.
 pub(super) fn relay_server(local: PeerId, config: relay::Config) -> relay::Behaviour {

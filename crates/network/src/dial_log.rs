@@ -13,7 +13,6 @@ const RESERVATION_TIME: Duration = Duration::from_secs(30);
 const MAX_VERSION: usize = 32;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub struct DialFailure {
     pub message: String,
     pub at: SystemTime,
@@ -21,7 +20,6 @@ pub struct DialFailure {
 
 /// The state of this device's reservation at a relay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub enum RelayState {
     Connecting,
     Up,
@@ -29,7 +27,6 @@ pub enum RelayState {
 }
 
 #[derive(Debug, Clone)]
-#[doc(hidden)] // Internal.
 pub struct RelayHealth {
     pub address: Multiaddr,
     pub state: RelayState,
@@ -38,7 +35,6 @@ pub struct RelayHealth {
 
 /// What a connected peer reports about itself.
 #[derive(Debug, Clone, Default)]
-#[doc(hidden)] // Internal.
 pub struct Identity {
     pub version: String,
     /// Whether its user has paused this folder.
@@ -51,7 +47,6 @@ pub struct Identity {
 
 /// A cloneable handle. Only members, relays and connected peers are recorded, which bounds its size.
 #[derive(Debug, Clone, Default)]
-#[doc(hidden)] // Internal.
 pub struct DialLog(Arc<Mutex<Log>>);
 
 #[derive(Debug, Default)]

@@ -6,12 +6,15 @@ use std::io;
 
 use futures::StreamExt;
 use libp2p::connection_limits::ConnectionLimits;
+use libp2p::core::muxing::StreamMuxerBox;
+use libp2p::core::transport::Boxed;
+use libp2p::identity::Keypair;
 use libp2p::multiaddr::Protocol;
 use libp2p::request_response::{Event, Message, ProtocolSupport};
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
-use libp2p::{Multiaddr, Swarm, connection_limits, ping, relay, swarm};
+use libp2p::{Multiaddr, PeerId, Swarm, connection_limits, relay, swarm};
 
-use super::behaviour::{Seen, ping_config, relay_config, relay_server, seen};
+use super::behaviour::{Seen, relay_config, relay_server, seen};
 use super::executor::Executor;
 use super::forwarded::{Around, Forwarding};
 use super::identity::keypair_of;
@@ -30,12 +33,27 @@ const MAX_PENDING: u32 = 64;
 /// Folders of one device; each has its own connection and reservation.
 const MAX_FOLDERS: u32 = 32;
 
+/// Returns the transport of a relay, which has no folders.
+///
+/// # Errors
+/// The key is no Ed25519 key.
+pub fn relay_transport(
+    keypair: &Keypair,
+    around: Option<Around>,
+) -> Result<Boxed<(PeerId, StreamMuxerBox)>, NetworkError> {
+    let forwarding = Forwarding::default();
+    if let Some(around) = around {
+        forwarding.set(around);
+    }
+    let upgrader = Upgrader::new(keypair, Owner::Relay, Sockets::default(), forwarding)?;
+    Ok(transport::listening(upgrader))
+}
+
 #[derive(NetworkBehaviour)]
 struct Behaviour {
     limits: connection_limits::Behaviour,
     relay: relay::Behaviour,
     seen: Seen,
-    ping: ping::Behaviour,
 }
 
 /// The error because of which nothing is forwarded.
@@ -69,12 +87,7 @@ pub async fn forward(
 ) -> Result<Infallible, ForwardError> {
     let keypair = keypair_of(secret).map_err(NetworkError::from)?;
     let local = keypair.public().to_peer_id();
-    let forwarding = Forwarding::default();
-    if let Some(around) = around {
-        forwarding.set(around);
-    }
-    let upgrader = Upgrader::new(&keypair, Owner::Relay, Sockets::default(), forwarding);
-    let transport = transport::listening(upgrader.map_err(NetworkError::Noise)?);
+    let transport = relay_transport(&keypair, around)?;
     let limits = ConnectionLimits::default()
         .with_max_pending_incoming(Some(MAX_PENDING))
         .with_max_established(Some(MAX_CONNECTIONS))
@@ -90,7 +103,6 @@ pub async fn forward(
         limits: connection_limits::Behaviour::new(limits),
         relay: relay_server(local, config),
         seen: seen(ProtocolSupport::Inbound),
-        ping: ping::Behaviour::new(ping_config()),
     };
     // Who neither keeps a place nor is connected to anybody is disconnected after 10 s.
     let executor = Executor::default();

@@ -11,7 +11,6 @@ use futures::{AsyncRead, AsyncWrite};
 
 /// Fails every operation once a read has failed.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Fused<S> {
     stream: S,
     failure: Option<io::ErrorKind>,

@@ -50,7 +50,6 @@ const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// The settings of a host.
 #[derive(Clone, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub struct HostConfig {
     pub secret: [u8; 32],
     pub listen: Vec<Multiaddr>,
@@ -76,7 +75,6 @@ pub(super) struct HostState {
 
 /// A handle to a host.
 #[derive(Debug, Clone)]
-#[doc(hidden)] // Internal.
 pub struct Host {
     routing: Routing,
     config: watch::Sender<HostConfig>,
@@ -85,7 +83,6 @@ pub struct Host {
 
 /// A folder's connection to its host.
 #[derive(Debug, Clone)]
-#[doc(hidden)] // Internal.
 pub struct Attachment {
     pub(super) host: Host,
     pub slot: Slot,
@@ -93,7 +90,6 @@ pub struct Attachment {
 
 /// The task behind a [`Host`].
 #[expect(missing_debug_implementations, reason = "it holds the secret key")]
-#[doc(hidden)] // Internal.
 pub struct HostTask {
     pub(super) config: HostConfig,
     changes: watch::Receiver<HostConfig>,
@@ -117,8 +113,7 @@ impl Host {
         let keypair = keypair_of(config.secret)?;
         let routing = Routing::default();
         let owner = Owner::Port(routing.clone());
-        let upgrader = Upgrader::new(&keypair, owner, Sockets::default(), Forwarding::default())
-            .map_err(NetworkError::Noise)?;
+        let upgrader = Upgrader::new(&keypair, owner, Sockets::default(), Forwarding::default())?;
         let (state, view) = watch::channel(HostState::default());
         let (sender, changes) = watch::channel(config.clone());
         let task = HostTask {

@@ -19,7 +19,6 @@ pub fn peer_of(device: &DeviceId) -> Result<PeerId, IdentityError> {
 }
 
 /// Like [`peer_of`], without checking the key, which costs ten microseconds. For lookups among known peers.
-#[doc(hidden)] // Internal.
 pub fn unchecked_peer_of(device: &DeviceId) -> Option<PeerId> {
     /// An identity multihash of 36 bytes, then the protobuf fields "Ed25519" and "32 bytes of key".
     const PREFIX: [u8; 6] = [0, 36, 0x08, 1, 0x12, 32];

@@ -1,7 +1,7 @@
 //! Sends a connection's probes when its [`Pulse`](super::pulse::Pulse) asks for them.
 //!
-//! A probe is an empty stream that is closed at once. Every libp2p peer answers by closing its end, so older releases and relays
-//! need no further protocol. libp2p's ping has one fixed interval for all connections.
+//! A probe is an empty stream that is closed at once. Every libp2p peer answers by closing its end, so it needs no
+//! further protocol. libp2p's ping has one fixed interval for all connections.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

@@ -19,8 +19,6 @@
 //!
 //! Nothing here need survive a crash: requests are retried. Addresses at which members answered are stored
 //! (`book`), so that two members find each other without the third that shared them.
-//!
-//! Use this crate as `p2p_sync_daemon::network`. Its hidden items are internal to the daemon and may change in any release.
 
 mod address;
 mod announcer;
@@ -68,12 +66,11 @@ mod upgrade;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use libp2p::{Multiaddr, Stream, noise};
+use libp2p::{Multiaddr, Stream};
 use p2p_sync_core::engine::{GossipMessage, InboundId, Request, RequestFailed, RequestId, Response};
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use tokio::sync::{mpsc, watch};
 
-#[doc(hidden)] // Internal.
 pub use address::{Reach, is_relayed};
 pub use behaviour::{
     ADDRESSES_PROTOCOL, CONTENT_PROTOCOL, DELTA_PROTOCOL, JOIN_PROTOCOL, LAN_PROTOCOL, LEDGER_PROTOCOL,
@@ -81,28 +78,18 @@ pub use behaviour::{
 };
 pub use codec::{MAX_JOIN_REQUEST, MAX_JOIN_RESPONSE, MAX_LEDGER_REQUEST, MAX_LEDGER_RESPONSE};
 pub use convert::ConvertError;
-#[doc(hidden)] // Internal.
 pub use dial_log::{DialFailure, DialLog, Identity, RelayHealth, RelayState};
 pub use forwarded::{Around, Duplex};
-pub use forwarder::{ForwardError, forward};
-#[doc(hidden)] // Internal.
+pub use forwarder::{ForwardError, forward, relay_transport};
 pub use fused::Fused;
-#[doc(hidden)] // Internal.
 pub use host::{Attachment, Host, HostConfig, HostTask};
-#[doc(hidden)] // Internal.
 pub use identity::unchecked_peer_of;
 pub use identity::{IdentityError, device_of, peer_of};
-#[doc(hidden)] // Internal.
 pub use offers::{Message as OfferMessage, Offer, Received as ReceivedOffer};
-#[doc(hidden)] // Internal.
 pub use omitted::Omitted;
-#[doc(hidden)] // Internal.
 pub use port::with_port;
-#[doc(hidden)] // Internal.
 pub use routing::Slot;
-#[doc(hidden)] // Internal.
 pub use service::Summaries;
-#[doc(hidden)] // Internal.
 pub use service::pausing::{Halt, Markers};
 pub use service::{NetworkService, REGATE_PATIENCE};
 pub use streams::{OpenError, StreamOpener};
@@ -282,9 +269,9 @@ pub enum NetworkError {
     /// The secret key is unusable.
     #[error("The device's key cannot be used")]
     Identity(#[from] IdentityError),
-    /// Noise could not be set up.
+    /// TLS could not be set up.
     #[error("Cannot set up encryption")]
-    Noise(#[source] noise::Error),
+    Tls(#[source] rustls::Error),
     /// Gossip could not be set up.
     #[error("Cannot set up gossip")]
     Gossip,

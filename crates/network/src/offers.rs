@@ -29,7 +29,6 @@ const MAX_LEN: u64 = 1024 + MAX_TEXT_LEN as u64;
 
 /// An offer to join a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub struct Offer {
     /// The folder's name on the sender; not validated.
     pub name: String,
@@ -40,7 +39,6 @@ pub struct Offer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub enum Message {
     Offer(Offer),
     /// The invite with this public key was revoked.
@@ -50,7 +48,6 @@ pub enum Message {
 }
 
 /// A message, its sender, and the channel that confirms that it was stored.
-#[doc(hidden)] // Internal.
 pub type Received = (DeviceId, Message, oneshot::Sender<()>);
 
 impl Message {

@@ -7,7 +7,6 @@ const PREFIX: &str = "/p2p-sync/omits/1/";
 
 /// The shared files that a device does not sync although it is up to date. Only for display.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub struct Omitted {
     pub files: u64,
     pub bytes: u64,

@@ -33,7 +33,6 @@ pub(super) fn claim(address: &Multiaddr) -> io::Result<PortClaim> {
 }
 
 /// Returns the address with another port; 0 is any free one.
-#[doc(hidden)] // Internal.
 pub fn with_port(address: &Multiaddr, port: u16) -> Multiaddr {
     let parts = address.iter().map(|part| match part {
         Protocol::Tcp(_) => Protocol::Tcp(port),

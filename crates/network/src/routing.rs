@@ -2,8 +2,7 @@
 //!
 //! Every folder has its own swarm, and every connection belongs to one folder. After the TLS handshake the dialer sends a
 //! [`Selector`], which only a device that knows the group's id can recognise. A connection that matches no folder goes to
-//! the *lobby*: the folder that answers strangers, such as those that ask to join by name. Older daemons send no selector
-//! and are assigned by their key.
+//! the *lobby*: the folder that answers strangers, such as those that ask to join by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -13,7 +12,6 @@ use libp2p::PeerId;
 use libp2p::core::ConnectedPoint;
 use p2p_sync_core::ids::GroupId;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
 
 use super::sockets::Cut;
 use super::upgrade::Upgraded;
@@ -80,7 +78,7 @@ struct Table {
     retired: BTreeSet<GroupId>,
     /// The devices that the user has paused.
     paused: watch::Sender<BTreeSet<PeerId>>,
-    /// Connections whose assignment may turn out wrong when a folder starts, joins or invites.
+    /// Connections whose assignment may turn out wrong when a folder starts or joins.
     provisional: Vec<Provisional>,
 }
 
@@ -91,11 +89,8 @@ struct Folder {
     /// The group that is being joined.
     joining: Option<GroupId>,
     members: BTreeSet<PeerId>,
-    /// Members that have denied being in this group. A device that leaves and joins another group keeps its key.
-    departed: BTreeSet<PeerId>,
     /// Peers whose connections were cut for a join.
     redial: BTreeSet<PeerId>,
-    invited_at: Option<Instant>,
     /// `None` or closed while the folder is not running.
     inbox: Option<mpsc::Sender<Arrival>>,
 }
@@ -114,8 +109,6 @@ enum Kind {
     Dialled,
     /// The peer's selector matched no folder.
     Unmatched(Selector),
-    /// An older daemon that no folder lists.
-    OldStranger,
 }
 
 impl Folder {
@@ -125,11 +118,6 @@ impl Folder {
 
     fn is_running(&self) -> bool {
         self.inbox.as_ref().is_some_and(|inbox| !inbox.is_closed())
-    }
-
-    /// Returns how strong this folder's claim to an older daemon is; 0 if it has none.
-    fn claim(&self, peer: &PeerId) -> u8 {
-        u8::from(self.members.contains(peer)) * (2 - u8::from(self.departed.contains(peer)))
     }
 }
 
@@ -148,21 +136,7 @@ impl Table {
             .map(|(id, _)| *id)
     }
 
-    /// Returns the folder that most recently created an invite. An older daemon cannot say which group it wants to join.
-    fn inviting(&self) -> Option<SlotId> {
-        let slots = self.slots.iter();
-        let invited = slots.filter_map(|(id, folder)| Some((folder.invited_at?, *id)));
-        invited.max().map(|(_, id)| id)
-    }
-
-    fn assign(&self, peer: &PeerId, selector: Option<Selector>) -> Option<(SlotId, Outcome)> {
-        let Some(selector) = selector else {
-            let claims = self.slots.iter().map(|(id, folder)| (folder.claim(peer), *id));
-            return match claims.max() {
-                Some((1.., id)) => Some((id, Outcome::Matched)),
-                _ => Some((self.inviting().or(self.lobby())?, Outcome::Stranger)),
-            };
-        };
+    fn assign(&self, peer: &PeerId, selector: Selector) -> Option<(SlotId, Outcome)> {
         let is_meant = |folder: &Folder| {
             folder
                 .wanted()
@@ -180,24 +154,17 @@ impl Table {
         }
     }
 
-    /// Returns whether a connection that `slot` dialled is usable. `outcome` is `None` for an older daemon or a relay.
-    fn keeps(&self, slot: SlotId, peer: &PeerId, outcome: Option<Outcome>) -> bool {
+    /// Returns whether a connection that `slot` dialled is usable.
+    fn keeps(&self, slot: SlotId, peer: &PeerId, outcome: Outcome) -> bool {
         let Some(own) = self.slots.get(&slot) else {
             return false;
         };
         match outcome {
             _ if self.slots.len() == 1 => true,
-            Some(Outcome::Matched) => true,
+            Outcome::Matched => true,
             // The peer would take this connection for that of another folder of this device.
-            Some(Outcome::Member) => false,
-            Some(Outcome::Stranger) => !own.members.contains(peer),
-            None => {
-                own.joining.is_some()
-                    || self
-                        .slots
-                        .values()
-                        .all(|other| other.claim(peer) <= own.claim(peer))
-            }
+            Outcome::Member => false,
+            Outcome::Stranger => !own.members.contains(peer),
         }
     }
 
@@ -224,14 +191,13 @@ impl Table {
         let Some(folder) = self.slots.get(&slot) else {
             return;
         };
-        let (group, members) = (folder.wanted(), folder.members.clone());
+        let group = folder.wanted();
         self.reassign(|known| {
             known.slot != slot
                 && match known.kind {
                     Kind::Unmatched(selector) => {
                         group.is_some_and(|group| selector.matches(&group, &known.peer))
                     }
-                    Kind::OldStranger => members.contains(&known.peer),
                     Kind::Dialled => false,
                 }
         });
@@ -280,7 +246,7 @@ impl Routing {
     pub(super) fn assign(
         &self,
         peer: PeerId,
-        selector: Option<Selector>,
+        selector: Selector,
         cut: &Arc<Cut>,
     ) -> Option<(SlotId, Outcome)> {
         let mut table = self.table();
@@ -289,12 +255,7 @@ impl Routing {
             return None;
         }
         if outcome != Outcome::Matched {
-            table.remember(
-                slot,
-                peer,
-                selector.map_or(Kind::OldStranger, Kind::Unmatched),
-                cut,
-            );
+            table.remember(slot, peer, Kind::Unmatched(selector), cut);
         }
         Some((slot, outcome))
     }
@@ -314,7 +275,6 @@ impl Routing {
 
 /// A folder's place at the shared port. It outlives the folder's runs, and ends with its last clone.
 #[derive(Debug, Clone)]
-#[doc(hidden)] // Internal.
 pub struct Slot(Arc<Registration>);
 
 #[derive(Debug)]
@@ -331,7 +291,6 @@ impl Drop for Registration {
 
 /// This device already has a folder in the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub struct GroupTaken;
 
 impl Slot {
@@ -366,6 +325,11 @@ impl Slot {
         self.routing().table().is_paused(peer)
     }
 
+    /// Returns whether the peer is a member of this folder's group.
+    pub(super) fn lists(&self, peer: &PeerId) -> bool {
+        self.with(|folder| folder.members.contains(peer))
+    }
+
     pub(super) fn is_lobby(&self) -> bool {
         self.routing().table().lobby() == Some(self.id())
     }
@@ -381,28 +345,12 @@ impl Slot {
     }
 
     pub(super) fn set_members(&self, members: BTreeSet<PeerId>) {
-        self.with(|folder| {
-            folder.departed.retain(|peer| members.contains(peer));
-            folder.members = members;
-        });
+        self.with(|folder| folder.members = members);
         // The pauses of all folders depend on the members.
         self.routing()
             .table()
             .paused
             .send_if_modified(|paused| !paused.is_empty());
-        self.routing().table().claim_connections(self.id());
-    }
-
-    /// Records whether a member counts itself in this group. Returns whether its connections belong to another folder.
-    pub(super) fn set_departed(&self, peer: PeerId, has_departed: bool) -> bool {
-        self.with(|folder| {
-            if has_departed && folder.members.contains(&peer) {
-                folder.departed.insert(peer);
-            } else {
-                folder.departed.remove(&peer);
-            }
-        });
-        has_departed && !self.routing().table().keeps(self.id(), &peer, None)
     }
 
     /// Directs this folder's connections to the group that it is joining, until [`Self::end_join`].
@@ -421,7 +369,6 @@ impl Slot {
                 && match known.kind {
                     Kind::Dialled => true,
                     Kind::Unmatched(selector) => !selector.matches(&group, &known.peer),
-                    Kind::OldStranger => false,
                 }
         });
         table
@@ -436,13 +383,6 @@ impl Slot {
         self.with(|folder| folder.joining = None);
     }
 
-    /// Makes this folder the one that unknown older daemons reach.
-    pub fn invited(&self) {
-        self.with(|folder| folder.invited_at = Some(Instant::now()));
-        let id = self.id();
-        (self.routing().table()).reassign(|known| known.slot != id && known.kind == Kind::OldStranger);
-    }
-
     /// Returns the selector for a connection that this folder dials; without a group it matches nothing.
     pub(super) fn selector(&self, local: &PeerId, random: [u8; 32]) -> Selector {
         let nonce = std::array::from_fn(|at| random[at]);
@@ -450,10 +390,10 @@ impl Slot {
             .map_or(Selector(random), |group| Selector::new(nonce, &group, local))
     }
 
-    /// Returns whether a connection that this folder dialled is usable. `outcome` is `None` for an older daemon or a relay.
-    pub(super) fn keeps(&self, peer: PeerId, outcome: Option<Outcome>, cut: &Arc<Cut>) -> bool {
+    /// Returns whether a connection that this folder dialled is usable.
+    pub(super) fn keeps(&self, peer: PeerId, outcome: Outcome, cut: &Arc<Cut>) -> bool {
         let mut table = self.routing().table();
-        if outcome.is_some_and(|outcome| outcome != Outcome::Matched) {
+        if outcome != Outcome::Matched {
             table.remember(self.id(), peer, Kind::Dialled, cut);
         }
         table.keeps(self.id(), &peer, outcome)

@@ -29,7 +29,6 @@ use tokio::time::Instant;
 
 use self::dialing::Lookup;
 use self::sharing::Sharing;
-#[doc(hidden)] // Internal.
 pub use self::summaries::Summaries;
 use self::ticks::Ticks;
 use super::behaviour::{
@@ -156,7 +155,6 @@ impl NetworkService {
     }
 
     /// Like [`Self::new`], at a port that is shared with other folders.
-    #[doc(hidden)] // Internal.
     pub fn attached(
         secret: [u8; 32],
         trust_lan: bool,
@@ -166,8 +164,7 @@ impl NetworkService {
         let (sockets, forwarding, punch_port) =
             (Sockets::default(), Forwarding::default(), PunchPort::default());
         let owner = Owner::Folder(attachment.slot.clone());
-        let upgrader = Upgrader::new(&keypair, owner, sockets.clone(), forwarding.clone())
-            .map_err(NetworkError::Noise)?;
+        let upgrader = Upgrader::new(&keypair, owner, sockets.clone(), forwarding.clone())?;
         let (circuits, relay_client) = relay::client::new(keypair.public().to_peer_id());
         let transport = transport::of_folder(attachment, upgrader, circuits, punch_port.clone());
         let executor = Executor::default();
@@ -248,13 +245,11 @@ impl NetworkService {
         self
     }
 
-    #[doc(hidden)] // Internal.
     pub fn with_offers(mut self, offers: mpsc::Sender<Received>) -> Self {
         self.offers = Some(offers);
         self
     }
 
-    #[doc(hidden)] // Internal.
     pub fn slot(&self) -> Slot {
         self.slot.clone()
     }

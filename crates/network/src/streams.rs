@@ -80,7 +80,6 @@ impl StreamOpener {
     }
 
     /// Sends a connected member a message about an offer, and returns when it has stored it.
-    #[doc(hidden)] // Internal.
     pub async fn send_offer(&self, device: DeviceId, message: &Message) -> Result<(), OpenError> {
         let send = |protocol, bytes: Vec<u8>| async move {
             offers::send(self.open_as(device, protocol).await?, &bytes)

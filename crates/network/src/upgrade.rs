@@ -1,28 +1,32 @@
 //! Turns a byte stream into a connection: encryption, the choice of the folder, then stream multiplexing.
 //!
 //! With `/p2p-sync/tls/2`, two messages follow the TLS handshake. The dialer sends a [`Selector`] of 32 bytes, and the
-//! listener answers with one byte ([`Outcome`]) or closes the connection. The other encryption protocols have no such
-//! exchange.
+//! listener answers with one byte ([`Outcome`]) or closes the connection. A relay has no folders, and speaks
+//! `/p2p-sync/tls/1`, which has no such exchange.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use libp2p::PeerId;
 use libp2p::core::muxing::StreamMuxerBox;
 use libp2p::core::{ConnectedPoint, Endpoint};
 use libp2p::identity::Keypair;
-use libp2p::{PeerId, noise};
 use multistream_select::{Negotiated, Version, dialer_select_proto, listener_select_proto};
 
+use super::NetworkError;
 use super::forwarded::{Forwarding, With};
 use super::identity::device_of;
 use super::line::MonitoredStream;
 use super::muxer::{Muxer, YAMUX};
 use super::pulse::{SharedPulse, TIMING};
 use super::routing::{Arrival, Outcome, Routing, Selector, Slot, SlotId};
-use super::secure::{NAMES, Secure, Secured, TLS_WITH_SELECTOR};
+use super::secure::{Channel, Tls};
 use super::sockets::{Cut, Sockets};
+
+const TLS_WITH_SELECTOR: &str = "/p2p-sync/tls/2";
+const TLS_OF_RELAYS: &str = "/p2p-sync/tls/1";
 
 /// Any byte stream that can carry a connection.
 pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
@@ -34,7 +38,7 @@ pub(super) struct Raw {
     pub(super) ends: Option<(SocketAddr, SocketAddr)>,
 }
 
-type Encrypted = Secured<Negotiated<MonitoredStream<Box<dyn Socket>>>>;
+type Encrypted = Channel<Negotiated<MonitoredStream<Box<dyn Socket>>>>;
 
 /// An authenticated, multiplexed connection that no swarm has taken yet.
 pub(super) struct Upgraded {
@@ -56,7 +60,7 @@ pub(super) enum Owner {
 /// The upgrade of one swarm.
 #[derive(Clone)]
 pub(super) struct Upgrader {
-    secure: Secure,
+    tls: Tls,
     local: PeerId,
     owner: Owner,
     sockets: Sockets,
@@ -75,9 +79,9 @@ impl Upgrader {
         owner: Owner,
         sockets: Sockets,
         forwarding: Forwarding,
-    ) -> Result<Self, noise::Error> {
+    ) -> Result<Self, NetworkError> {
         Ok(Self {
-            secure: Secure::new(keypair)?,
+            tls: Tls::new(keypair).map_err(NetworkError::Tls)?,
             local: keypair.public().to_peer_id(),
             owner,
             sockets,
@@ -97,29 +101,38 @@ impl Upgrader {
             ConnectedPoint::Listener { .. } => Endpoint::Listener,
         };
         let cut = Arc::<Cut>::default();
-        let names = match self.owner {
-            Owner::Relay => &NAMES[1..],
-            Owner::Folder(_) | Owner::Port(_) => &NAMES[..],
+        let names: &[_] = match (&self.owner, role) {
+            (Owner::Relay, _) => &[TLS_OF_RELAYS],
+            (_, Endpoint::Dialer) => &[TLS_WITH_SELECTOR, TLS_OF_RELAYS],
+            (_, Endpoint::Listener) => &[TLS_WITH_SELECTOR],
         };
         let pulse = SharedPulse::new(TIMING);
         let line = MonitoredStream::new(raw.socket, pulse.clone(), Arc::clone(&cut));
         let (name, socket) = negotiate(line, names, role).await?;
-        let (peer, mut socket) = self.secure.clone().handshake(socket, name, role).await?;
-        let has_selector = name == TLS_WITH_SELECTOR;
+        let (peer, mut socket) = match role {
+            Endpoint::Dialer => self.tls.clone().connect(socket).await?,
+            Endpoint::Listener => self.tls.clone().accept(socket).await?,
+        };
         let other = match (&self.owner, role) {
             (Owner::Relay, _) => None,
             (Owner::Folder(slot), Endpoint::Dialer) => {
-                select(&mut socket, slot, (self.local, peer), has_selector, &cut).await?;
+                if slot.is_paused(&peer) {
+                    return Err(refused("The device is paused"));
+                } else if name == TLS_WITH_SELECTOR {
+                    select(&mut socket, slot, (self.local, peer), &cut).await?;
+                } else if slot.lists(&peer) {
+                    // Without a selector the peer could take this connection for that of another group.
+                    return Err(refused(
+                        "The device runs a release before 0.4.0, and needs an upgrade",
+                    ));
+                }
                 None
             }
             (Owner::Folder(slot), Endpoint::Listener) => {
-                let chosen = assign(&mut socket, slot.routing(), peer, has_selector, &cut).await?;
+                let chosen = assign(&mut socket, slot.routing(), peer, &cut).await?;
                 (chosen != slot.id()).then(|| (slot.routing(), chosen))
             }
-            (Owner::Port(routing), _) => Some((
-                routing,
-                assign(&mut socket, routing, peer, has_selector, &cut).await?,
-            )),
+            (Owner::Port(routing), _) => Some((routing, assign(&mut socket, routing, peer, &cut).await?)),
         };
         let (_, socket) = negotiate(socket, &[YAMUX], role).await?;
         let muxer = Muxer::new(socket, role, pulse);
@@ -170,25 +183,18 @@ async fn select(
     socket: &mut Encrypted,
     slot: &Slot,
     (local, peer): (PeerId, PeerId),
-    has_selector: bool,
     cut: &Arc<Cut>,
 ) -> io::Result<()> {
-    if slot.is_paused(&peer) {
-        return Err(refused("The device is paused"));
+    let random = p2p_sync_daemon_support::identity::random32().map_err(io::Error::other)?;
+    socket.write_all(&slot.selector(&local, random).0).await?;
+    socket.flush().await?;
+    let mut answer = [0];
+    if socket.read_exact(&mut answer).await.is_err() {
+        return Err(refused(NO_FOLDER));
     }
-    let mut outcome = None;
-    if has_selector {
-        let random = p2p_sync_daemon_support::identity::random32().map_err(io::Error::other)?;
-        socket.write_all(&slot.selector(&local, random).0).await?;
-        socket.flush().await?;
-        let mut answer = [0];
-        if socket.read_exact(&mut answer).await.is_err() {
-            return Err(refused(NO_FOLDER));
-        }
-        let known = [Outcome::Matched, Outcome::Stranger, Outcome::Member];
-        let found = known.into_iter().find(|known| *known as u8 == answer[0]);
-        outcome = Some(found.ok_or(io::ErrorKind::InvalidData)?);
-    }
+    let known = [Outcome::Matched, Outcome::Stranger, Outcome::Member];
+    let outcome = known.into_iter().find(|known| *known as u8 == answer[0]);
+    let outcome = outcome.ok_or(io::ErrorKind::InvalidData)?;
     if slot.keeps(peer, outcome, cut) {
         Ok(())
     } else {
@@ -203,18 +209,13 @@ async fn assign(
     socket: &mut Encrypted,
     routing: &Routing,
     peer: PeerId,
-    has_selector: bool,
     cut: &Arc<Cut>,
 ) -> io::Result<SlotId> {
-    let mut selector = has_selector.then_some(Selector([0; 32]));
-    if let Some(selector) = &mut selector {
-        socket.read_exact(&mut selector.0).await?;
-    }
+    let mut selector = Selector([0; 32]);
+    socket.read_exact(&mut selector.0).await?;
     let assigned = routing.assign(peer, selector, cut);
     let (slot, outcome) = assigned.ok_or_else(|| refused("No running folder accepts the connection"))?;
-    if has_selector {
-        socket.write_all(&[outcome as u8]).await?;
-        socket.flush().await?;
-    }
+    socket.write_all(&[outcome as u8]).await?;
+    socket.flush().await?;
     Ok(slot)
 }

@@ -92,7 +92,6 @@ pub(super) fn describe(fault: &Fault) -> String {
 
 impl StoreError {
     /// Returns whether the file's content is at fault, as opposed to a lack of space, memory or permission.
-    #[doc(hidden)] // Internal.
     pub fn is_damage(&self) -> bool {
         let is_corrupt = |error: &rusqlite::Error| {
             // Errors without a code are values of the wrong type; `Unknown` is a missing table or column.
@@ -117,7 +116,6 @@ impl StoreError {
 
 impl LedgerReader {
     /// Checks all pages, indexes, rows and events, unless it is cancelled.
-    #[doc(hidden)] // Internal.
     pub fn check(&self, is_cancelled: &AtomicBool) -> Result<(), StoreError> {
         let c = &self.connection;
         let goes_on = || !is_cancelled.load(Ordering::Relaxed);
@@ -163,7 +161,6 @@ impl Drop for CancelOnDrop {
 
 impl LedgerFile {
     /// Checks the database periodically. Returns when a check finds damage or any reader has failed.
-    #[doc(hidden)] // Internal.
     pub async fn watch_for_faults(&self) {
         let mut has_failed = self.lock.has_failed.subscribe();
         let mut delay = FIRST_CHECK;

@@ -54,7 +54,6 @@ const FORMAT: u8 = 0;
 
 /// The error of a row that this daemon did not write.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum CodecError {
     /// The format byte is missing or of another daemon's.
     #[error("A database row has an unknown format")]

@@ -12,8 +12,6 @@
 //! append to the trees instead of scattering over them, and a directory's subtree is one range.
 //!
 //! The file has mode 0600, since it holds names of files; SQLite gives `-wal` and `-shm` beside it the same mode.
-//!
-//! Use this crate as `p2p_sync_daemon::store`. Its hidden items are internal to the daemon and may change in any release.
 
 mod apply;
 mod check;
@@ -59,9 +57,7 @@ pub use ledger::{AuditEnd, AuditStep, LedgerEnd, LedgerFile, LedgerReader};
 pub use load::Counts;
 pub use query::{LedgerEvent, LedgerOrder, LedgerPage, LedgerPlace, LedgerQuery};
 pub use rows::RowError;
-#[doc(hidden)] // Internal.
 pub use salvage::{Salvage, suffixed};
-#[doc(hidden)] // Internal.
 pub use upkeep::read_backup;
 pub use view::StoreView;
 pub use writer::StoreWriter;
@@ -71,7 +67,6 @@ const MODE: u32 = 0o600;
 
 /// An error of the store.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StoreError {
     /// The file or its lock file could not be made, opened or given its mode.
     #[error("Cannot prepare {}", path.display())]
@@ -217,7 +212,6 @@ impl Store {
     }
 
     /// Returns the name of a setting that this release does not know.
-    #[doc(hidden)] // Internal.
     pub fn unknown_setting(&self) -> Result<Option<String>, StoreError> {
         let names = load::setting_names(&self.connection)?;
         Ok(names.into_iter().find(|name| !is_known_setting(name)))
@@ -257,7 +251,6 @@ impl Store {
     }
 
     /// Returns a view that borrows a connection for each read or transaction.
-    #[doc(hidden)] // Internal.
     pub fn pooled_view(&self) -> StoreView {
         StoreView::new(None, Arc::clone(&self.pool), Arc::clone(&self.lock))
     }

@@ -11,7 +11,6 @@ use super::codec::CodecError;
 
 /// The error of unreadable rows.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RowError {
     /// SQLite refused, or the disk failed.
     #[error("SQLite failed")]

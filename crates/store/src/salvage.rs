@@ -23,7 +23,6 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// A damaged database, locked against other daemons.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Salvage {
     path: PathBuf,
     connection: Option<Connection>,
@@ -161,7 +160,6 @@ const fn write_error(source: rusqlite::Error) -> StoreError {
     StoreError::Write { source }
 }
 
-#[doc(hidden)] // Internal.
 pub fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
@@ -174,7 +172,6 @@ fn damaged_path(path: &Path) -> PathBuf {
 
 impl Store {
     /// Applies writes durably; for use before the writer has started.
-    #[doc(hidden)] // Internal.
     pub fn write(&self, writes: &[Write]) -> Result<(), StoreError> {
         let transaction = self.connection.unchecked_transaction().map_err(write_error)?;
         writes.iter().try_for_each(|write| apply(&transaction, write))?;
@@ -182,7 +179,6 @@ impl Store {
     }
 
     /// Returns the damaged predecessor of this database, and when it was set aside.
-    #[doc(hidden)] // Internal.
     pub fn damaged_copy(&self) -> Option<(PathBuf, SystemTime)> {
         let path = damaged_path(&self.path);
         let renamed = u64::try_from(path.metadata().ok()?.ctime()).ok()?;

@@ -103,7 +103,6 @@ fn backup_path(store: &Path) -> PathBuf {
 }
 
 /// Reads the backup beside a database; `None` if it is missing or damaged.
-#[doc(hidden)] // Internal.
 pub fn read_backup(store: &Path) -> Option<Backup> {
     Backup::from_bytes(&std::fs::read(backup_path(store)).ok()?).ok()
 }

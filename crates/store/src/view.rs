@@ -74,7 +74,6 @@ impl StoreView {
     }
 
     /// Returns whether any reader of the store has failed. Reports of the scanner, for example, may then be wrong.
-    #[doc(hidden)] // Internal.
     pub fn any_failed(&self) -> bool {
         *self.lock.has_failed.borrow()
     }
@@ -130,7 +129,6 @@ impl StoreView {
     }
 
     /// Returns the rows of the non-empty files with an inode; of many hard links, only some.
-    #[doc(hidden)] // Internal.
     pub fn files_with_inode(&self, ino: u64) -> Vec<Installed> {
         self.read("files by inode", |c| {
             let sql = "SELECT data FROM installed INDEXED BY installed_inode WHERE inode = ?1 LIMIT 32";
@@ -246,7 +244,6 @@ impl StoreView {
     }
 
     /// Returns the live paths that end in these bytes.
-    #[doc(hidden)] // Internal.
     pub fn live_ending_in(&self, end: &[u8]) -> Vec<RelPath> {
         self.read("paths by suffix", |c| {
 let sql = "SELECT path FROM paths INDEXED BY paths_live WHERE live = 1 AND substr(path, -length(?1)) = ?1";
@@ -332,7 +329,6 @@ Ok(found)
     }
 
     /// Frees the caches of this view and of the store's idle connections.
-    #[doc(hidden)] // Internal.
     pub fn release_memory(&self) {
         if let Some(connection) = &*self.connection.borrow() {
             // A cache that stays costs only memory.

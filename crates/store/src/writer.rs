@@ -126,7 +126,6 @@ impl StoreWriter {
     }
 
     /// Enables the deletion of manifests whose content is neither installed nor kept as an old version.
-    #[doc(hidden)] // Internal.
     pub fn prune_manifests(&self, is_kept: impl Fn(&ContentHash) -> bool + Send + Sync + 'static) {
         let _already = self.is_kept.set(IsKept(Box::new(is_kept)));
     }

@@ -15,7 +15,6 @@ const MIN_HOST_LEN: usize = 2;
 
 /// Why a text is no address. Each error names the part that was not understood.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum AddressError {
     /// There is nothing.
     #[error("an address is empty")]
@@ -168,7 +167,6 @@ fn named(host: &str) -> Result<Protocol<'_>, AddressError> {
     Ok(Protocol::Dns(host.into()))
 }
 
-#[doc(hidden)] // Internal.
 pub fn port_of(address: &Multiaddr) -> Option<u16> {
     address.iter().find_map(|part| match part {
         Protocol::Tcp(port) => Some(port),
@@ -177,7 +175,6 @@ pub fn port_of(address: &Multiaddr) -> Option<u16> {
 }
 
 /// Returns a multiaddress as `host:port` if that means the same, and otherwise unchanged.
-#[doc(hidden)] // Internal.
 #[must_use]
 pub fn shortened(address: &str) -> String {
     let parsed = address.parse().ok();
@@ -189,7 +186,6 @@ pub fn shortened(address: &str) -> String {
 }
 
 /// Formats a TCP multiaddress as `host:port`. For a relayed address, these are the relay's.
-#[doc(hidden)] // Internal.
 pub fn host_port(address: &Multiaddr) -> String {
     match (address.iter().next(), port_of(address)) {
         (Some(Protocol::Ip4(ip)), Some(port)) => format!("{ip}:{port}"),

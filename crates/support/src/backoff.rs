@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 /// Returns the wait that follows `wait` if the next attempt fails, too: twice as long, and at most `longest`.
-#[doc(hidden)] // Internal.
 pub fn next_wait(wait: Duration, longest: Duration) -> Duration {
     wait.saturating_mul(2).min(longest)
 }

@@ -16,7 +16,6 @@ pub const FILE: &str = "identity.key";
 
 /// Why there is no key.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum IdentityError {
     /// The file cannot be read.
     #[error("Cannot read {}", path.display())]
@@ -88,7 +87,6 @@ pub fn load_or_create(state_dir: &Path) -> Result<([u8; 32], bool), IdentityErro
 }
 
 /// Reads the key in a state directory, if there is one.
-#[doc(hidden)] // Internal.
 pub fn load(state_dir: &Path) -> Result<Option<[u8; 32]>, IdentityError> {
     let path = state_dir.join(FILE);
     match std::fs::File::open(&path) {
@@ -132,7 +130,6 @@ fn check_place(state_dir: &Path) -> Result<(), IdentityError> {
     Ok(())
 }
 
-#[doc(hidden)] // Internal.
 pub fn store(state_dir: &Path, key: [u8; 32]) -> Result<(), IdentityError> {
     check_place(state_dir)?;
     let path = state_dir.join(FILE);

@@ -5,7 +5,6 @@
 //! journal, each line starts with its priority and omits the timestamp, which the journal adds.
 
 mod recent;
-mod renamed;
 
 use std::io::{self, IsTerminal as _, Write};
 use std::sync::Arc;
@@ -64,7 +63,6 @@ pub fn start(filter: &str) -> Log {
 
 impl Log {
     /// Returns the last messages, oldest first.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub fn recent(&self) -> Vec<String> {
         self.recent.messages()
@@ -100,7 +98,7 @@ fn read(filter: &str) -> Result<EnvFilter, String> {
         ),
         // A name alone would be a target, and hide all others.
         Err(_) if filter.chars().all(|c| c.is_ascii_alphabetic()) => return Err(wrong()),
-        Err(_) => renamed::update(filter),
+        Err(_) => filter.to_owned(),
     };
     EnvFilter::builder().parse(text).map_err(|_| wrong())
 }
@@ -196,8 +194,8 @@ mod tests {
     fn filters_for_the_daemon_reach_its_other_crates() {
         for (filter, is_shown) in [
             ("debug", true),
-            ("p2p_sync_daemon::support=debug", true),
-            ("p2p_sync_daemon::store=debug", false),
+            ("p2p_sync_daemon_support=debug", true),
+            ("p2p_sync_daemon_store=debug", false),
         ] {
             let log = tracing_subscriber::registry().with(read(filter).unwrap());
             assert_eq!(
@@ -225,7 +223,7 @@ mod tests {
         for bad in ["warning", "inf", "p2p_sync_daemon=loud"] {
             assert!(check(bad).is_err(), "{bad}");
         }
-        for good in ["INFO", "3", "warn,libp2p=debug", "p2p_sync_daemon::network=trace"] {
+        for good in ["INFO", "3", "warn,libp2p=debug", "p2p_sync_daemon_network=trace"] {
             assert_eq!(check(good), Ok(()), "{good}");
         }
     }

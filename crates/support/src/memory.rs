@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 pub use mimalloc::MiMalloc as Allocator;
 
 /// How long after work its memory is given back: further work would soon need it again.
-#[doc(hidden)] // Internal.
 pub const REST_AFTER: Duration = Duration::from_secs(2);
 
 /// More bytes than a process can address, and few enough for the allocator to try.

@@ -12,7 +12,6 @@ use sd_notify::NotifyState;
 const MAX_STATUS_LEN: usize = 200;
 
 /// Returns the name of the unit, if it is one of the sandboxed system units; only those set the variable.
-#[doc(hidden)] // Internal.
 pub fn sandboxed_unit() -> Option<String> {
     std::env::var("P2P_SYNC_UNIT").ok()
 }
@@ -36,7 +35,6 @@ pub fn status(text: &str) {
 }
 
 /// Sets the state of one folder in that line; `None` removes the folder.
-#[doc(hidden)] // Internal.
 pub fn folder_status(name: &str, text: Option<String>) {
     let mut line = LINE.lock().unwrap_or_else(PoisonError::into_inner);
     if line.folders.get(name) != text.as_ref() {
@@ -124,7 +122,6 @@ pub fn alive_ticks() -> tokio::time::Interval {
 }
 
 /// Feeds the watchdog and extends the start timeout while no event loop runs, such as during a rebuild. Never returns.
-#[doc(hidden)] // Internal.
 pub async fn keep_alive() {
     const EVERY: Duration = Duration::from_secs(10);
     const EXTENSION_USEC: u32 = 60_000_000;

@@ -16,13 +16,10 @@ use p2p_sync_platform::ext::CommandExt as _;
 use p2p_sync_platform::process::{kill_group, set_umask, unshare_umask, wait_for_exit};
 use tokio::sync::oneshot;
 
-#[doc(hidden)] // Internal.
 pub use self::command_line::{Code, code_in, is_shell};
-#[doc(hidden)] // Internal.
 pub use self::untrusted::executed_files;
 
 /// The ticket to use without `--join`. Unlike an argument, a variable is hidden from other users.
-#[doc(hidden)] // Internal.
 pub const ENV_JOIN: &str = "P2P_SYNC_JOIN";
 
 /// The folders that this process has synced.
@@ -36,7 +33,6 @@ pub fn clear_umask() {
 }
 
 /// Undoes [`clear_umask`], for the program that replaces this process.
-#[doc(hidden)] // Internal.
 pub fn reset_umask() {
     if let Some(mode) = UMASK.get() {
         set_umask(*mode);
@@ -111,7 +107,6 @@ fn locked(process: &Process) -> MutexGuard<'_, State> {
 }
 
 /// Returns the command for a program and its arguments, in which names such as `{}` give way to values. `None`: it has no name.
-#[doc(hidden)] // Internal.
 pub fn command(line: &[String], values: &[(&str, &OsStr)]) -> Option<Command> {
     let (program, arguments) = line.split_first()?;
     let mut command = Command::new(program);
@@ -139,14 +134,12 @@ fn filled(argument: &str, values: &[(&str, &OsStr)]) -> OsString {
 
 /// A program that was started. It runs on if this is dropped.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Running {
     ended: oneshot::Receiver<io::Result<ExitStatus>>,
     process: Process,
 }
 
 /// Starts a program and gives it its input.
-#[doc(hidden)] // Internal.
 pub fn start(command: Command, input: Vec<u8>) -> Running {
     spawn(command, input, false)
 }
@@ -221,7 +214,6 @@ impl Drop for Bound {
 }
 
 /// Runs a program that may take so long, and ends it after that, or when nobody waits for it any more.
-#[doc(hidden)] // Internal.
 pub async fn run(command: Command, input: Vec<u8>, limit: Duration) -> io::Result<ExitStatus> {
     let mut program = Bound(spawn(command, input, true));
     let ended = tokio::time::timeout(limit, program.0.ended()).await;
@@ -229,7 +221,6 @@ pub async fn run(command: Command, input: Vec<u8>, limit: Duration) -> io::Resul
 }
 
 /// Says in the log that a program did not do its work.
-#[doc(hidden)] // Internal.
 pub fn log_failure(purpose: &str, program: &str, ended: &io::Result<ExitStatus>) {
     match ended {
         Ok(status) if status.success() => {}

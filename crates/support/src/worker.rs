@@ -26,7 +26,6 @@ const LINGER: Duration = Duration::from_secs(1);
 const SPAWN_RETRY: Duration = Duration::from_millis(200);
 
 /// The state and behaviour of a worker.
-#[doc(hidden)] // Internal.
 pub trait Job: Send + 'static {
     type Command: Send + 'static;
 
@@ -44,7 +43,6 @@ pub trait Job: Send + 'static {
 /// Starts a worker, whose first step runs at once. The job gets a waker that causes a step.
 ///
 /// The worker ends when all senders are dropped and their commands are handled, or when the job breaks or panics.
-#[doc(hidden)] // Internal.
 pub fn start<J: Job>(
     name: &'static str,
     job: impl FnOnce(Waker) -> J,
@@ -67,7 +65,6 @@ pub fn start<J: Job>(
 
 /// Queues commands for a worker, in order and without blocking.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Sender<C> {
     /// Dropped before `control`, so that the woken worker sees the disconnection.
     queue: mpsc::Sender<C>,
@@ -103,7 +100,6 @@ impl Drop for WakeOnDrop {
 
 /// A handle to wait for a worker's end.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Worker(Arc<Control>);
 
 impl Worker {

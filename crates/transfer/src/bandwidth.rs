@@ -17,13 +17,10 @@ mod stream;
 mod turns;
 
 pub use limiter::Choice;
-#[doc(hidden)] // Internal.
 pub use limiter::Limiter;
-#[doc(hidden)] // Internal.
 pub use near::is_near;
 pub use report::{Held, LimitsNow, Named, Report};
 pub use rule::{Rule, WeekMinute};
 pub use settings::{Both, Direction, Limits, Rules, Whom};
 pub use speed::{LOWEST, Speed};
-#[doc(hidden)] // Internal.
 pub use stream::Limited;

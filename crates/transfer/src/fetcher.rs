@@ -123,7 +123,6 @@ impl FetchHandle {
     }
 
     /// Returns those of the contents that neither this device nor any of these members has.
-    #[doc(hidden)] // Internal.
     pub fn find_missing(&self, contents: Contents, members: Vec<DeviceId>) -> oneshot::Receiver<Contents> {
         let (reply, missing) = oneshot::channel();
         self.send(Command::Probe(Probe {
@@ -135,7 +134,6 @@ impl FetchHandle {
     }
 
     /// Returns which of the contents each of these members confirms within `limit`.
-    #[doc(hidden)] // Internal.
     pub fn find_holders(
         &self,
         contents: Contents,
@@ -164,19 +162,16 @@ impl FetchHandle {
 
     /// Stops fetching these contents and keeps their parts. Each that was not answered yet is answered by
     /// [`FetchEvent::Failed`].
-    #[doc(hidden)] // Internal.
     pub fn cancel(&self, contents: Vec<ContentHash>) {
         self.send(Command::Cancel(contents));
     }
 
     /// Fetches these contents, which were requested before, ahead of all others.
-    #[doc(hidden)] // Internal.
     pub fn prioritize(&self, contents: Vec<ContentHash>) {
         self.send(Command::Prioritize(contents));
     }
 
     /// Fetches these small contents, which were requested before, on a stream of their own.
-    #[doc(hidden)] // Internal.
     pub fn hasten(&self, contents: Vec<ContentHash>) {
         self.send(Command::Hasten(contents));
     }

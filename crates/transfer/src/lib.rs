@@ -14,8 +14,6 @@
 //!   install. Both kinds of file survive a restart. Nothing is fsynced here; the installer does that.
 //! * **Lost in a crash:** partial downloads resume from `.part` and the bitmap in the store, whose claims are checked by
 //!   hash (so neither needs to be synced); at most a second or 64 MiB is fetched twice.
-//!
-//! Use this crate as `p2p_sync_daemon::transfer`. Its hidden items are internal to the daemon and may change in any release.
 
 pub mod bandwidth;
 mod compression;
@@ -28,7 +26,6 @@ mod pool;
 mod prepare;
 mod provider;
 mod under_way;
-#[doc(hidden)] // Internal.
 pub mod vault;
 mod wire;
 
@@ -50,9 +47,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 use p2p_sync_platform::ext::FileExt;
 
-#[doc(hidden)] // Internal.
 pub use fetcher::Holdings;
-#[doc(hidden)] // Internal.
 pub use fetcher::reader::{ChunkId, ChunkReader};
 pub use fetcher::{FetchEvent, FetchHandle, FetchTiming, Fetcher};
 pub use provider::{Provider, ServeError};
@@ -80,7 +75,6 @@ pub trait StreamSource: Send + Sync {
 
 /// The error because of which no stream could be opened.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum OpenError {
     /// There is no connection to that device; not tried again until somebody names the device as a source again.
     #[error("The device is not connected")]
@@ -113,7 +107,6 @@ pub trait ContentIndex: Send + Sync {
     }
     /// Opens a copy of a content outside the folder, if this folder's members may have it. `sender` is the member that has just
     /// supplied its manifest. The caller verifies the bytes.
-    #[doc(hidden)] // Internal.
     fn open_elsewhere(
         &self,
         _content: &ContentHash,

@@ -49,7 +49,6 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 
 /// Why a stream ended other than by the peer's wish.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ServeError {
     /// The stream failed.
     #[error("The file transfer failed")]
@@ -121,7 +120,6 @@ impl Provider {
 
     /// Stops or resumes serving. Pausing ends all streams, and later requests are answered as not found, so that members turn
     /// to other sources at once.
-    #[doc(hidden)] // Internal.
     pub fn set_paused(&self, paused: bool) {
         if self.source.paused.swap(paused, Ordering::Relaxed) != paused && paused {
             self.streams
@@ -133,7 +131,6 @@ impl Provider {
     }
 
     /// Makes running transfers look up their files again, so that those end which the index no longer offers.
-    #[doc(hidden)] // Internal.
     pub fn recheck_open_files(&self) {
         self.source.generation.fetch_add(1, Ordering::Release);
     }

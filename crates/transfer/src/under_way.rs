@@ -59,7 +59,6 @@ impl TransferStats {
     }
 
     /// Returns the bytes that were received but are not yet counted as stored, by content.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub fn receiving(&self) -> BTreeMap<ContentHash, u64> {
         let mut sums = BTreeMap::new();

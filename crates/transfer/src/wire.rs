@@ -58,7 +58,6 @@ pub(super) const fn query_accepted(is_paused: bool) -> [u8; HEADER_LEN] {
 
 /// Why bytes are not a frame of this format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum WireError {
     /// The stream does not start as it should, or the other side has another version.
     #[error("The peer uses an unsupported file transfer protocol; upgrade p2p-sync on both devices")]

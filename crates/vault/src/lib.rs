@@ -43,7 +43,6 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Why an operation on a vault ended. Nothing that was stored before is affected.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The storage is absent, as an unplugged disk is, or its server cannot be reached.
     #[error("The vault is offline")]

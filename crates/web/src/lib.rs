@@ -1,5 +1,4 @@
-//! The web UI, a client of the control API (`p2p_sync_daemon_api`). Its hidden items are internal to the daemon and may change in
-//! any release.
+//! The web UI, a client of the control API (`p2p_sync_daemon_api`).
 //!
 //! One server serves all folders. `OpenPage` (`syncctl open`) starts a temporary one on a free port of 127.0.0.1, which runs until
 //! its last session ends; `server/access.rs` runs one at a fixed address, with a password.
@@ -25,14 +24,10 @@ mod time;
 mod ui;
 
 pub use self::http::config::Web;
-#[doc(hidden)] // Internal.
 pub use self::http::config::{Network, Origin};
 pub use self::server::access::WebAccess;
-#[doc(hidden)] // Internal.
 pub use self::server::{WebUi, links::Pages};
-#[doc(hidden)] // Internal.
 pub use self::state::folders::{
     Configuration, DeviceInfo, Ending, FolderSource, IfMissing, LastKnown, OfferInfo, Resumed,
 };
-#[doc(hidden)] // Internal.
 pub use self::state::site::Site;

@@ -168,7 +168,6 @@ where
 
 /// The servers that accept links. A server is taken out under this lock, so that no token is issued for one that is ending.
 #[derive(Debug, Clone, Default)]
-#[doc(hidden)] // Internal.
 pub struct WebUi(Arc<Mutex<Servers>>);
 
 #[derive(Debug, Default)]

@@ -8,7 +8,7 @@ use p2p_sync_manual::Shell;
 use super::layer::{
     Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Metrics, Network, Notify, Versions, Web,
 };
-use crate::transfer::bandwidth::Rule;
+use p2p_sync_daemon_transfer::bandwidth::Rule;
 
 /// Sync a folder between devices, peer to peer.
 #[derive(Debug, Clone, Default, Parser)]
@@ -38,7 +38,7 @@ Exit codes:
   78  invalid configuration
 Any other code indicates a failure."
 )]
-pub struct Cli {
+pub(crate) struct Cli {
     /// Configuration file [default: $XDG_CONFIG_HOME/p2p-sync/config.toml if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -98,7 +98,7 @@ pub struct Cli {
 
 /// Commands that run instead of syncing a folder.
 #[derive(Debug, Clone, clap::Subcommand)]
-pub enum Subcommand {
+pub(crate) enum Subcommand {
     /// Run a demo that syncs two temporary folders on this machine
     Demo {
         /// Sync a copy of this directory instead of generated files

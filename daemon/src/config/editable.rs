@@ -7,9 +7,9 @@ use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::lock_files::Conventions;
 
 use super::{ConfigError, MaxSize, Modes, Settings, ledger, monitoring, retention, scrub, values, web};
-use crate::network::with_port;
-use crate::support::address::{port_of, shortened};
-use crate::support::logging;
+use p2p_sync_daemon_network::with_port;
+use p2p_sync_daemon_support::address::{port_of, shortened};
+use p2p_sync_daemon_support::logging;
 
 pub(crate) const MODE: &str = "folder.mode";
 const KEEP: &str = "versions.keep";

@@ -18,7 +18,7 @@ const ALIAS: &str = "alias";
 
 /// The settings that concern the set of folders.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Folders {
+pub(crate) struct Folders {
     /// The direction in which [`Settings::folder`] is synced.
     pub(crate) mode: FolderMode,
     /// Whether entries of [`Settings::folder`] are published as soon as no rule ignores them.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::{NOTICE, Settings};
 use crate::config::paths::Environment;
-use crate::support::user_program::{Code, code_in, executed_files};
+use p2p_sync_daemon_support::user_program::{Code, code_in, executed_files};
 
 /// The argument of `notify.arrived` that stands for the absolute paths, and makes the hook run outside the folder.
 pub(crate) const PATHS: &str = "{paths}";

@@ -81,7 +81,7 @@ const ENV_SOCKET: &str = "P2P_SYNC_SOCKET";
 /// The settings of one source.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Layer {
+pub(crate) struct Layer {
     /// The file's version; 1.
     pub version: Option<u64>,
     /// `[daemon]`.
@@ -114,7 +114,7 @@ pub struct Layer {
 /// `[daemon]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Daemon {
+pub(crate) struct Daemon {
     /// The device's name.
     pub name: Option<String>,
     /// Where key and store are.
@@ -126,7 +126,7 @@ pub struct Daemon {
 /// `[folder]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Folder {
+pub(crate) struct Folder {
     /// The path of the folder.
     pub path: Option<PathBuf>,
     /// The sync direction.
@@ -156,7 +156,7 @@ pub struct Folder {
 /// `[lock]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Lock {
+pub(crate) struct Lock {
     /// Whether a file is locked while it is being changed.
     pub automatic: Option<bool>,
     /// Whether a document is locked while an office program has it open.
@@ -168,7 +168,7 @@ pub struct Lock {
 /// `[control]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Control {
+pub(crate) struct Control {
     /// Where the control socket is.
     pub socket: Option<PathBuf>,
     /// The group whose members may use it.
@@ -180,7 +180,7 @@ pub struct Control {
 /// `[network]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Network {
+pub(crate) struct Network {
     /// Addresses to listen on.
     pub listen: Option<Vec<String>>,
     /// Whether to find devices on the local network.
@@ -202,7 +202,7 @@ pub struct Network {
 /// `[limit]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Limit {
+pub(crate) struct Limit {
     /// How fast contents go to all devices together.
     pub upload: Option<String>,
     /// How fast they come from all devices together.
@@ -220,7 +220,7 @@ pub struct Limit {
 /// `[versions]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Versions {
+pub(crate) struct Versions {
     /// For how long old versions are kept.
     pub keep: Option<String>,
     /// Whether the last versions of deleted files stay for good.
@@ -234,7 +234,7 @@ pub struct Versions {
 /// `[ledger]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Ledger {
+pub(crate) struct Ledger {
     /// How much one author's events may take before there is a warning.
     pub author_quota: Option<String>,
 }
@@ -242,7 +242,7 @@ pub struct Ledger {
 /// `[notify]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Notify {
+pub(crate) struct Notify {
     /// The program that tells the user what waits for him, and its arguments.
     pub command: Option<Vec<String>>,
     /// The program that gets the paths of files that arrived, and its arguments.
@@ -256,7 +256,7 @@ pub struct Notify {
 /// `[metrics]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Metrics {
+pub(crate) struct Metrics {
     /// The address of the Prometheus endpoint.
     pub listen: Option<String>,
 }
@@ -264,7 +264,7 @@ pub struct Metrics {
 /// `[web]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Web {
+pub(crate) struct Web {
     /// The fixed address of the web UI.
     pub listen: Option<String>,
     /// Whether it uses HTTPS.
@@ -284,7 +284,7 @@ pub struct Web {
 /// The value of `folder.mode`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Mode(pub(super) FolderMode);
+pub(crate) struct Mode(pub(super) FolderMode);
 
 impl TryFrom<String> for Mode {
     type Error = ParseModeError;
@@ -297,7 +297,7 @@ impl TryFrom<String> for Mode {
 /// The permission bits that are synchronised.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Modes {
+pub(crate) enum Modes {
     /// All of 0o777: a user's own files.
     #[default]
     Full,
@@ -308,7 +308,7 @@ pub enum Modes {
 impl Modes {
     /// Returns its name in the configuration.
     #[must_use]
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Full => "full",
             Self::Exec => "exec",

@@ -3,7 +3,7 @@
 use super::ConfigError;
 use super::layer::Limit;
 use super::mistakes::Mistakes;
-use crate::transfer::bandwidth::{Both, Limits, Rule};
+use p2p_sync_daemon_transfer::bandwidth::{Both, Limits, Rule};
 
 /// Reads the section; without a key there is no limit.
 pub(super) fn limits(section: &Limit, mistakes: &mut Mistakes) -> Option<Limits> {

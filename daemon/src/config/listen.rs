@@ -6,7 +6,7 @@ use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 
 use super::listen_on;
-use crate::support::address::DEFAULT_PORT;
+use p2p_sync_daemon_support::address::DEFAULT_PORT;
 
 /// Parses `IP:PORT` or `localhost:PORT`. Other names would need a resolver, and may mean several interfaces.
 pub(super) fn socket_address(text: &str) -> Option<SocketAddr> {

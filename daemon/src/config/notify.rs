@@ -1,7 +1,7 @@
 //! `[notify] command`: the hook that runs when something needs the user's attention.
 
 use super::ConfigError;
-use crate::support::user_program::is_shell;
+use p2p_sync_daemon_support::user_program::is_shell;
 
 /// Stands for the notice among the program's arguments.
 pub(crate) const NOTICE: &str = "{}";

@@ -11,7 +11,7 @@ use p2p_sync_proto::home_path;
 use p2p_sync_proto::socket_path::{self, RuntimeEnv};
 
 /// The folder of a daemon without any such setting, in the current directory.
-pub const DEFAULT_FOLDER: &str = "sync_folder";
+pub(crate) const DEFAULT_FOLDER: &str = "sync_folder";
 /// Names the folder of a daemon without any such setting, for units: unlike an option, it gives way to the configuration file.
 const ENV_DEFAULT_FOLDER: &str = "P2P_SYNC_DEFAULT_FOLDER";
 /// The name of everything of ours in directories that others use too.
@@ -19,7 +19,6 @@ const APP: &str = "p2p-sync";
 
 /// Why a path cannot be determined.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum PathsError {
     /// A path cannot be made absolute or followed.
     #[error("Cannot resolve {}", path.display())]
@@ -51,7 +50,7 @@ pub enum PathsError {
 
 /// The environment, read once.
 #[derive(Debug, Clone)]
-pub struct Environment {
+pub(crate) struct Environment {
     /// All variables whose names are UTF-8.
     pub vars: BTreeMap<String, OsString>,
     /// The current directory.
@@ -67,7 +66,7 @@ impl Environment {
     ///
     /// # Errors
     /// [`PathsError::Resolve`] if the current directory is gone.
-    pub fn current() -> Result<Self, PathsError> {
+    pub(crate) fn current() -> Result<Self, PathsError> {
         let current_dir = std::env::current_dir().map_err(|source| PathsError::Resolve {
             path: PathBuf::from("."),
             source,
@@ -87,7 +86,7 @@ impl Environment {
 
     /// Returns a variable, unless it is empty.
     #[must_use]
-    pub fn var(&self, name: &str) -> Option<&OsString> {
+    pub(crate) fn var(&self, name: &str) -> Option<&OsString> {
         self.vars.get(name).filter(|v| !v.is_empty())
     }
 
@@ -112,7 +111,7 @@ impl Environment {
 
     /// Returns what decides about sockets.
     #[must_use]
-    pub fn runtime(&self) -> RuntimeEnv {
+    pub(crate) fn runtime(&self) -> RuntimeEnv {
         RuntimeEnv {
             runtime_directory: self.first_dir("RUNTIME_DIRECTORY"),
             xdg_runtime_dir: self.dir("XDG_RUNTIME_DIR"),
@@ -123,14 +122,14 @@ impl Environment {
 
     /// Returns the folder of a daemon without any such setting, as seen from the current directory.
     #[must_use]
-    pub fn default_folder(&self) -> PathBuf {
+    pub(crate) fn default_folder(&self) -> PathBuf {
         self.var(ENV_DEFAULT_FOLDER)
             .map_or_else(|| PathBuf::from(DEFAULT_FOLDER), PathBuf::from)
     }
 
     /// Returns where a user's configuration file is, if it exists or not.
     #[must_use]
-    pub fn user_config(&self) -> Option<PathBuf> {
+    pub(crate) fn user_config(&self) -> Option<PathBuf> {
         Some(
             self.below_home("XDG_CONFIG_HOME", ".config")?
                 .join(APP)
@@ -142,7 +141,7 @@ impl Environment {
     ///
     /// # Errors
     /// [`PathsError::NoHome`].
-    pub fn state_dir(&self, real_folder: &Path) -> Result<PathBuf, PathsError> {
+    pub(crate) fn state_dir(&self, real_folder: &Path) -> Result<PathBuf, PathsError> {
         Ok(states::locate(&self.states_dir()?, real_folder))
     }
 
@@ -158,7 +157,7 @@ impl Environment {
     ///
     /// # Errors
     /// [`PathsError::NoHome`].
-    pub fn relay_dir(&self) -> Result<PathBuf, PathsError> {
+    pub(crate) fn relay_dir(&self) -> Result<PathBuf, PathsError> {
         if let Some(dir) = self.first_dir("STATE_DIRECTORY") {
             return Ok(dir);
         }
@@ -170,7 +169,7 @@ impl Environment {
     ///
     /// # Errors
     /// [`PathsError::Home`].
-    pub fn absolute(&self, path: &Path) -> Result<PathBuf, PathsError> {
+    pub(crate) fn absolute(&self, path: &Path) -> Result<PathBuf, PathsError> {
         let home = self.dir("HOME");
         let path = home_path::expand(path, home.as_deref(), &self.current_dir).map_err(PathsError::Home)?;
         Ok(self.current_dir.join(path))
@@ -180,7 +179,7 @@ impl Environment {
     ///
     /// # Errors
     /// [`PathsError::Resolve`] or [`PathsError::Home`].
-    pub fn real_path(&self, path: &Path) -> Result<PathBuf, PathsError> {
+    pub(crate) fn real_path(&self, path: &Path) -> Result<PathBuf, PathsError> {
         let absolute = self.absolute(path)?;
         socket_path::real_path(&absolute).map_err(|source| PathsError::Resolve {
             path: absolute,
@@ -191,7 +190,7 @@ impl Environment {
 
 /// Where the control socket goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SocketPlace {
+pub(crate) enum SocketPlace {
     /// Exactly there, as configured.
     Named(PathBuf),
     /// Into the user's own directory, by the folder's name, and by the common name if that is free.
@@ -208,7 +207,7 @@ impl SocketPlace {
     ///
     /// # Errors
     /// [`PathsError::SocketTooLong`].
-    pub fn named(path: PathBuf) -> Result<Self, PathsError> {
+    pub(crate) fn named(path: PathBuf) -> Result<Self, PathsError> {
         fitting(&path)?;
         Ok(Self::Named(path))
     }
@@ -217,7 +216,7 @@ impl SocketPlace {
     ///
     /// # Errors
     /// [`PathsError::SocketTooLong`].
-    pub fn own(runtime: &RuntimeEnv, real_folder: &Path) -> Result<Self, PathsError> {
+    pub(crate) fn own(runtime: &RuntimeEnv, real_folder: &Path) -> Result<Self, PathsError> {
         let (dir, name) = (runtime.directory(), socket_path::folder_socket_name(real_folder));
         fitting(&dir.join(&name))?;
         Ok(Self::Own { dir, name })

@@ -8,7 +8,7 @@ use super::ConfigError;
 
 /// How much room old versions may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MaxSize {
+pub(crate) enum MaxSize {
     /// So many bytes.
     Bytes(u64),
     /// So many hundredths of the file system that the folder lies on.

@@ -10,7 +10,7 @@ use toml::Value;
 use super::retention::{self, MaxSize};
 use super::{Settings, Web, monitoring};
 use crate::config::paths::SocketPlace;
-use crate::transfer::bandwidth::Rule;
+use p2p_sync_daemon_transfer::bandwidth::Rule;
 
 /// Bytes of a line of [`Settings::summary`] before the value.
 const KEY_WIDTH: usize = 24;
@@ -27,7 +27,7 @@ struct Entry {
 impl Settings {
     /// Returns the settings as text, for `--check-config`.
     #[must_use]
-    pub fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let file = self.file.as_ref().map(|file| file.display().to_string());
         let file = file.unwrap_or_else(|| "none".to_owned());
         let entries = self.entries();
@@ -52,7 +52,7 @@ impl Settings {
     /// Returns a configuration file with every key. It means what is in force now, wherever that came from. A value behind
     /// a `#` is the default's, which is not the same as to demand it.
     #[must_use]
-    pub fn to_file(&self) -> String {
+    pub(crate) fn to_file(&self) -> String {
         let mut text = String::from("version = 1\n");
         let mut last = "";
         for Entry { key, value, is_open } in self.entries() {

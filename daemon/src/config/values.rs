@@ -13,8 +13,8 @@ use super::mistakes::Mistakes;
 use super::retention::{self, MaxSize};
 use super::{ConfigError, Layer, Web, ledger, limit, monitoring, notify, scrub};
 use crate::config::paths::Environment;
-use crate::support::address;
-use crate::transfer::bandwidth::Limits;
+use p2p_sync_daemon_support::address;
+use p2p_sync_daemon_transfer::bandwidth::Limits;
 
 /// Between two scans where changes may go unheard, by default.
 const DEFAULT_SCAN_INTERVAL: &str = "10s";

@@ -15,7 +15,7 @@ use super::status::{bad_argument, from_error, with_message};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::FilesCommand;
 use crate::sync::api::history::{Content, Location, Pick};
-use crate::transfer::vault::VAULT;
+use p2p_sync_daemon_transfer::vault::VAULT;
 
 /// The most last copies that are named; their paths fit one response.
 const MAX_LAST_COPIES: usize = 500;

@@ -10,7 +10,7 @@
 use std::task::{Context, Poll};
 
 use futures::future::{Either, Ready, ready};
-pub use p2p_sync_daemon_api::Reach;
+pub(crate) use p2p_sync_daemon_api::Reach;
 pub(crate) use p2p_sync_daemon_api::caller::{Caller, require_own_user};
 use p2p_sync_platform::users::{group_id, groups_of};
 use p2p_sync_proto::method::Method;
@@ -22,7 +22,7 @@ use super::status::{not_permitted, reads_only};
 
 /// The users and groups that may call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Access {
+pub(crate) struct Access {
     /// The daemon's own user.
     pub own_uid: u32,
     /// The name of a group whose members may call too.
@@ -34,7 +34,7 @@ pub struct Access {
 impl Access {
     /// Returns the access of a daemon that runs as the current user.
     #[must_use]
-    pub fn current(group: Option<String>, read_only_group: Option<String>) -> Self {
+    pub(crate) fn current(group: Option<String>, read_only_group: Option<String>) -> Self {
         Self {
             own_uid: p2p_sync_platform::users::user_id(),
             group,
@@ -44,7 +44,7 @@ impl Access {
 
     /// Returns the rights of a peer. Blocks while the user database is queried.
     #[must_use]
-    pub fn reach(&self, uid: u32, gid: u32) -> Reach {
+    pub(crate) fn reach(&self, uid: u32, gid: u32) -> Reach {
         if uid == 0 || uid == self.own_uid {
             return Reach::Everything;
         }

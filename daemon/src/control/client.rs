@@ -142,9 +142,6 @@ impl LoopClient {
 
     /// Returns the error for a call that needs a running folder, with the reason if its start failed.
     pub(super) fn not_running(&self) -> Status {
-        match self.no_answer() {
-            failed @ ControlError::Failed(_) => from_error(&failed),
-            _ => Status::unimplemented("This control service has no running folder"),
-        }
+        from_error(&self.no_answer())
     }
 }

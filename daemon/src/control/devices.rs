@@ -60,7 +60,7 @@ impl LoopClient {
                 new_voters: report.new_voters,
                 released_locks: report.released_locks,
                 unverified: report.unverified.unwrap_or_default(),
-                partial_copy_on: report.partial_copy_on.unwrap_or_default(),
+                partial_copy_on: String::new(),
             }),
             Err(LeaveError::Command(error)) => {
                 let requirement = Requirement::new("appoint an owner", Role::Owner);

@@ -7,10 +7,10 @@ use p2p_sync_proto::v1;
 
 use super::convert;
 use super::service::Rpcs;
-use crate::network::{DialFailure, RelayState};
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::{DeviceHealth, Health, Report};
 use crate::sync::progress::Holds;
+use p2p_sync_daemon_network::{DialFailure, RelayState};
 
 impl Rpcs {
     /// Returns the peers and relays of the newest snapshot.

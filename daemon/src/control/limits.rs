@@ -9,7 +9,7 @@ use super::service::Rpcs;
 use super::status::bad_argument;
 use super::{convert, naming};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
-use crate::transfer::bandwidth::{Both, Choice, Direction, Held, Named, Report, Rule, Speed, Whom};
+use p2p_sync_daemon_transfer::bandwidth::{Both, Choice, Direction, Held, Named, Report, Rule, Speed, Whom};
 
 #[tonic::async_trait]
 impl LimitService for Rpcs {

@@ -37,7 +37,6 @@ pub(super) fn overridden((path, outcome): (RelPath, OverrideOutcome)) -> v1::Ove
         OverrideOutcome::Restored => (v1::OverrideOutcome::Restored, ""),
         OverrideOutcome::Deleted => (v1::OverrideOutcome::Deleted, ""),
         OverrideOutcome::Skipped(reason) => (v1::OverrideOutcome::Skipped, reason),
-        _ => (v1::OverrideOutcome::Unspecified, ""),
     };
     v1::OverriddenPath {
         path: path.as_bytes().to_vec(),

@@ -44,7 +44,7 @@ use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, Versi
 use crate::sync::health::Health;
 use crate::sync::samba::Samba;
 use crate::sync::vault::Vault;
-pub use refusing::refuse_waiting;
+pub(crate) use refusing::refuse_waiting;
 pub(crate) use router::{Router, Served, Target};
 
 /// Connections at a time; further ones wait in the socket's queue. Each holds a few kilobytes and a descriptor.
@@ -59,14 +59,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The error that ended the service.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ServeError {
+pub(crate) enum ServeError {
     /// The socket cannot be used.
     #[error("Cannot use the control socket")]
     Socket(#[source] io::Error),
-    /// The generated descriptors are broken.
-    #[error("Cannot serve gRPC reflection")]
-    Reflection(#[source] tonic_reflection::server::Error),
     /// The transport failed.
     #[error("The control service failed")]
     Transport(#[source] tonic::transport::Error),
@@ -74,7 +70,7 @@ pub enum ServeError {
 
 /// The control service's task.
 #[derive(Debug)]
-pub struct ControlService {
+pub(crate) struct ControlService {
     client: LoopClient,
     access: Access,
     health: Option<Health>,
@@ -87,7 +83,7 @@ pub struct ControlService {
 impl ControlService {
     /// Makes the service; it serves when [`ControlService::serve`] runs.
     #[must_use]
-    pub fn new(backend: Backend, access: Access) -> Self {
+    pub(crate) fn new(backend: Backend, access: Access) -> Self {
         Self {
             client: LoopClient {
                 backend,
@@ -144,7 +140,7 @@ impl ControlService {
     ///
     /// # Cancel safety
     /// Dropping the future closes the connections and removes the socket.
-    pub async fn serve(
+    pub(crate) async fn serve(
         self,
         socket: ControlSocket,
         shutdown: impl Future<Output = ()> + Send,

@@ -31,7 +31,6 @@ static PASSED: OnceLock<io::Result<Option<LocalListener>>> = OnceLock::new();
 
 /// The error because of which there is no control socket.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum SocketError {
     /// Another daemon answers there.
     #[error("Another daemon is already listening on {}", path.display())]
@@ -81,7 +80,7 @@ pub enum SocketError {
 
 /// A listening socket, and the files that are removed with it.
 #[derive(Debug)]
-pub struct ControlSocket {
+pub(crate) struct ControlSocket {
     listener: LocalListener,
     path: PathBuf,
     files: Vec<(PathBuf, u64)>,
@@ -94,7 +93,7 @@ impl ControlSocket {
     ///
     /// # Errors
     /// [`SocketError::Activation`].
-    pub fn from_systemd() -> Result<Option<Self>, SocketError> {
+    pub(crate) fn from_systemd() -> Result<Option<Self>, SocketError> {
         let socket = match PASSED.get_or_init(|| net::take_passed_listener(ACTIVATION_NAME)) {
             Ok(passed) => passed.as_ref().map(Self::duplicate).transpose(),
             Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
@@ -130,7 +129,7 @@ impl ControlSocket {
     ///
     /// # Errors
     /// Any [`SocketError`].
-    pub fn bind(place: &SocketPlace, access: &Access) -> Result<Self, SocketError> {
+    pub(crate) fn bind(place: &SocketPlace, access: &Access) -> Result<Self, SocketError> {
         Self::bind_as(place, access, true)
     }
 
@@ -190,7 +189,7 @@ impl ControlSocket {
     /// Returns whether the members of a group can reach the socket, as far as its own file decides that; also if there is no
     /// such group or no such file.
     #[must_use]
-    pub fn admits(&self, group: &str) -> bool {
+    pub(crate) fn admits(&self, group: &str) -> bool {
         let (Ok(gid), Ok(meta)) = (find_group(group), stat(&self.path)) else {
             return true;
         };
@@ -202,7 +201,7 @@ impl ControlSocket {
     ///
     /// # Errors
     /// [`SocketError::Io`] if the file is another user's.
-    pub fn open_to(&self, access: &Access) -> Result<(), SocketError> {
+    pub(crate) fn open_to(&self, access: &Access) -> Result<(), SocketError> {
         let groups = || [&access.group, &access.read_only_group].into_iter().flatten();
         if groups().all(|group| self.admits(group)) {
             return Ok(());
@@ -246,7 +245,7 @@ impl ControlSocket {
 
     /// Returns where clients reach the socket; empty if systemd's has no path.
     #[must_use]
-    pub fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 

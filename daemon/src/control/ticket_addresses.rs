@@ -9,8 +9,8 @@ use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use super::status::{bad_argument, from_error, invalid};
-use crate::support::address::parse_address;
 use crate::sync::api::ControlError;
+use p2p_sync_daemon_support::address::parse_address;
 
 /// Half of a ticket's addresses; the rest is for those that the daemon finds itself.
 const MAX_EXTRA: usize = p2p_sync_core::ticket::MAX_ADDRESSES / 2;

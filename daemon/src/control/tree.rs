@@ -13,7 +13,7 @@ use super::convert;
 use super::status::bad_argument;
 use crate::sync::api::LoopRequest;
 use crate::sync::api::files::{FilesCommand, Listed};
-use crate::transfer::ChunkId;
+use p2p_sync_daemon_transfer::ChunkId;
 
 /// The permission bits of a directory that has no version of its own.
 const IMPLIED_MODE: u32 = 0o755;

@@ -197,7 +197,6 @@ fn to_proto((path, outcome): (RelPath, RestoreOutcome)) -> v1::RestoredFile {
             reason = failure.to_string();
             UndoOutcome::Failed
         }
-        _ => UndoOutcome::Unspecified,
     };
     v1::RestoredFile {
         path: path.as_bytes().to_vec(),

@@ -38,8 +38,8 @@ use tracing::warn;
 
 use super::{DaemonError, Options, STORE};
 use crate::config::paths::states;
-use crate::store::{Compare, Store};
 use crate::sync::missing::has_entries;
+use p2p_sync_daemon_store::{Compare, Store};
 
 /// Refuses a folder that is not the one the state was made with, before anything is written to it.
 pub(super) fn check(options: &Options) -> Result<(), DaemonError> {
@@ -316,7 +316,8 @@ pub(crate) fn make_private_dir(path: &Path) -> Result<(), DaemonError> {
 
 /// Creates a missing folder. The system service's are open to its group where the parent's default ACL overrides the umask.
 pub(crate) fn make_folder_dir(path: &Path) -> Result<(), DaemonError> {
-    let is_shared = crate::support::systemd::sandboxed_unit().is_some_and(|unit| !unit.contains('@'));
+    let is_shared =
+        p2p_sync_daemon_support::systemd::sandboxed_unit().is_some_and(|unit| !unit.contains('@'));
     make_dir(path, if is_shared { 0o770 } else { 0o700 })
 }
 

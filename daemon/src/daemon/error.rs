@@ -8,14 +8,13 @@ use p2p_sync_folder::journal::{JournalError, StampError};
 use p2p_sync_folder::scanner::ScanError;
 
 use crate::control::SocketError;
-use crate::network::NetworkError;
-use crate::store::StoreError;
-use crate::support::identity::IdentityError;
-use crate::transfer::OpenFolderError;
+use p2p_sync_daemon_network::NetworkError;
+use p2p_sync_daemon_store::StoreError;
+use p2p_sync_daemon_support::identity::IdentityError;
+use p2p_sync_daemon_transfer::OpenFolderError;
 
 /// The error because of which the daemon cannot run.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum DaemonError {
     /// A directory cannot be made.
     #[error("Cannot create the directory {}", path.display())]
@@ -168,7 +167,6 @@ pub enum DaemonError {
     /// A send-only folder that has its `.p2p-sync` inside has become read-only.
     #[error("{} is read-only. Make it writable again. To send a read-only folder, stop the daemon and move that \
         directory into {}", path.display(), target.display())]
-    #[non_exhaustive]
     OwnDirReadOnly {
         /// The `.p2p-sync`.
         path: PathBuf,

@@ -9,9 +9,11 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::{DaemonError, Options, Shared};
-use crate::network::{Duplex, NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener};
 use crate::sync::adapters::StreamLimits;
-use crate::transfer::bandwidth::Limiter;
+use p2p_sync_daemon_network::{
+    Duplex, NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener,
+};
+use p2p_sync_daemon_transfer::bandwidth::Limiter;
 
 /// The file below the state directory that remembers where members can be reached.
 const ADDRESSES: &str = "addresses";

@@ -13,8 +13,8 @@ use tracing::{debug, warn};
 
 use super::binding::{self, Bound};
 use super::{DaemonError, Options, STORE};
-use crate::store::Store;
 use crate::sync::adapters::StoreBeliefs;
+use p2p_sync_daemon_store::Store;
 
 /// Folder, journal and store, opened and recovered.
 pub(super) struct Opened {

@@ -14,14 +14,14 @@ use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{broadcast, mpsc};
 
 use crate::config::paths::SocketPlace;
-use crate::network::{Attachment, ReceivedOffer};
 use crate::sync::event_loop::changing::Changeable;
 use crate::sync::health::Health;
-use crate::transfer::bandwidth::{Limiter, Limits};
+use p2p_sync_daemon_network::{Attachment, ReceivedOffer};
+use p2p_sync_daemon_transfer::bandwidth::{Limiter, Limits};
 
 /// The settings of a daemon; every path is absolute.
 #[derive(Debug, Clone)]
-pub struct Options {
+pub(crate) struct Options {
     /// The folder; made if missing.
     pub folder: PathBuf,
     /// The directory of key and store; created if missing.
@@ -129,7 +129,7 @@ impl Options {
 
     /// Returns the part of the options that can change while the daemon runs.
     #[must_use]
-    pub fn changeable(&self) -> Changeable {
+    pub(crate) fn changeable(&self) -> Changeable {
         Changeable {
             peers: self.peers.clone(),
             lan_pairing: self.lan_pairing,

@@ -12,8 +12,8 @@ use p2p_sync_folder::{clock, error_chain};
 use tracing::warn;
 
 use super::{DaemonError, Options, STORE, binding};
-use crate::store::{Salvage, Store, StoreError, read_backup, suffixed};
-use crate::support::identity;
+use p2p_sync_daemon_store::{Salvage, Store, StoreError, read_backup, suffixed};
+use p2p_sync_daemon_support::identity;
 
 /// A database up to this size is checked at every start. Larger ones are checked in the background.
 const CHECK_AT_START_BYTES: u64 = 8 << 20;

@@ -16,9 +16,6 @@ use tracing::error;
 use super::opened::Opened;
 use super::wiring::Wiring;
 use super::{DaemonError, Options, Shared, network};
-use crate::network::{NetworkCommand, StreamOpener, peer_of};
-use crate::store::StoreWriter;
-use crate::support::worker::Worker;
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::event_loop::changing::Changes;
 use crate::sync::event_loop::{Channels, EventLoop, LoopError};
@@ -26,6 +23,9 @@ use crate::sync::tasks::scan::{CHANGE_BATCHES, ScanTask};
 use crate::sync::tasks::versions::VersionsTask;
 use crate::sync::vault::Vault;
 use crate::watcher::FileWatcher;
+use p2p_sync_daemon_network::{NetworkCommand, StreamOpener, peer_of};
+use p2p_sync_daemon_store::StoreWriter;
+use p2p_sync_daemon_support::worker::Worker;
 
 /// The folder's ends of the channels to its `Daemon`.
 pub(super) struct Ends {
@@ -43,7 +43,7 @@ pub(super) struct Running {
     /// Whether no device reports to systemd for this folder.
     is_standalone: bool,
     pub(super) opener: StreamOpener,
-    database: crate::store::LedgerFile,
+    database: p2p_sync_daemon_store::LedgerFile,
     pub(super) has_failed: watch::Sender<bool>,
     pub(super) event_loop: EventLoop,
     channels: Channels,
@@ -144,7 +144,7 @@ impl Running {
         started: SystemTime,
     ) -> Result<(), DaemonError> {
         if self.is_standalone {
-            crate::support::systemd::ready();
+            p2p_sync_daemon_support::systemd::ready();
         }
         let mut result = self.run_loop(join).await;
         if let Err(error) = &mut result {
@@ -157,7 +157,7 @@ impl Running {
                 result = Ok(());
             }
         } else if self.is_standalone {
-            crate::support::systemd::stopping();
+            p2p_sync_daemon_support::systemd::stopping();
         }
         self.event_loop.wind_down(&mut self.channels, started).await;
         let _ = self.network.send(NetworkCommand::Shutdown);

@@ -11,7 +11,7 @@ use crate::config::{self, MaxSize, Settings};
 ///
 /// # Errors
 /// An address to listen on is none.
-pub fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::multiaddr::Error> {
+pub(crate) fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::multiaddr::Error> {
     let parse = |addresses: &[String]| -> Result<Vec<libp2p::Multiaddr>, _> {
         addresses.iter().map(|address| address.parse()).collect()
     };

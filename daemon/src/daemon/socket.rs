@@ -36,7 +36,7 @@ pub(super) fn access(options: &Options) -> Access {
 /// Answers all waiting callers of the socket that systemd passed with the reason why the daemon cannot run; without
 /// such a socket it does nothing. Blocks until they have received it, two seconds at most; not to be called from a
 /// runtime.
-pub fn refuse_callers(why: &str) {
+pub(crate) fn refuse_callers(why: &str) {
     let Ok(Some(socket)) = ControlSocket::from_systemd() else {
         return;
     };

@@ -16,8 +16,8 @@ use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{DaemonError, Options, STORE, socket};
 use crate::control::ControlService;
-use crate::store::suffixed;
 use crate::sync::api::{Backend, ControlCommand, StatusSnapshot};
+use p2p_sync_daemon_store::suffixed;
 
 /// The space that the database needs for a start and some transactions.
 const STATE_PROBE_BYTES: usize = 2 << 20;

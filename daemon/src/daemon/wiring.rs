@@ -21,8 +21,6 @@ use super::opened::Opened;
 use super::running::{Ends, Workers};
 use super::{DaemonError, Options, Shared, TEXTS};
 use crate::config::{DEFAULT_OWN_SAVES, DEFAULT_SCRUB_INTERVAL};
-use crate::store::{StoreError, StoreWriter};
-use crate::support::worker::{self, Worker};
 use crate::sync::adapters::serving::Served;
 use crate::sync::adapters::vault::{VaultContents, shaper};
 use crate::sync::adapters::{SharedStore, SwarmStreams};
@@ -38,8 +36,10 @@ use crate::sync::tasks::scan::{self, ScanEvent, ScanTask};
 use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
 use crate::sync::tasks::versions::{OldVersions, VersionsTask};
 use crate::sync::vault::{Local, Vault};
-use crate::transfer::{FetchEvent, FetchTiming, Fetcher, Provider, TransferStats};
 use crate::watcher::{FileWatcher, Hints};
+use p2p_sync_daemon_store::{StoreError, StoreWriter};
+use p2p_sync_daemon_support::worker::{self, Worker};
+use p2p_sync_daemon_transfer::{FetchEvent, FetchTiming, Fetcher, Provider, TransferStats};
 
 /// The capacity of the fetcher's event channel, in batches.
 const FETCH_EVENTS: usize = 64;

@@ -25,9 +25,9 @@ use crate::config::Settings;
 use crate::config::folders::{check_name, name_of_path};
 use crate::config::paths::states;
 use crate::daemon::has_synced_files;
-use crate::support::systemd;
 use crate::sync::api::{ControlError, other_members};
 use crate::sync::missing::has_entries;
+use p2p_sync_daemon_support::systemd;
 
 /// How long a folder may take to stop before a command gives up on it.
 const STOP_PATIENCE: Duration = Duration::from_secs(30);

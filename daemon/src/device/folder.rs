@@ -16,9 +16,9 @@ use super::plan::Plan;
 use super::{Device, FolderError, locked};
 use crate::control::Served;
 use crate::daemon::{Changeable, Changer, DaemonError, Grace};
-use crate::network::StreamOpener;
 use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot, other_members};
 use crate::sync::health::OtherFolders;
+use p2p_sync_daemon_network::StreamOpener;
 
 /// How long a call waits for a folder that is between two runs.
 const RESTART_PATIENCE: Duration = Duration::from_secs(3);
@@ -109,7 +109,7 @@ fn starting(plan: &Plan) -> Arc<StatusSnapshot> {
 impl Folder {
     pub(super) fn new(plan: Plan, device: &Device) -> Self {
         if device.is_service() {
-            crate::support::user_program::distrust(plan.path());
+            p2p_sync_daemon_support::user_program::distrust(plan.path());
         }
         if let (Some(metrics), Ok(options)) = (
             &device.metrics,

@@ -18,8 +18,8 @@ use super::locked;
 use super::plan::Plan;
 use crate::config::Settings;
 use crate::daemon::{DaemonError, Options, make_private_dir, settings};
-use crate::network::{Attachment, Host, HostConfig, HostTask};
-use crate::support::identity;
+use p2p_sync_daemon_network::{Attachment, Host, HostConfig, HostTask};
+use p2p_sync_daemon_support::identity;
 
 /// The file in a state directory that keeps a port which the system chose.
 const PORT_FILE: &str = "port";
@@ -151,7 +151,7 @@ impl Hosts {
             listen: main
                 .listen
                 .iter()
-                .map(|address| crate::network::with_port(address, 0))
+                .map(|address| p2p_sync_daemon_network::with_port(address, 0))
                 .collect(),
             fallback_port: true,
             port_file: Some(state_dir.join(PORT_FILE)),

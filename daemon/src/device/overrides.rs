@@ -113,7 +113,7 @@ impl Overrides {
 
 /// Describes the settings from the web UI that replace configured ones, for `--check-config`. Changes nothing.
 #[must_use]
-pub fn overridden_settings(settings: &Settings) -> Vec<String> {
+pub(crate) fn overridden_settings(settings: &Settings) -> Vec<String> {
     let declared = settings.folders.declared.values();
     let folders = std::iter::once(settings)
         .chain(declared)

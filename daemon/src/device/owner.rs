@@ -34,7 +34,7 @@ pub(super) fn record_user(state_dir: &Path) {
 ///
 /// # Errors
 /// [`DaemonError::OtherUser`] or [`DaemonError::NotOwner`].
-pub fn check_owner(settings: &Settings, rebind: bool) -> Result<(), DaemonError> {
+pub(crate) fn check_owner(settings: &Settings, rebind: bool) -> Result<(), DaemonError> {
     let marker = settings.folder.join(".p2p-sync");
     let user = p2p_sync_platform::users::user_id();
     if user != 0 {
@@ -70,7 +70,7 @@ pub fn check_owner(settings: &Settings, rebind: bool) -> Result<(), DaemonError>
         }),
         _ => Ok(()),
     };
-    let key = settings.state_dir.join(crate::support::identity::FILE);
+    let key = settings.state_dir.join(p2p_sync_daemon_support::identity::FILE);
     let of_state = || caller.and(owner(&key)).or_else(|| of_caller(&key));
     // Giving the state to root hands it over.
     if owner(&key) != Some(0) {

@@ -21,9 +21,9 @@ use super::rpc::FolderRpcs;
 use super::{Device, FolderError, locked, registry};
 use crate::control::{other_device, pause_end};
 use crate::daemon::DaemonError;
-use crate::network::unchecked_peer_of;
 use crate::sync::api::{StatusSnapshot, other_members};
 use crate::sync::health::PausedDevices;
+use p2p_sync_daemon_network::unchecked_peer_of;
 
 const VERSION: u64 = 1;
 /// Timers stop while the machine sleeps, so a timed pause reads the clock this often.

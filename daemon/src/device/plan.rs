@@ -258,7 +258,7 @@ pub(super) fn prepare_new(path: &Path, mode: FolderMode) -> Result<(), FolderErr
 pub(super) fn unreachable(path: &Path, error: std::io::Error) -> FolderError {
     FolderError::Unreachable {
         path: path.to_owned(),
-        remedy: crate::support::sandbox::remedy(path, error.kind()),
+        remedy: p2p_sync_daemon_support::sandbox::remedy(path, error.kind()),
         error,
     }
 }
@@ -266,6 +266,6 @@ pub(super) fn unreachable(path: &Path, error: std::io::Error) -> FolderError {
 /// Refuses a folder that no user could see.
 pub(super) fn check_visible(folder: &Path) -> Result<(), DaemonError> {
     let folder = folder.to_owned();
-    crate::support::sandbox::private_dir_above(&folder)
+    p2p_sync_daemon_support::sandbox::private_dir_above(&folder)
         .map_or(Ok(()), |dir| Err(DaemonError::PrivateTmp { folder, dir }))
 }

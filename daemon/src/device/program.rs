@@ -13,7 +13,7 @@ use crate::config::paths::SocketPlace;
 use crate::config::{Cli, Settings};
 use crate::control::ControlSocket;
 use crate::daemon::settings::options;
-use crate::support::logging::Log;
+use p2p_sync_daemon_support::logging::Log;
 
 /// The process around a device. An embedded device has none.
 #[derive(Debug)]

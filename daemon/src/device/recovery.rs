@@ -23,11 +23,11 @@ use super::rpc::{FolderRpcs, detached, path_of};
 use super::{Addition, Device, Folder, FolderError, admin, locked};
 use crate::control::{location_status, require_own_user, with_reason};
 use crate::daemon::{STORE, make_private_dir};
-use crate::store::{Store, StoreError};
-use crate::support::identity;
 use crate::sync::missing::has_entries;
 use crate::sync::vault::archive::{Found, OpenError, Summary, open_all, replay};
 use crate::sync::vault::{Place, credentials};
+use p2p_sync_daemon_store::{Store, StoreError};
+use p2p_sync_daemon_support::identity;
 
 /// A vault that a phrase has opened.
 struct Opened {

@@ -25,9 +25,9 @@ use super::{Device, Folder, FolderError, locked};
 use crate::config::editable::MAX_LABEL;
 use crate::config::folders::name_for;
 use crate::control::invite_id;
-use crate::network::{Offer, OfferMessage, ReceivedOffer, StreamOpener};
 use crate::sync::api::{ControlCommand, ControlError, Warning, other_members};
 use crate::sync::hooks::notices;
+use p2p_sync_daemon_network::{Offer, OfferMessage, ReceivedOffer, StreamOpener};
 
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How long a folder may take to create or list invites.

@@ -1,4 +1,4 @@
-//! The device's control socket, and the sockets named after each folder that older clients look for.
+//! The device's control socket, and the sockets named after each folder, by which `syncctl` finds a folder's daemon.
 
 use std::sync::{Arc, Weak};
 

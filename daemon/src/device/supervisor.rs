@@ -26,10 +26,10 @@ use super::{Device, Folder, last_failure, locked};
 use crate::daemon::{
     Daemon, DaemonError, Options, Shared, read_only, repair, report_to_systemd, settings, standby,
 };
-use crate::support::{memory, systemd};
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::Health;
 use crate::sync::hooks::notices::Notifier;
+use p2p_sync_daemon_support::{memory, systemd};
 
 /// The time between two tests of the disks, and the shortest delay before a new run.
 const POLL: Duration = Duration::from_secs(2);
@@ -50,7 +50,7 @@ const MAX_WORKERS: usize = 4;
 ///
 /// # Errors
 /// The system refuses a thread or a descriptor.
-pub fn runtime() -> io::Result<Runtime> {
+pub(crate) fn runtime() -> io::Result<Runtime> {
     runtime_with(MAX_WORKERS)
 }
 

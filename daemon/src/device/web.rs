@@ -10,8 +10,8 @@ use p2p_sync_proto::v1;
 use super::rpc::{FolderRpcs, MODES, addition};
 use super::{locked, plan};
 use crate::config::folders::{check_name, name_for};
-use crate::network::{Reach, is_relayed};
-use crate::support::address::host_port;
+use p2p_sync_daemon_network::{Reach, is_relayed};
+use p2p_sync_daemon_support::address::host_port;
 
 fn last_mode(state_dir: &std::path::Path) -> v1::FolderMode {
     let last = plan::last_mode(state_dir);
@@ -185,7 +185,7 @@ impl FolderSource for FolderRpcs {
     }
 
     fn check_limit(&self, rule: &str) -> Result<(), String> {
-        crate::transfer::bandwidth::Rule::parse(rule).map(drop)
+        p2p_sync_daemon_transfer::bandwidth::Rule::parse(rule).map(drop)
     }
 
     fn info(&self) -> Option<DeviceInfo> {

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::daemon::{Daemon, Options};
 use crate::sync::api::ControlCommand;
-use crate::transfer::bandwidth::Limits;
+use p2p_sync_daemon_transfer::bandwidth::Limits;
 use tree::Tree;
 
 /// How long one step may take before the demo gives up.
@@ -31,8 +31,7 @@ const SMALL_FILES: usize = 2_000;
 
 /// Why the demo failed.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum DemoError {
+pub(crate) enum DemoError {
     /// A device could not be started.
     #[error("Cannot start a device")]
     Start(#[source] crate::daemon::DaemonError),
@@ -68,7 +67,7 @@ pub enum DemoError {
 ///
 /// # Cancel safety
 /// Dropping the future leaves threads behind until the process ends.
-pub async fn run(source: Option<&Path>, write_line: &mut dyn FnMut(&str)) -> Result<(), DemoError> {
+pub(crate) async fn run(source: Option<&Path>, write_line: &mut dyn FnMut(&str)) -> Result<(), DemoError> {
     let place = tempfile::tempdir().map_err(|source| DemoError::Io {
         path: std::env::temp_dir(),
         source,

@@ -45,7 +45,7 @@ Files:
 ///
 /// # Errors
 /// [`WriteError`].
-pub fn write(dir: &Path) -> Result<(), WriteError> {
+pub(crate) fn write(dir: &Path) -> Result<(), WriteError> {
     let manual = Manual {
         command: command_line(),
         more: MORE,
@@ -60,7 +60,7 @@ pub fn write(dir: &Path) -> Result<(), WriteError> {
 ///
 /// # Errors
 /// As the writer's.
-pub fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<()> {
     write_completions(shell, command_line(), out)
 }
 

@@ -10,17 +10,16 @@ use socket2::{Domain, Socket, Type};
 
 use crate::config::listen_on;
 use crate::config::paths::{Environment, PathsError};
-use crate::network::{self, Around, ForwardError, Reach};
-use crate::support::identity::{self, IdentityError};
-use crate::transfer::bandwidth::{Limiter, Limits, Rule};
+use p2p_sync_daemon_network::{Around, ForwardError, Reach};
+use p2p_sync_daemon_support::identity::{self, IdentityError};
+use p2p_sync_daemon_transfer::bandwidth::{Limiter, Limits, Rule};
 
 /// The port of a relay that was given no other: not a daemon's, which may run on the same machine.
 const PORT: u16 = 22_011;
 
 /// The error because of which nothing is forwarded.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum RelayError {
+pub(crate) enum RelayError {
     /// Without a directory nothing says where the key is.
     #[error("Cannot find a directory for the relay's key; use --state-dir DIR")]
     Place(#[source] PathsError),
@@ -48,7 +47,7 @@ pub enum RelayError {
 ///
 /// # Errors
 /// [`RelayError`].
-pub async fn run(
+pub(crate) async fn run(
     listen: &[Multiaddr],
     state_dir: Option<&Path>,
     limit: Option<Rule>,
@@ -72,7 +71,7 @@ pub async fn run(
     say("To use this relay, pass an address below to --relay or add it to network.relays.");
     say("Behind NAT, replace the private IP address with the public one:");
     let around = limit.map(|limit| within(limit, &state_dir));
-    let forwarding = network::forward(secret, listen, around, |address| {
+    let forwarding = p2p_sync_daemon_network::forward(secret, listen, around, |address| {
         if Reach::of(&address).is_some() {
             say(&format!("  {address}"));
         }

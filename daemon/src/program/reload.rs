@@ -9,52 +9,32 @@ use p2p_sync_folder::error_chain;
 use tracing::{error, info, warn};
 
 use crate::config::{CHANGEABLE, Cli, Settings};
-use crate::daemon::Changer;
-use crate::daemon::settings::changeable;
 use crate::device::Device;
-use crate::support::logging::Log;
-use crate::support::systemd;
+use p2p_sync_daemon_support::systemd;
 
 /// Reloads the configuration of a running daemon.
 #[derive(Debug)]
-pub struct Reloader {
+pub(crate) struct Reloader {
     cli: Cli,
     /// What the daemon was started with: what needs a restart still holds.
     started: Settings,
     now: Settings,
-    log: Log,
-    target: Target,
-}
-
-#[derive(Debug)]
-enum Target {
-    Daemon(Changer),
-    Device(Arc<Device>),
+    device: Arc<Device>,
 }
 
 impl Reloader {
     /// Takes what the daemon was started with.
-    #[must_use]
-    pub fn new(cli: Cli, settings: Settings, log: Log, changer: Changer) -> Self {
-        Self::of(cli, settings, log, Target::Daemon(changer))
-    }
-
-    pub(crate) fn of_device(cli: Cli, settings: Settings, log: Log, device: Arc<Device>) -> Self {
-        Self::of(cli, settings, log, Target::Device(device))
-    }
-
-    fn of(cli: Cli, settings: Settings, log: Log, target: Target) -> Self {
+    pub(crate) fn new(cli: Cli, settings: Settings, device: Arc<Device>) -> Self {
         Self {
             cli,
             started: settings.clone(),
             now: settings,
-            log,
-            target,
+            device,
         }
     }
 
     /// Reads and applies the configuration, and reports the outcome to the log and the service manager.
-    pub async fn reload(&mut self) {
+    pub(crate) async fn reload(&mut self) {
         systemd::reloading();
         let remark = match self.read().await {
             Ok(()) => {
@@ -82,15 +62,7 @@ impl Reloader {
         if !wrong.is_empty() {
             return Err(wrong.join("\n"));
         }
-        match &self.target {
-            Target::Device(device) => device.reload(&next).await?,
-            Target::Daemon(changer) => {
-                if !changer.change(changeable(&self.started.reloaded(&next))?).await {
-                    return Err("sync has stopped; see the daemon's log".to_owned());
-                }
-                self.log.show(&next.log);
-            }
-        }
+        self.device.reload(&next).await?;
         let mut changed = next.differences(&self.now);
         changed.retain(|key| CHANGEABLE.contains(key));
         info!(changed = changed.join(" "), "The configuration was reloaded");

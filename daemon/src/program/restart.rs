@@ -9,7 +9,7 @@ use std::{env, io};
 use p2p_sync_platform::ext::CommandExt as _;
 
 use crate::control::ControlSocket;
-use crate::support::user_program;
+use p2p_sync_daemon_support::user_program;
 
 /// Holds the id of the process that restarted itself. Children inherit the variable, but not the id.
 const RESTARTED: &str = "P2P_SYNC_RESTARTED";

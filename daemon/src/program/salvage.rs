@@ -25,7 +25,7 @@ Examples:
   p2p_sync_daemon versions ~/Sync docs --extract recovered
   p2p_sync_daemon versions ~/Sync --id 5c1e07a2000000d4 --extract recovered"
 )]
-pub struct Salvage {
+pub(crate) struct Salvage {
     /// The synced folder, or a backup of it
     folder: PathBuf,
     /// Only this file or directory, relative to the folder
@@ -40,7 +40,7 @@ pub struct Salvage {
 
 /// Returns the daemon's command line: [`Cli`] and the subcommands that need no daemon.
 #[must_use]
-pub fn command_line() -> clap::Command {
+pub(crate) fn command_line() -> clap::Command {
     Cli::command()
         .subcommand(Salvage::command())
         .subcommand(super::vault::VaultCommand::command())
@@ -51,7 +51,7 @@ impl Salvage {
     ///
     /// # Errors
     /// If no version matches, or one cannot be extracted; the others are extracted first.
-    pub fn run(&self, out: &mut dyn Write) -> io::Result<()> {
+    pub(crate) fn run(&self, out: &mut dyn Write) -> io::Result<()> {
         let unreadable = |error: io::Error| {
             io::Error::other(format!(
                 "Cannot read the old versions of {}: {error}",
@@ -120,7 +120,7 @@ fn extract(kept: &Kept, files: &[KeptFile], dir: &Path, out: &mut dyn Write) -> 
     let mut failed = 0;
     for (name, file) in &newest {
         if let Err(error) = write_version(kept, file, &dir.join(name)) {
-            crate::support::logging::print_error(&format!(
+            p2p_sync_daemon_support::logging::print_error(&format!(
                 "warning: Cannot extract {}: {error}",
                 shown(name)
             ));

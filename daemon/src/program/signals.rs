@@ -11,7 +11,7 @@ use super::Reloader;
 /// SIGTERM and SIGINT stop the daemon, SIGHUP has it read its configuration anew; SIGXFSZ is caught so that a file that
 /// grows beyond the system's limit for it is an error at that file and not the daemon's end.
 #[derive(Debug)]
-pub struct Signals {
+pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
     /// `None`: whoever started the daemon had it ignored, as `nohup` does.
@@ -22,7 +22,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    pub fn listen() -> io::Result<Self> {
+    pub(crate) fn listen() -> io::Result<Self> {
         let hangup = (!is_hangup_ignored()).then(|| signal(SignalKind::hangup()));
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
@@ -34,12 +34,12 @@ impl Signals {
     }
 
     /// Returns when the program is to stop. It has no configuration to reload, so SIGHUP ends it, too.
-    pub async fn wait_for_end(mut self) {
+    pub(crate) async fn wait_for_end(mut self) {
         self.next_is_hangup().await;
     }
 
     /// Returns when the daemon is to stop; until then reloads the configuration when asked to.
-    pub async fn wait(&mut self, reloader: &mut Reloader) {
+    pub(crate) async fn wait(&mut self, reloader: &mut Reloader) {
         while self.next_is_hangup().await {
             // The same signal says that the terminal was closed, and with it everything that runs there ends.
             if self.on_terminal && !has_terminal() {
@@ -50,7 +50,7 @@ impl Signals {
     }
 
     /// Waits for SIGTERM or SIGINT. A SIGHUP stays pending.
-    pub async fn wait_for_stop(&mut self) {
+    pub(crate) async fn wait_for_stop(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}

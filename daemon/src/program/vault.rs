@@ -21,11 +21,11 @@ use p2p_sync_proto::{phrase, vault, when};
 use p2p_sync_vault::{Archive, Extraction, Failure, Unusable};
 
 use self::ledger::Ledger;
-use crate::store::StoreError;
-use crate::support::identity;
-use crate::support::logging::print_error;
 use crate::sync::vault::archive::{Found, OpenError, Summary, open_all};
 use crate::sync::vault::{LocationError, Place};
+use p2p_sync_daemon_store::StoreError;
+use p2p_sync_daemon_support::identity;
+use p2p_sync_daemon_support::logging::print_error;
 
 /// The bytes of a phrase that are read; 24 words have at most 215.
 const MAX_TYPED: u64 = 4096;
@@ -35,7 +35,7 @@ const CTRL_C: u8 = 3;
 /// Restore a folder from a vault without a running daemon
 #[derive(Debug, Parser)]
 #[command(name = "vault")]
-pub struct VaultCommand {
+pub(crate) struct VaultCommand {
     #[command(subcommand)]
     command: Command,
 }
@@ -81,7 +81,7 @@ struct Export {
 /// Why an export failed or is incomplete.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct ExportError {
+pub(crate) struct ExportError {
     message: String,
     /// Whether it ran to its end, and listed what is missing or damaged.
     pub is_partial: bool,
@@ -119,7 +119,7 @@ impl VaultCommand {
     ///
     /// # Errors
     /// If nothing could be exported, or anything is missing or damaged.
-    pub fn run(&self, out: &mut dyn Write) -> Result<(), ExportError> {
+    pub(crate) fn run(&self, out: &mut dyn Write) -> Result<(), ExportError> {
         let Command::Export(export) = &self.command;
         export.run(out)
     }

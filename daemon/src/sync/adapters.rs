@@ -26,12 +26,12 @@ use tokio::sync::watch;
 
 use self::lending::Lender;
 use self::vault::VaultContents;
-use crate::network::{self, Ends, Fused, StreamOpener};
-use crate::store::{StoreView, StoreWriter};
-use crate::transfer::bandwidth::{Both, Limited, Limiter, is_near};
-use crate::transfer::vault::{VAULT, connect};
-use crate::transfer::{BoxStream, ContentIndex, OpenError, StreamSource};
 use crate::watcher::FileWatcher;
+use p2p_sync_daemon_network::{Ends, Fused, StreamOpener};
+use p2p_sync_daemon_store::{StoreView, StoreWriter};
+use p2p_sync_daemon_transfer::bandwidth::{Both, Limited, Limiter, is_near};
+use p2p_sync_daemon_transfer::vault::{VAULT, connect};
+use p2p_sync_daemon_transfer::{BoxStream, ContentIndex, OpenError, StreamSource};
 
 /// Places at which one content is looked for; more equal files add nothing.
 const MAX_PLACES: usize = 8;
@@ -258,7 +258,7 @@ impl SwarmStreams {
     fn limited(
         &self,
         device: DeviceId,
-        opened: Result<Stream, network::OpenError>,
+        opened: Result<Stream, p2p_sync_daemon_network::OpenError>,
     ) -> Result<BoxStream, OpenError> {
         match opened {
             Ok(stream) => Ok(Box::new(self.limits.put_around(device, Fused::new(stream)))),

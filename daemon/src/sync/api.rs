@@ -6,32 +6,33 @@ mod backend;
 mod command;
 mod error;
 pub(crate) mod files;
-pub mod history;
-pub mod ledger;
+pub(crate) mod history;
+pub(crate) mod ledger;
 mod request;
 pub(crate) mod rewind;
-pub mod selection;
+pub(crate) mod selection;
 mod status;
 pub(crate) mod waiting;
 mod warnings;
 
 use tokio::sync::oneshot;
 
-pub use self::backend::{Backend, COMMAND_QUEUE, NOTIFICATION_QUEUE};
+pub(crate) use self::backend::{Backend, COMMAND_QUEUE, NOTIFICATION_QUEUE};
 pub(crate) use self::backend::{MergeBackend, MergeText, NameFor, Unmerged, VersionsBackend};
-pub use self::command::{
+pub(crate) use self::command::{
     Approved, ChoiceCommand, ConflictCommand, ControlCommand, JoinStep, Joined, JournalSummary,
     LedgerCommand, MAX_INVITE_USES, Obstacle, PairingCommand, QuarantineCommand, WhyAnswer,
 };
-pub use self::error::ControlError;
+pub(crate) use self::error::ControlError;
 pub(crate) use self::error::{error_text, own_reply};
 pub(crate) use self::request::{
     DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
     UndoCommand, UndoTarget, VaultCommand,
 };
-pub use self::status::{StatusSnapshot, Warning};
+pub use self::status::StatusSnapshot;
+pub(crate) use self::status::Warning;
 pub(crate) use self::status::{WITHHELD_REASON, other_members, warning};
 pub(crate) use self::warnings::{mass_change_warnings, missing_voters, rejected_by_role};
 
 /// The sender of a command's answer. A closed receiver means that the caller has gone, which is no error.
-pub type ReplyTo<T> = oneshot::Sender<Result<T, ControlError>>;
+pub(crate) type ReplyTo<T> = oneshot::Sender<Result<T, ControlError>>;

@@ -81,13 +81,13 @@ pub(crate) use self::services::{Channels, Services};
 use self::status::Notices;
 pub(crate) use self::transfers::Transfers;
 use self::unread::ScanProblems;
-use crate::store::StoreError;
-use crate::support::memory;
 use crate::sync::api::{Joined, ReplyTo, WhyAnswer};
 use crate::sync::hooks::arrivals::Arrivals;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
 use crate::watcher::Hint;
+use p2p_sync_daemon_store::StoreError;
+use p2p_sync_daemon_support::memory;
 
 /// Local changes that may wait in the engine before the scanner is held back.
 const MAX_LOCAL_BACKLOG: usize = 8192;
@@ -243,7 +243,7 @@ impl EventLoop {
         let mut measure = tokio::time::interval(status::MEASURE_INTERVAL);
         measure.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut stale_progress = true;
-        let mut alive = crate::support::systemd::alive_ticks();
+        let mut alive = p2p_sync_daemon_support::systemd::alive_ticks();
         let mut rest = tokio::time::interval(memory::REST_AFTER);
         let mut has_worked = false;
         let mut moves = siblings::MoveChecks::new();
@@ -258,7 +258,7 @@ impl EventLoop {
                 biased;
                 _ = channels.shutdown.changed() => return Ok(()),
                 _ = alive.tick() => {
-                    crate::support::systemd::alive();
+                    p2p_sync_daemon_support::systemd::alive();
                     continue;
                 }
                 _ = monitor.tick() => {

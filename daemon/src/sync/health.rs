@@ -28,9 +28,9 @@ pub(crate) use self::presence::{Contact, LogSizes, Presence, Reported, Sighting}
 pub(crate) use self::receipt::Receipt;
 pub(crate) use self::vault::{VaultReport, VaultState};
 use crate::config::DEFAULT_ABSENT_AFTER;
-use crate::network::{DialFailure, Identity, RelayHealth};
+use p2p_sync_daemon_network::{DialFailure, Identity, RelayHealth};
 
-use crate::transfer::bandwidth::Both;
+use p2p_sync_daemon_transfer::bandwidth::Both;
 
 /// The paused devices, each with the end of its pause if that is timed.
 pub(crate) type PausedDevices = BTreeMap<DeviceId, Option<SystemTime>>;

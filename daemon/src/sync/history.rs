@@ -46,7 +46,7 @@ use std::time::Duration;
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome};
-use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, PeerStatus, Response, Vouch};
+use p2p_sync_core::engine::{Cause, FetchFailure, InstallJob, PeerStatus};
 use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
@@ -59,11 +59,11 @@ use self::choice::SelectionAsk;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
 pub(crate) use self::sizes::installed_size;
-use crate::store::{StoreView, StoreWriter};
 use crate::sync::api::history::{AtHand, Content, HistoryPage, PathVersion, Pick, VersionPart};
 use crate::sync::api::rewind::RewindAsk;
 use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, WhyAnswer};
-use crate::transfer::Holdings;
+use p2p_sync_daemon_store::{StoreView, StoreWriter};
+use p2p_sync_daemon_transfer::Holdings;
 
 /// Versions that are read at once; more wait.
 const MAX_READING: usize = 4;
@@ -373,19 +373,6 @@ impl History {
             Err(FetchFailure::NoSource) => Err(ControlError::NotAtHand),
             Err(FetchFailure::Disk(why)) => Err(ControlError::Read(why)),
         }
-    }
-
-    /// Looks which of the files that a member asked for are on the disk, and answers him.
-    pub(crate) fn vouch(self: &Arc<Self>, vouch: Vouch, answer: impl FnOnce(Response) + Send + 'static) {
-        let this = Arc::clone(self);
-        tokio::task::spawn_blocking(move || {
-            let files = vouch.files.iter();
-            let held = files.map(|file| {
-                let file = file.as_ref();
-                file.is_some_and(|(path, fingerprint)| this.installer.has_version(path, fingerprint))
-            });
-            answer(Response::Holds(held.collect()));
-        });
     }
 
     fn ask(&self, ask: Ask) -> Result<(), ControlError> {

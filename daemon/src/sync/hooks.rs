@@ -1,5 +1,5 @@
 //! Runs the user's hooks when files arrive or something needs attention.
 
-pub mod arrivals;
+pub(crate) mod arrivals;
 mod desktop;
-pub mod notices;
+pub(crate) mod notices;

@@ -14,11 +14,11 @@ use p2p_sync_core::ledger::audit::Depth;
 use p2p_sync_core::ledger::proof::{self, MakeError};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
-use crate::store::{AuditEnd, LedgerFile, LedgerReader, StoreError};
 use crate::sync::api::ledger::{
     EventRef, FollowPart, JudgedEvent, LedgerEvent, LedgerPage, ProveTarget, Proven, VerifyStep,
 };
 use crate::sync::api::{ControlError, LedgerCommand, ReplyTo};
+use p2p_sync_daemon_store::{AuditEnd, LedgerFile, LedgerReader, StoreError};
 
 /// Pages, events and proofs that are read at once; more wait.
 const MAX_READING: usize = 4;

@@ -26,10 +26,10 @@ pub(crate) use self::location::{LocationError, Place};
 pub(crate) use self::source::{Local, count_files};
 pub(crate) use self::task::Request;
 use self::task::Task;
-use crate::store::StoreView;
 use crate::sync::adapters::vault::VaultContents;
 use crate::sync::api::{LoopRequest, Warning, warning};
 use crate::sync::health::{VaultReport, VaultState};
+use p2p_sync_daemon_store::StoreView;
 
 /// The directory of the index, in the state directory.
 const INDEX_DIR: &str = "vault";

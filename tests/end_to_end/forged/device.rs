@@ -14,9 +14,9 @@ use p2p_sync_core::ledger::{Body, EventKind, Header, Item, LogState, Seen, Signe
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::Entry;
-use p2p_sync_daemon::network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener};
-use p2p_sync_daemon::store::{Store, StoreView};
-use p2p_sync_daemon::support::identity;
+use p2p_sync_daemon_network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener};
+use p2p_sync_daemon_store::{Store, StoreView};
+use p2p_sync_daemon_support::identity;
 use p2p_sync_tests::harness::{Device, PATIENCE, wait_until};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::Sender;
@@ -245,7 +245,7 @@ impl Forger {
 }
 
 /// Answers what honest devices ask with what ends the conversation, and notes what they say.
-async fn talk(mut handle: p2p_sync_daemon::network::NetworkHandle, peers: Arc<Peers>) {
+async fn talk(mut handle: p2p_sync_daemon_network::NetworkHandle, peers: Arc<Peers>) {
     while let Some(event) = handle.events.recv().await {
         let connected = || peers.connected.lock().unwrap_or_else(PoisonError::into_inner);
         match event {

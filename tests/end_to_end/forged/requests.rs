@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use p2p_sync_core::engine::{RefuseReason, Request, Response};
 use p2p_sync_core::ledger::EventKind;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_daemon::store::Store;
+use p2p_sync_daemon_store::Store;
 use p2p_sync_tests::harness::{Device, settle};
 
 use super::device::Forger;

@@ -378,7 +378,7 @@ fn a_large_restore_spans_several_batches() {
 }
 
 #[test]
-fn a_restore_requested_by_an_older_release_is_carried_out() {
+fn a_request_to_restore_deletes_nothing_and_leaves_the_question_open() {
     let mut peers = group(&files("d", 150, 1));
     change(&mut peers, &gone("d", 150));
     let (device, size) = (peers.devices[0].id(), peers.log(1, 0).size());
@@ -393,10 +393,11 @@ fn a_restore_requested_by_an_older_release_is_carried_out() {
         None,
         &[1, 2],
     );
+    let held = there(&peers, 1, "d");
     peers.pass(60_000);
-    for index in [1, 2] {
-        assert_eq!((there(&peers, index, "d"), asked(&peers, index)), (150, vec![]));
-    }
+    assert!(held > 0 && there(&peers, 1, "d") == held && !asked(&peers, 1).is_empty());
+    answer(&mut peers, 1, true);
+    assert_everywhere(&peers, &files("d", 150, 1));
 }
 
 #[test]

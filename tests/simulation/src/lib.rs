@@ -10,7 +10,6 @@
 pub mod actions;
 pub mod device;
 pub mod disk;
-#[doc(hidden)]
 pub mod failure;
 pub mod invariants;
 pub mod oracle;

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use p2p_sync_core::content::{CHUNK_SIZE, hash_chunk};
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_daemon::network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService};
+use p2p_sync_daemon_network::{NetworkCommand, NetworkConfig, NetworkEvent, NetworkHandle, NetworkService};
 use tempfile::TempDir;
 
 use super::{Row, traffic};

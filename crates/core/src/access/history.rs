@@ -138,25 +138,6 @@ impl History {
         self.forks.insert(log, fork);
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `add_fork`")]
-    pub fn add_branch(&mut self, log: ShortId, fork: Fork) {
-        self.add_fork(log, fork);
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `fork`")]
-    #[must_use]
-    pub fn branch(&self, log: ShortId) -> Option<&Fork> {
-        self.fork(log)
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `role_changes`")]
-    pub fn deeds(&self) -> impl Iterator<Item = (Dot, &AdminEvent, &RoleChange)> {
-        self.role_changes()
-    }
-
     /// Records that event `seq` is the first of `log` whose author had the event that contains `place`.
     ///
     /// This must be called for each Grant, and for each Revoke that keeps the events which its device created before it had

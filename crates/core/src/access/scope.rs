@@ -8,7 +8,6 @@ pub struct Scopes(Vec<RelPath>);
 
 /// Why paths are not valid scopes of a grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ScopesError {
     /// There are more than [`Scopes::MAX`].
     #[error("A role can be limited to at most {} paths", Scopes::MAX)]

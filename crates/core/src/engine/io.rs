@@ -16,7 +16,7 @@ pub(super) mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use self::command::{Command, Holders, JoinChoice, Reply, Vouch};
+pub use self::command::{Command, JoinChoice, Reply};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
 pub use self::error::{CommandError, RefusedBy};
 pub use self::install_context::InstallContext;
@@ -285,8 +285,6 @@ pub enum Output {
     Scan(ScanNo),
     /// Examine these paths, and everything below them, again.
     Rescan(Vec<RelPath>),
-    /// Answer a peer which files are here, after a look at the disk.
-    Vouch(Vouch),
     /// Examine these paths, and everything below them, again; then send [`Input::Looked`], but not while one of them is due
     /// to be examined once more.
     Look {

@@ -139,7 +139,6 @@ impl DirRenames {
 
     /// Reads the renames of the events that `is_later` selects by their first item.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn of(view: &dyn StateView, is_later: impl Fn(Dot) -> bool) -> Self {
         Self(DirMoves::stored(view, is_later))
     }

@@ -30,7 +30,6 @@ use crate::tree::Fingerprint;
 
 /// The reason why versions are not merged, or a merge is not undone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum MergeError {
     /// The path has no conflict between regular files.
     #[error("there is no conflict between regular files")]
@@ -72,7 +71,6 @@ pub enum MergeError {
 
 /// An approved write of a [`MergeChange`].
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct MergeWrite {
     /// The merged conflict copies. The job must not run if one no longer has this fingerprint on disk.
     pub copies: Vec<(RelPath, Fingerprint)>,

@@ -16,7 +16,6 @@ pub const MAX_FILES: u64 = 10;
 
 /// The progress of a purge on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PurgeStage {
     /// It runs once the past versions have left the folder.
     Pending = 0,
@@ -32,7 +31,6 @@ pub enum PurgeStage {
 
 /// The bytes to erase from old versions and caches.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct PurgeJob {
     /// The past contents of the file.
     pub contents: BTreeSet<ContentHash>,
@@ -57,7 +55,6 @@ impl PurgeJob {
 
 /// The result of a [`PurgeJob`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PurgeOutcome {
     /// The bytes are durably gone.
     Erased {
@@ -72,7 +69,6 @@ pub enum PurgeOutcome {
 
 /// What a purge of a file would do.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct PurgePreview {
     /// The number of distinct past contents.
     pub versions: u64,
@@ -86,7 +82,6 @@ pub struct PurgePreview {
 
 /// A purge and who has confirmed it.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct PurgeReport {
     /// The event that ordered it.
     pub id: EventId,

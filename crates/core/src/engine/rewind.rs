@@ -23,7 +23,6 @@ use crate::tree::Entry;
 
 /// The changes to take back.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct RewindRequest {
     /// A file or directory; `None` is the whole folder.
     pub path: Option<RelPath>,
@@ -49,7 +48,6 @@ pub trait Facts {
 
 /// Why a path stays as it is.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "the messages document the variants")]
 pub enum Reason {
     #[error("it is a conflict copy")]
@@ -143,7 +141,6 @@ impl RewindStep {
 
 /// The result of planning.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Plan {
     /// In order. Moves and the directories that they need come first, then removals, then the rest.
     pub steps: Vec<RewindStep>,

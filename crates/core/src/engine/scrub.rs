@@ -13,7 +13,6 @@ pub(super) const SCHEDULED: ScrubId = ScrubId(0);
 
 /// What the folder's file system reveals about writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Timestamps {
     /// Every write updates the file's change time.
     Reliable,
@@ -45,7 +44,6 @@ impl ScrubJob {
 
 /// The result of hashing one file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Check {
     /// It has the recorded content.
     Intact,
@@ -61,7 +59,6 @@ pub enum Check {
 
 /// The result of a scrub.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ScrubReport {
     /// The number of files that were checked.
     pub files: u64,
@@ -79,7 +76,6 @@ pub struct ScrubReport {
 
 /// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ScrubError {
     /// There is nothing to compare the files with.
     #[error("Cannot scrub until this device is in a group and has its ledger; see: syncctl status")]
@@ -100,7 +96,6 @@ pub enum ScrubError {
 
 /// What is wrong with a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DamageKind {
     /// Its bytes changed although nothing wrote to it.
     Corrupt,
@@ -112,7 +107,6 @@ pub enum DamageKind {
 
 /// What was done about damage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DamageState {
     /// The suspect bytes are still at the path, and are not published.
     AwaitingRepair,
@@ -126,7 +120,6 @@ pub enum DamageState {
 
 /// A damaged file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Damage {
     /// The file.
     pub path: RelPath,

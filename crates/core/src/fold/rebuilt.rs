@@ -74,7 +74,6 @@ impl Rebuilt {
 impl PathState {
     /// Folds some versions of a path, whose relation to locks is already known.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn of(mut versions: Vec<Version>) -> Self {
         versions.sort_by_key(|version| (version.order(), version.dot));
         let mut rebuilt = Rebuilt::default();

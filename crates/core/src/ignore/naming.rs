@@ -12,9 +12,8 @@ const TEMPORARY_WORDS: [&[u8]; 7] = [
     b"incomplete",
 ];
 
-/// How a pattern names the entries that it ignores. If several patterns match, the greatest counts. Internal.
+/// How a pattern names the entries that it ignores. If several patterns match, the greatest counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Naming {
     /// Only by their directory: `DIR/`, `DIR/*` or `DIR/**`.
     Contents,

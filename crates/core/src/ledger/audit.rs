@@ -61,7 +61,6 @@ pub struct Fault {
 
 /// The kind of a [`Fault`].
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Wrong {
     /// The bytes are not a valid event of this group.
     #[error("the event failed verification")]

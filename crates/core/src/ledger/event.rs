@@ -153,7 +153,6 @@ pub struct VerifiedEvent {
 
 /// Why bytes are not a valid event of this group.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum EventError {
     /// The event is larger than allowed.
     #[error("The event is too large")]

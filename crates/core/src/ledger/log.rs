@@ -38,7 +38,6 @@ pub struct Left {
 
 /// Why an event does not continue its log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum LogError {
     /// The event is already part of the log.
     #[error("The event is already in the ledger")]

@@ -128,7 +128,6 @@ pub struct Sighting {
 
 /// Why bytes are not a valid proof for this group.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ProofError {
     /// The proof is larger than allowed, or has too many parts.
     #[error("The proof is too large")]

@@ -191,7 +191,6 @@ pub struct Certificate {
 
 /// Why a certificate is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum CertificateError {
     /// The claim exceeds a limit.
     #[error("The lock claim exceeds a limit")]

@@ -69,7 +69,6 @@ pub struct Succession {
 
 /// Why a set of voters is not a valid successor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SuccessionError {
     /// The voters are not one, three or five different devices in order.
     #[error("There must be one, three or five different lock voters")]

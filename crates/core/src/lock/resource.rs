@@ -15,7 +15,6 @@ pub struct Resource {
 
 /// Why a text is not a valid resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ResourceError {
     /// The text is not a valid path.
     #[error(transparent)]

@@ -47,7 +47,6 @@ pub fn find_snapshot(sibling: &Path, content: &ContentHash) -> Option<RelPath> {
 
 /// Returns the contents of all snapshots. `sibling` is any directory in `.p2p-sync`.
 #[must_use]
-#[doc(hidden)] // Internal.
 pub fn list_snapshots(sibling: &Path) -> BTreeSet<ContentHash> {
     let entries = std::fs::read_dir(sibling.with_file_name(DIR))
         .into_iter()

@@ -25,7 +25,6 @@ pub fn change(folder: &Path, of_group: bool, add: &[String], remove: &[String]) 
 
 /// The group's or this device's file of patterns, as it was read.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct RuleFile {
     folder: PathBuf,
     path: PathBuf,

@@ -22,7 +22,6 @@ impl RuleSource {
     }
 
     /// Like [`Self::read`], as if a file had been replaced by this text. Internal.
-    #[doc(hidden)]
     pub fn read_edited(&self, edit: Option<(&RuleFile, &str)>) -> Result<Rules, IgnoreError> {
         let failed = |path: &Path, source| IgnoreError::Read {
             path: path.to_owned(),

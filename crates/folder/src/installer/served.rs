@@ -25,7 +25,6 @@ use crate::vfs::Handle;
 pub(super) const GROUP_MAX: usize = 128;
 
 /// A server that may share the folder.
-#[doc(hidden)]
 pub trait FileServer: Send + Sync {
     /// Returns whether it shares the folder.
     fn is_sharing(&self) -> bool;
@@ -50,7 +49,6 @@ pub(super) struct Served {
 
 impl Installer {
     /// Sets the server whose clients' files are protected. A second call is ignored.
-    #[doc(hidden)]
     pub fn set_file_server(&self, server: Arc<dyn FileServer>) {
         let _ = self.file_server.set(server);
     }

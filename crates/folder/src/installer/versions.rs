@@ -200,7 +200,6 @@ impl Kept {
 
     /// Returns the copies of own saves.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn saves(&self) -> Option<&Saves> {
         self.saves.get().map(|saves| &**saves)
     }

@@ -73,14 +73,12 @@ impl FolderStamp {
     }
 
     /// Returns whether a backup was copied over the journal during this run. Internal.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_restored(&self) -> bool {
         self.was_restored() || self.journal.is_replaced()
     }
 
     /// Like [`Self::is_restored`], and records a restore for this run and the next. Internal.
-    #[doc(hidden)]
     #[must_use]
     pub fn detect_restore(&self) -> bool {
         let is_restored = self.is_restored();
@@ -91,7 +89,6 @@ impl FolderStamp {
     }
 
     /// Returns whether a restore was recorded, without any I/O. Internal.
-    #[doc(hidden)]
     #[must_use]
     pub fn was_restored(&self) -> bool {
         self.was_restored.load(Ordering::Relaxed)
@@ -155,7 +152,6 @@ impl Renewal {
     }
 
     /// Renews the stamp at once, after a change that leaves no other record in the journal. Internal.
-    #[doc(hidden)]
     pub fn renew_now(&self) -> Result<(), StampError> {
         self.stamp.renew()
     }

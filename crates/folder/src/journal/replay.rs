@@ -10,7 +10,6 @@ use super::stamp::Stamp;
 #[derive(Debug, Default)]
 pub(super) struct Found {
     pub(super) clean: bool,
-    pub(super) missing: bool,
     pub(super) damaged: bool,
     pub(super) rebooted: bool,
     pub(super) installs: Vec<Intent>,
@@ -36,7 +35,6 @@ pub(super) struct Replay {
 pub(super) fn replay(bytes: Option<&[u8]>, boot_id: [u8; 16]) -> (Found, Replay) {
     let mut found = Found {
         clean: bytes.is_none(),
-        missing: bytes.is_none(),
         ..Found::default()
     };
     let mut replay = Replay::default();

@@ -20,8 +20,8 @@ fn folder(
     (slot, inbox)
 }
 
-fn selector(group: GroupId, dialer: &PeerId) -> Option<Selector> {
-    Some(Selector::new([7; NONCE_LEN], &group, dialer))
+fn selector(group: GroupId, dialer: &PeerId) -> Selector {
+    Selector::new([7; NONCE_LEN], &group, dialer)
 }
 
 fn is_cut(cut: &Cut) -> bool {
@@ -49,8 +49,7 @@ fn other_folders_do_not_change_the_answer_to_an_unknown_selector() {
     let (routing, peer, cut) = (Routing::default(), PeerId::random(), Arc::default());
     let (_x, _inbox) = folder(&routing, true, X, &[peer]);
     let alone = routing.assign(peer, selector(Z, &peer), &cut);
-    let (y, _y) = folder(&routing, false, Y, &[]);
-    y.invited();
+    let _y = folder(&routing, false, Y, &[]);
     assert_eq!(routing.assign(peer, selector(Z, &peer), &cut), alone);
 }
 
@@ -61,51 +60,29 @@ fn a_stopped_folder_refuses_its_connections_instead_of_passing_them_to_the_lobby
     let (_y, inbox) = folder(&routing, false, Y, &[peer]);
     drop(inbox);
     assert_eq!(routing.assign(peer, selector(Y, &peer), &Arc::default()), None);
-    assert_eq!(routing.assign(peer, None, &Arc::default()), None);
 }
 
 #[test]
 fn a_folder_that_starts_late_takes_its_connections_out_of_the_lobby() {
-    let (routing, peer, old) = (Routing::default(), PeerId::random(), PeerId::random());
+    let (routing, peer) = (Routing::default(), PeerId::random());
     let (_x, _inbox) = folder(&routing, true, X, &[]);
-    let cuts: [Arc<Cut>; 3] = Default::default();
+    let cuts: [Arc<Cut>; 2] = Default::default();
     routing.assign(peer, selector(Y, &peer), &cuts[0]).unwrap();
-    routing.assign(old, None, &cuts[1]).unwrap();
-    routing.assign(peer, selector(Z, &peer), &cuts[2]).unwrap();
-    let _y = folder(&routing, false, Y, &[peer, old]);
-    assert_eq!(cuts.map(|cut| is_cut(&cut)), [true, true, false]);
-}
-
-#[test]
-fn an_older_daemon_is_assigned_by_its_key_or_to_the_newest_invite() {
-    let (routing, member, stranger) = (Routing::default(), PeerId::random(), PeerId::random());
-    let (x, _x) = folder(&routing, true, X, &[member]);
-    let (y, _y) = folder(&routing, false, Y, &[]);
-    let cut = Arc::default();
-    let assigned = |peer| routing.assign(peer, None, &cut).unwrap().0;
-    assert_eq!(assigned(stranger), x.id());
-    y.invited();
-    assert!(is_cut(&cut));
-    assert_eq!((assigned(stranger), assigned(member)), (y.id(), x.id()));
-    assert!(!y.keeps(member, None, &cut));
-
-    // It leaves X without a record, and joins Y.
-    y.set_members([member].into());
-    assert!(x.set_departed(member, true));
-    assert_eq!(assigned(member), y.id());
-    assert!(y.keeps(member, None, &cut) && !x.keeps(member, None, &cut));
+    routing.assign(peer, selector(Z, &peer), &cuts[1]).unwrap();
+    let _y = folder(&routing, false, Y, &[peer]);
+    assert_eq!(cuts.map(|cut| is_cut(&cut)), [true, false]);
 }
 
 #[test]
 fn a_dialer_with_several_folders_drops_a_connection_that_one_side_would_mistake() {
     let (routing, peer, cut) = (Routing::default(), PeerId::random(), Arc::default());
     let (x, _x) = folder(&routing, true, X, &[peer]);
-    assert!(x.keeps(peer, Some(Outcome::Member), &cut));
+    assert!(x.keeps(peer, Outcome::Member, &cut));
     let (y, _y) = folder(&routing, false, Y, &[]);
-    assert!(x.keeps(peer, Some(Outcome::Matched), &cut));
-    assert!(!x.keeps(peer, Some(Outcome::Stranger), &cut));
-    assert!(!y.keeps(peer, Some(Outcome::Member), &cut));
-    assert!(y.keeps(peer, Some(Outcome::Stranger), &cut));
+    assert!(x.keeps(peer, Outcome::Matched, &cut));
+    assert!(!x.keeps(peer, Outcome::Stranger, &cut));
+    assert!(!y.keeps(peer, Outcome::Member, &cut));
+    assert!(y.keeps(peer, Outcome::Stranger, &cut));
 }
 
 #[test]
@@ -113,7 +90,7 @@ fn a_join_replaces_the_connections_that_lead_to_other_groups() {
     let (routing, peer) = (Routing::default(), PeerId::random());
     let (x, _x) = folder(&routing, true, X, &[]);
     let cuts: [Arc<Cut>; 3] = Default::default();
-    x.keeps(peer, Some(Outcome::Stranger), &cuts[0]);
+    x.keeps(peer, Outcome::Stranger, &cuts[0]);
     routing.assign(peer, selector(Z, &peer), &cuts[1]).unwrap();
     routing.assign(peer, selector(Y, &peer), &cuts[2]).unwrap();
     x.begin_join(Y).unwrap();

@@ -25,8 +25,6 @@ use rustls::{
 
 use super::channel::{Channel, Session};
 
-/// The name by which devices agree on it.
-pub(super) const NAME: &str = "/p2p-sync/tls/1";
 /// What stands before the 32 bytes of an Ed25519 key in its DER form (RFC 8410).
 const KEY_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
@@ -34,7 +32,7 @@ const KEY_PREFIX: [u8; 12] = [
 
 /// Both sides of the handshake.
 #[derive(Clone)]
-pub(super) struct Tls {
+pub(crate) struct Tls {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
 }
@@ -44,7 +42,7 @@ impl Tls {
     ///
     /// # Errors
     /// If it is no Ed25519 key.
-    pub(super) fn new(keypair: &Keypair) -> Result<Self, Error> {
+    pub(crate) fn new(keypair: &Keypair) -> Result<Self, Error> {
         let no_key = |error| Error::General(format!("Not an Ed25519 key: {error}"));
         let key = keypair.clone().try_into_ed25519().map_err(no_key)?;
         Self::showing(&key.public(), key, TLS13_AES_128_GCM_SHA256, has_fast_aes())
@@ -92,7 +90,7 @@ impl Tls {
     }
 
     /// Encrypts a connection that this device made.
-    pub(super) async fn connect<C>(self, socket: C) -> io::Result<(PeerId, Channel<C>)>
+    pub(crate) async fn connect<C>(self, socket: C) -> io::Result<(PeerId, Channel<C>)>
     where
         C: AsyncRead + AsyncWrite + Unpin,
     {
@@ -103,7 +101,7 @@ impl Tls {
     }
 
     /// Encrypts a connection that the other device made.
-    pub(super) async fn accept<C>(self, socket: C) -> io::Result<(PeerId, Channel<C>)>
+    pub(crate) async fn accept<C>(self, socket: C) -> io::Result<(PeerId, Channel<C>)>
     where
         C: AsyncRead + AsyncWrite + Unpin,
     {

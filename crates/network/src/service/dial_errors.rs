@@ -14,7 +14,6 @@ use crate::address::{Reach, is_relayed};
 const MAX_ADDRESSES: usize = 2;
 
 impl NetworkService {
-    #[doc(hidden)] // Internal.
     pub fn dial_log(&self) -> DialLog {
         self.dial_log.clone()
     }

@@ -104,7 +104,6 @@ impl NetworkService {
             BehaviourEvent::Seen(event) => self.handle_seen(event),
             BehaviourEvent::Join(event) => self.handle_rpc(Rpc::Join, event),
             BehaviourEvent::Lan(event) => self.handle_lan(event),
-            BehaviourEvent::Ping(_) => {}
             BehaviourEvent::Limits(never) | BehaviourEvent::Paused(never) => match never {},
         }
     }
@@ -263,14 +262,8 @@ impl NetworkService {
         match response {
             Response::Removed { .. } | Response::Refused(RefuseReason::NotMember) => {
                 self.dialer.set_welcome(peer, false);
-                if self.slot.set_departed(peer, true) {
-                    self.close_all(&peer);
-                }
             }
-            Response::Accepted { .. } => {
-                self.dialer.set_welcome(peer, true);
-                self.slot.set_departed(peer, false);
-            }
+            Response::Accepted { .. } => self.dialer.set_welcome(peer, true),
             _ => {}
         }
     }

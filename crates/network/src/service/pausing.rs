@@ -12,7 +12,6 @@ const REPEATS: u8 = 3;
 
 /// Why a folder does not catch up by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub enum Halt {
     Paused,
     /// It has failed, has stuck paths, or awaits a decision.
@@ -21,14 +20,12 @@ pub enum Halt {
 
 /// What members learn about a folder from the protocols that it offers. It changes only what they display.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub struct Markers {
     pub halt: Option<Halt>,
     pub omitted: Option<Omitted>,
 }
 
 impl NetworkService {
-    #[doc(hidden)] // Internal.
     pub fn markers(&self) -> watch::Sender<Markers> {
         self.markers.clone()
     }

@@ -11,7 +11,6 @@ use crate::identity::{device_of, peer_of};
 
 /// One end of the queues between the network and the event loop. Each summary comes with its sender or recipient.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Summaries {
     pub sender: mpsc::Sender<(DeviceId, Summary)>,
     pub receiver: mpsc::Receiver<(DeviceId, Summary)>,
@@ -28,7 +27,6 @@ impl Summaries {
 
 impl NetworkService {
     /// Returns the event loop's end of the summary queues. An end that was returned earlier is disconnected.
-    #[doc(hidden)] // Internal.
     pub fn summaries(&mut self) -> Summaries {
         let (own, other) = Summaries::pair();
         self.summaries = own;

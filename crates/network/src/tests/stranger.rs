@@ -1,15 +1,20 @@
 //! A stranger that uses libp2p but violates the protocols of the daemon.
 
+use std::time::Duration;
+
 use futures::{AsyncReadExt, AsyncWriteExt, StreamExt};
+use libp2p::identity::Keypair;
 use libp2p::swarm::SwarmEvent;
 use libp2p::swarm::dial_opts::DialOpts;
-use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, SwarmBuilder, noise, tcp, yamux};
+use libp2p::{Multiaddr, PeerId, StreamProtocol, Swarm, swarm};
 use libp2p_stream::{Control, OpenStreamError};
 use p2p_sync_core::engine::{RefuseReason, Request, Response};
 use p2p_sync_core::ids::GroupId;
 
 use super::harness::{Node, within};
 use crate::gate::MAX_STRANGERS;
+use crate::routing::Routing;
+use crate::upgrade::{Owner, Upgrader};
 use crate::{
     CONTENT_PROTOCOL, DELTA_PROTOCOL, JOIN_PROTOCOL, LAN_PROTOCOL, LEDGER_PROTOCOL, MAX_JOIN_REQUEST,
     NetworkCommand,
@@ -43,25 +48,32 @@ async fn a_stranger_is_offered_no_protocol_of_members() {
     }
 }
 
-/// Earlier daemons have nothing but Noise.
+/// Releases before 0.2.0 speak only the protocol of relays, which does not name the folder.
 #[tokio::test]
-async fn a_device_that_has_only_noise_is_reached() {
-    let (node, mut other) = (Node::start(1), stranger());
-    other.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap()).unwrap();
-    let caller = within(async {
-        loop {
-            match other.select_next_some().await {
+async fn a_member_that_selects_no_folder_is_refused_in_both_directions() {
+    let (mut node, key) = (Node::start(1), Keypair::generate_ed25519());
+    let member = crate::device_of(&key.public().to_peer_id()).unwrap();
+    node.tell(NetworkCommand::Members([member].into())).await;
+    let mut old = swarm_of(&key, Owner::Relay);
+    let (address, peer) = target(&mut node).await;
+    old.dial(options(peer, address)).unwrap();
+    old.listen_on("/ip4/127.0.0.1/tcp/0".parse().unwrap()).unwrap();
+    let (mut has_dialled, mut was_dialled) = (false, false);
+    within(async {
+        while !has_dialled || !was_dialled {
+            match old.select_next_some().await {
                 SwarmEvent::NewListenAddr { address, .. } => {
                     let address = address.to_string();
                     node.tell(NetworkCommand::Dial { address }).await;
                 }
-                SwarmEvent::ConnectionEstablished { peer_id, .. } => return peer_id,
+                SwarmEvent::OutgoingConnectionError { .. } => has_dialled = true,
+                SwarmEvent::IncomingConnectionError { .. } => was_dialled = true,
+                SwarmEvent::ConnectionEstablished { endpoint, .. } => panic!("{endpoint:?}"),
                 _ => {}
             }
         }
     })
     .await;
-    assert_eq!(caller, crate::peer_of(&node.device).unwrap());
 }
 
 #[tokio::test]
@@ -175,12 +187,15 @@ fn options(peer: PeerId, address: Multiaddr) -> DialOpts {
 }
 
 fn stranger() -> Swarm<libp2p_stream::Behaviour> {
-    SwarmBuilder::with_new_identity()
-        .with_tokio()
-        .with_tcp(tcp::Config::default(), noise::Config::new, yamux::Config::default)
-        .unwrap()
-        .with_behaviour(|_| libp2p_stream::Behaviour::new())
-        .unwrap()
-        .with_swarm_config(|config| config.with_idle_connection_timeout(std::time::Duration::from_secs(600)))
-        .build()
+    swarm_of(
+        &Keypair::generate_ed25519(),
+        Owner::Folder(Routing::default().add(true)),
+    )
+}
+
+fn swarm_of(key: &Keypair, owner: Owner) -> Swarm<libp2p_stream::Behaviour> {
+    let upgrader = Upgrader::new(key, owner, Default::default(), Default::default()).unwrap();
+    let config = swarm::Config::with_tokio_executor().with_idle_connection_timeout(Duration::from_secs(600));
+    let (transport, local) = (crate::transport::listening(upgrader), key.public().to_peer_id());
+    Swarm::new(transport, libp2p_stream::Behaviour::new(), local, config)
 }

@@ -18,7 +18,6 @@ const LABELS: [&[u8]; 2] = [b"security.NTACL", b"security.selinux"];
 
 /// What decides access to an entry, apart from its mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Access {
     /// The id of the owner.
     pub owner: u32,

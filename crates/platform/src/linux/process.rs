@@ -107,14 +107,12 @@ pub fn open_for_writing(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the name of a running process.
-#[doc(hidden)] // Internal.
 #[must_use]
 pub fn name_of(process: u32) -> Option<String> {
     fs::read_to_string(format!("/proc/{process}/comm")).ok()
 }
 
 /// Returns the entries that a process has open for reading or writing, and whether each is open for writing.
-#[doc(hidden)] // Internal.
 pub fn open_files_of(process: u32) -> io::Result<Vec<(PathBuf, bool)>> {
     let mut files = Vec::new();
     for descriptor in fs::read_dir(format!("/proc/{process}/fd"))? {

@@ -111,7 +111,6 @@ impl OpenWatchSet {
 
     /// Adds a file whose opens count only until it is closed unchanged; returns its number. The kernel merges equal events, so one
     /// close undoes all earlier opens.
-    #[doc(hidden)] // Internal.
     pub fn add_until_closed(&self, file: impl AsFd) -> Result<i32, Errno> {
         inotify::add_watch(
             &self.watch,

@@ -13,7 +13,6 @@ use super::{StoreView, range_below};
 
 impl StoreView {
     /// Returns a page of the installed entries, in byte order.
-    #[doc(hidden)] // Internal.
     pub fn installed_after(&self, after: Option<&RelPath>, limit: usize) -> Vec<(RelPath, Installed)> {
         self.read("installed rows", |c| {
             let mut statement =
@@ -31,7 +30,6 @@ impl StoreView {
 
     /// Returns the children of a directory that are live but not installed. A child with live paths below it is included in any
     /// case, and has no entry unless it is missing itself.
-    #[doc(hidden)] // Internal.
     pub fn missing_children(&self, dir: Option<&RelPath>) -> BTreeMap<RelPath, Option<Entry>> {
         self.read("a directory's missing entries", |c| {
             let mut statement = c.prepare_cached(
@@ -65,7 +63,6 @@ impl StoreView {
 
     /// Passes the live paths and conflict copies below a directory that contain `part`, which is lowercase ASCII, or have
     /// multi-byte characters, until `each` returns `false`. Paths that are not installed come with their entry.
-    #[doc(hidden)] // Internal.
     pub fn for_each_containing(
         &self,
         dir: Option<&RelPath>,
@@ -95,7 +92,6 @@ impl StoreView {
     }
 
     /// Passes every path with its state, including deleted ones.
-    #[doc(hidden)] // Internal.
     pub fn for_each_state(&self, mut each: impl FnMut(&RelPath, &PathState)) {
         self.read("all paths", |c| {
             let mut statement =
@@ -112,7 +108,6 @@ impl StoreView {
     }
 
     /// Passes each deleted path below a directory with its deletion, in byte order.
-    #[doc(hidden)] // Internal.
     pub fn for_each_deleted(&self, dir: Option<&RelPath>, mut each: impl FnMut(RelPath, &Version)) {
         self.read("deleted paths", |c| {
             let sql =

@@ -7,7 +7,6 @@ use super::StoreView;
 
 impl StoreView {
     /// Returns a page of the events that arrived after one, each with its arrival number, id and log.
-    #[doc(hidden)] // Internal.
     pub fn headers_after(&self, arrival: u64) -> Vec<(u64, EventId, ShortId, Header)> {
         self.read("the headers of events", |c| {
             let sql = "SELECT arrival, id, short, header FROM events WHERE arrival > ?1 ORDER BY arrival LIMIT 4096";
@@ -24,7 +23,6 @@ impl StoreView {
     }
 
     /// Returns the events that arrived after one, with their arrival numbers, until they have `max_bytes`.
-    #[doc(hidden)] // Internal.
     pub fn events_after(&self, arrival: u64, max_bytes: usize) -> Vec<(u64, SignedEvent)> {
         self.read("events", |c| {
             let sql = "SELECT author, seq, id, kind, header, sig, body, short, arrival FROM events WHERE arrival > ?1 ORDER BY arrival";
@@ -41,7 +39,6 @@ impl StoreView {
     }
 
     /// Returns the arrival number and the id of the last event.
-    #[doc(hidden)] // Internal.
     pub fn last_event(&self) -> Option<(u64, EventId)> {
         self.read("the last event", |c| {
             let sql = "SELECT arrival, id FROM events ORDER BY arrival DESC LIMIT 1";
@@ -52,7 +49,6 @@ impl StoreView {
     }
 
     /// Returns whether an event is stored.
-    #[doc(hidden)] // Internal.
     pub fn has_event(&self, id: EventId) -> bool {
         self.read("an event's id", |c| {
             let found = super::optional(c, "SELECT 1 FROM events WHERE id = ?1", [id.as_bytes()], |_| {
@@ -63,7 +59,6 @@ impl StoreView {
     }
 
     /// Returns the id of the event with an arrival number.
-    #[doc(hidden)] // Internal.
     pub fn id_at(&self, arrival: u64) -> Option<EventId> {
         self.read("an event's id", |c| {
             let sql = "SELECT id FROM events WHERE arrival = ?1";
@@ -74,7 +69,6 @@ impl StoreView {
     }
 
     /// Returns each log with the header of its newest event. It costs two index look-ups for each log.
-    #[doc(hidden)] // Internal.
     pub fn log_ends(&self) -> Vec<(ShortId, Header)> {
         self.read("the newest events", |c| {
             let mut statement = c.prepare_cached(

@@ -7,7 +7,6 @@ const WRAPPERS: [&str; 6] = ["env", "ionice", "nice", "nohup", "setsid", "timeou
 
 /// How a word is executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)] // Internal.
 pub enum Code {
     /// A program, which is looked up in `PATH` unless it has a slash.
     Program,
@@ -23,13 +22,11 @@ pub(super) fn base_name(program: &str) -> &str {
     name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')
 }
 
-#[doc(hidden)] // Internal.
 pub fn is_shell(program: &str) -> bool {
     SHELLS.contains(&base_name(program))
 }
 
 /// Returns the positions of the words that are executed.
-#[doc(hidden)] // Internal.
 pub fn code_in(line: &[String]) -> Vec<(usize, Code)> {
     let mut found = Vec::new();
     let mut words = line.iter().enumerate();

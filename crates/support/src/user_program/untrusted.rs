@@ -62,7 +62,6 @@ pub(super) fn protect(command: &mut Command, folder: &Path) -> io::Result<()> {
 }
 
 /// Returns the files that a command line is known to execute when it runs in `dir`, or a message if one is in the folder.
-#[doc(hidden)] // Internal.
 pub fn executed_files(line: &[String], dir: &Path, folder: &Path) -> Result<Vec<PathBuf>, String> {
     let search = trusted_dirs(&var_os("PATH").unwrap_or_default(), folder);
     let mut files = Vec::new();

@@ -24,7 +24,6 @@ const CLOCK_AFTER: Duration = Duration::from_secs(1);
 
 /// Holds the limits; see the module above.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Limiter {
     /// Whether anything may be limited: without limits a stream looks at nothing else.
     is_limited: Both<AtomicBool>,
@@ -131,7 +130,6 @@ impl Limiter {
     }
 
     /// Returns the configured limits with their overrides.
-    #[doc(hidden)] // Internal.
     pub fn in_effect(&self) -> Limits {
         self.lock().sources.merged()
     }

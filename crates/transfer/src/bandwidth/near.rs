@@ -6,7 +6,6 @@ use if_addrs::{IfAddr, Interface};
 
 /// Returns whether this machine reaches all of these addresses without a router in between, and through no tunnel: private
 /// addresses may be at the other end of a VPN, and at home IPv6 addresses are public ones.
-#[doc(hidden)] // Internal.
 pub fn is_near(ends: impl IntoIterator<Item = IpAddr>) -> bool {
     let mut ends = ends.into_iter().peekable();
     if ends.peek().is_none() {

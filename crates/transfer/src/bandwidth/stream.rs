@@ -14,7 +14,6 @@ use super::settings::{Both, Direction};
 
 /// See the module.
 #[derive(Debug)]
-#[doc(hidden)] // Internal.
 pub struct Limited<S> {
     stream: S,
     member: Member,

@@ -1,7 +1,6 @@
 //! Finds out which members have contents, without storing anything.
 //!
-//! Members are asked for the last chunk of each content. On a [query stream](crate::wire) they only verify it; an older release
-//! sends it.
+//! Members are asked for the last chunk of each content. On a [query stream](crate::wire) they only verify it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,19 +20,16 @@ use crate::wire::{Answer, HEADER_LEN, QUERY, Request, Want, query_accepted};
 
 /// The number of requests that are sent at once; fewer than a provider queues.
 const WINDOW: usize = 256;
-/// The number of bytes that must arrive within the stall timeout.
-const PIECE: usize = 16 << 10;
 
 /// Contents with their sizes.
 pub(crate) type Contents = BTreeSet<(ContentHash, u64)>;
 
-/// A member's answer about contents. Internal.
+/// A member's answer about contents.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Holdings {
     /// The contents that it has.
     pub contents: Contents,
-    /// Whether it lacks all others. An older release cannot confirm that, because it denies every content while it is paused.
+    /// Whether it lacks all others; `false` if its answer is incomplete.
     pub is_complete: bool,
     /// Whether it is paused, and so sends none of them.
     pub is_paused: bool,
@@ -126,11 +122,13 @@ async fn query(
     holdings: &mut Holdings,
     stall: Duration,
 ) -> Result<(), CloseReason> {
-    let (mut buffer, mut header) = (vec![0; PIECE], [0; HEADER_LEN]);
+    let mut header = [0; HEADER_LEN];
     send(&mut stream, &[QUERY], stall).await?;
     in_time(stall, stream.read_exact(&mut header)).await?;
     holdings.is_paused = header == query_accepted(true);
-    let is_query = holdings.is_paused || header == query_accepted(false);
+    if header != query_accepted(holdings.is_paused) {
+        return Err(CloseReason::Ended);
+    }
     // A provider ends the stream at a size that no content can have.
     let requests = contents.iter().copied().map(last_chunk);
     let requests: Vec<_> = requests
@@ -140,20 +138,14 @@ async fn query(
         send(&mut stream, window, stall).await?;
         for request in window {
             in_time(stall, stream.read_exact(&mut header)).await?;
-            let mut left = match request.read_header(&header)? {
-                Answer::NotFound => continue,
-                Answer::Zero => 0,
-                Answer::Data | Answer::Page => request.payload_len(),
-            };
-            while left > 0 {
-                let len = left.min(PIECE);
-                in_time(stall, stream.read_exact(&mut buffer[..len])).await?;
-                left -= len;
+            match request.read_header(&header)? {
+                Answer::NotFound => {}
+                Answer::Zero => drop(holdings.contents.insert((request.content, request.size))),
+                Answer::Data | Answer::Page => return Err(CloseReason::Ended),
             }
-            holdings.contents.insert((request.content, request.size));
         }
     }
-    holdings.is_complete = is_query;
+    holdings.is_complete = true;
     Ok(())
 }
 
@@ -223,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_older_release_confirms_contents_but_rules_none_out() {
+    async fn a_member_that_refuses_the_query_confirms_and_rules_out_nothing() {
         let (ours, theirs) = tokio::io::duplex(1 << 16);
         let [held, lacked] = [1, 2].map(|byte| (ContentHash::new([byte; 32]), 3));
         let not_found = Answer::NotFound.header(0);
@@ -231,9 +223,11 @@ mod tests {
         let (mut theirs, mut holdings) = (theirs.compat(), Holdings::default());
         theirs.write_all(&answers).await.unwrap();
         let contents = [held, lacked].into();
-        query(Box::new(ours.compat()), &contents, &mut holdings, STALL)
-            .await
-            .unwrap();
-        assert_eq!((holdings.contents, holdings.is_complete), ([held].into(), false));
+        assert!(
+            query(Box::new(ours.compat()), &contents, &mut holdings, STALL)
+                .await
+                .is_err()
+        );
+        assert!(holdings.contents.is_empty() && !holdings.is_complete);
     }
 }

@@ -34,7 +34,6 @@ const IDLE: Duration = Duration::from_secs(30);
 
 /// A chunk that its content has.
 #[derive(Debug, Clone, Copy)]
-#[doc(hidden)] // Internal.
 pub struct ChunkId {
     pub content: ContentHash,
     size: u64,
@@ -85,7 +84,6 @@ struct Member {
 }
 
 /// See the module.
-#[doc(hidden)] // Internal.
 pub struct ChunkReader {
     shared: Arc<Shared>,
     local: Provider,
@@ -104,7 +102,6 @@ impl std::fmt::Debug for ChunkReader {
 
 impl Fetcher {
     /// Returns a reader that opens its streams as this fetcher does, and finds local content as `local` does.
-    #[doc(hidden)] // Internal.
     pub fn chunk_reader(&self, local: Provider) -> ChunkReader {
         ChunkReader {
             shared: Arc::clone(&self.shared),

@@ -15,7 +15,7 @@ use super::{Fetcher, Inbox, Shared};
 
 /// Members that are asked about one content.
 const MAX_WATCHED: usize = 8;
-/// Streams that may fail for one content. Connections are replaced now and then; older daemons have no such streams.
+/// Streams that may fail for one content. Connections are replaced now and then.
 const MAX_FAILURES: u32 = 3;
 /// Bytes from which on a content is a large one for the devices that get it together. A smaller one comes in less time, and
 /// what they do not know of each other by then is asked of its author.

@@ -8,25 +8,17 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Web {
     /// `None`: the web UI is reachable only through `syncctl open`.
-    #[doc(hidden)] // Internal.
     pub listen: Option<SocketAddr>,
     /// `None`: on with a certificate or beyond loopback.
-    #[doc(hidden)] // Internal.
     pub tls: Option<bool>,
     /// Set together with `key`.
-    #[doc(hidden)] // Internal.
     pub cert: Option<PathBuf>,
-    #[doc(hidden)] // Internal.
     pub key: Option<PathBuf>,
-    #[doc(hidden)] // Internal.
     pub public_urls: Vec<Origin>,
-    #[doc(hidden)] // Internal.
     pub trusted_proxies: Vec<Network>,
     /// Whether a password session may add folders.
-    #[doc(hidden)] // Internal.
     pub add_folders: bool,
     /// The first label of this machine's host name, in lower case.
-    #[doc(hidden)] // Internal.
     pub host_name: String,
 }
 
@@ -36,7 +28,6 @@ impl Web {
             .is_some_and(|address| address.ip().to_canonical().is_loopback())
     }
 
-    #[doc(hidden)] // Internal.
     pub fn uses_tls(&self) -> bool {
         self.tls.unwrap_or(self.cert.is_some() || !self.is_loopback())
     }

@@ -18,7 +18,6 @@ use crate::state::{FolderSource, Folders, Site, locked};
 
 /// Answers `OpenPage` on one control socket.
 #[derive(Debug, Clone)]
-#[doc(hidden)] // Internal.
 pub struct Pages {
     web_ui: WebUi,
     folders: Folders,

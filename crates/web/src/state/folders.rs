@@ -353,7 +353,6 @@ pub(crate) fn split(path: &str) -> (Option<&str>, &str) {
 
 /// What to add at the path of a removed, shared folder whose directory is not there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum IfMissing {
     /// Nothing, unless the addition has a name: the folder's disk may only be unmounted.
     Refuse,

@@ -11,8 +11,8 @@ use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
 use crate::control::status::{bad_argument, invalid};
-use crate::support::address::parse_address;
 use crate::sync::api::MAX_INVITE_USES;
+use p2p_sync_daemon_support::address::parse_address;
 
 /// Bytes of a multiaddress as text; far more than any that can be dialled.
 const MAX_ADDRESS_LEN: usize = 1_024;

@@ -6,7 +6,7 @@ use p2p_sync_proto::v1;
 use super::device::{named, optional_role, own_device};
 use super::{path_bytes, why};
 use crate::sync::api::StatusSnapshot;
-use crate::transfer::bandwidth::{LimitsNow, Speed};
+use p2p_sync_daemon_transfer::bandwidth::{LimitsNow, Speed};
 
 /// Returns a snapshot as a message.
 pub(in crate::control) fn status(snapshot: &StatusSnapshot) -> v1::Status {

@@ -10,10 +10,10 @@ use p2p_sync_proto::words::{counted, device_text, listed, span};
 
 use super::Check;
 use crate::control::convert::named;
-use crate::support::address::host_port;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::api::other_members;
 use crate::sync::health::{PausedDevices, Report, VaultReport};
+use p2p_sync_daemon_support::address::host_port;
 
 /// A smaller difference between clocks is not worth reporting.
 const MAX_CLOCK_LEAD: Duration = Duration::from_secs(5 * 60);

@@ -7,8 +7,8 @@ use p2p_sync_proto::v1::{self, Finding, FolderState};
 use p2p_sync_proto::words::{escape, size};
 
 use super::Check;
-use crate::support::address::port_of;
 use crate::sync::health::Disk;
+use p2p_sync_daemon_support::address::port_of;
 
 /// A disk is nearly full when less than a twentieth of it, and less than this, is usable.
 const AMPLE_SPACE: u64 = 10 << 30;

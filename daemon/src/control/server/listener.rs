@@ -7,7 +7,7 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Access, ControlSocket};
-use crate::support::backoff::next_wait;
+use p2p_sync_daemon_support::backoff::next_wait;
 
 /// The time between two checks that the socket's file exists, while the socket is in use.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -33,7 +33,7 @@ const HEARING_TIME: Duration = Duration::from_secs(2);
 ///
 /// # Cancel safety
 /// Dropping the future closes the connections.
-pub async fn refuse_waiting(socket: &ControlSocket, why: &str) -> io::Result<()> {
+pub(crate) async fn refuse_waiting(socket: &ControlSocket, why: &str) -> io::Result<()> {
     let listener = socket.listener()?;
     let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut waiting = Vec::new();

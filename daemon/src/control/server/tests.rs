@@ -29,7 +29,7 @@ use super::*;
 use crate::config::paths::SocketPlace;
 use crate::sync::api::history::{HistoryPage, Pick, RestoreStep, VersionPart};
 use crate::sync::api::{ControlCommand, ControlError, Joined, JournalSummary, StatusSnapshot};
-use crate::transfer::bandwidth::Report as LimitsReport;
+use p2p_sync_daemon_transfer::bandwidth::Report as LimitsReport;
 
 struct Running {
     _dir: TempDir,

@@ -14,8 +14,8 @@ use super::outbox::INTERVAL;
 use crate::control::{from_error, invite_id};
 use crate::device::registry::StoredOffer;
 use crate::device::{Device, Folder, FolderError, locked};
-use crate::network::peer_of;
 use crate::sync::api::{ControlCommand, other_members};
+use p2p_sync_daemon_network::peer_of;
 
 /// Runs until the device is dropped, and is idle while no accepted offer waits.
 pub(in crate::device) async fn run(weak: Weak<Device>) {

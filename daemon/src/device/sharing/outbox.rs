@@ -17,8 +17,8 @@ use tokio::time::timeout;
 use super::{PATIENCE, now_seconds, offer_of};
 use crate::device::registry::SentOffer;
 use crate::device::{Device, Folder, FolderError, locked};
-use crate::network::{OfferMessage, Reach, StreamOpener, is_relayed};
 use crate::sync::api::{ControlCommand, ControlError};
+use p2p_sync_daemon_network::{OfferMessage, Reach, StreamOpener, is_relayed};
 
 /// How often open offers are compared with the ledger and the connections.
 pub(super) const INTERVAL: Duration = Duration::from_secs(2);

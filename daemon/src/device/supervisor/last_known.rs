@@ -5,10 +5,10 @@ use p2p_sync_daemon_web::LastKnown;
 use p2p_sync_proto::v1;
 
 use crate::daemon::{Options, STORE};
-use crate::store::Store;
-use crate::support::identity;
 use crate::sync::api::other_members;
 use crate::sync::history::installed_size;
+use p2p_sync_daemon_store::Store;
+use p2p_sync_daemon_support::identity;
 
 /// Blocks. The folder must not be running.
 pub(super) fn read(options: &Options) -> Option<LastKnown> {

@@ -13,9 +13,9 @@ use p2p_sync_core::tree::{Entry, Node};
 use tempfile::TempDir;
 
 use super::ExportError;
-use crate::store::{Store, StoreError, StoreView};
-use crate::support::identity;
 use crate::sync::vault::archive::{date_events, replay};
+use p2p_sync_daemon_store::{Store, StoreError, StoreView};
+use p2p_sync_daemon_support::identity;
 
 /// A directory that exists only because of its contents.
 const IMPLIED_DIR: Entry = Entry {

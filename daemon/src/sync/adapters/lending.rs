@@ -19,7 +19,7 @@ use p2p_sync_platform::ext::FileExt;
 use tokio::runtime::Handle;
 
 use super::{MAX_PLACES, SharedStore};
-use crate::transfer::ContentIndex as _;
+use p2p_sync_daemon_transfer::ContentIndex as _;
 
 /// How long a borrower waits for the lender's disk before it downloads instead.
 const PATIENCE: Duration = Duration::from_secs(5);

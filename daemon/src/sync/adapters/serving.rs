@@ -19,7 +19,7 @@ use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
 
 use super::{MAX_PLACES, SharedStore};
-use crate::transfer::ContentIndex;
+use p2p_sync_daemon_transfer::ContentIndex;
 
 /// The provider's view of the store.
 #[derive(Debug)]

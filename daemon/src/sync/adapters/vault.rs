@@ -9,8 +9,8 @@ use p2p_sync_folder::error_chain;
 use p2p_sync_vault::{Error, Reader, Shaper};
 use tokio_util::compat::{FuturesAsyncReadCompatExt, TokioAsyncReadCompatExt};
 
-use crate::transfer::bandwidth::{Limiter, is_near};
-use crate::transfer::vault::{ChunkStore, VAULT};
+use p2p_sync_daemon_transfer::bandwidth::{Limiter, is_near};
+use p2p_sync_daemon_transfer::vault::{ChunkStore, VAULT};
 
 /// The contents of the folder's vault, while it is online.
 #[derive(Debug, Default)]

@@ -14,14 +14,14 @@ use tokio::sync::{broadcast, mpsc, watch};
 use super::{ControlCommand, ControlError, PurgeCommand, StatusSnapshot};
 
 /// Commands that may wait for the event loop. Each belongs to a call that waits, so more would only wait longer.
-pub const COMMAND_QUEUE: usize = 64;
+pub(crate) const COMMAND_QUEUE: usize = 64;
 
 /// Notifications buffered for a slow watcher; one that falls further behind receives the number of dropped ones.
-pub const NOTIFICATION_QUEUE: usize = 1_024;
+pub(crate) const NOTIFICATION_QUEUE: usize = 1_024;
 
 /// A caller's ends of the channels to the event loop.
 #[derive(Debug, Clone)]
-pub struct Backend {
+pub(crate) struct Backend {
     /// Takes commands; make it with room for [`COMMAND_QUEUE`].
     pub commands: mpsc::Sender<ControlCommand>,
     /// The newest snapshot.

@@ -26,11 +26,11 @@ use super::ledger::{
 };
 use super::selection::{LeaveStep, Parts, TakenIn};
 use super::{ControlError, ReplyTo};
-use crate::transfer::bandwidth::{Choice, Report as LimitsReport};
+use p2p_sync_daemon_transfer::bandwidth::{Choice, Report as LimitsReport};
 
 /// A user's command. Exactly one answer is sent to each `reply`.
 #[derive(Debug)]
-pub enum ControlCommand {
+pub(crate) enum ControlCommand {
     /// Make a snapshot of now for `status`.
     Refresh {
         /// When it is made.
@@ -127,7 +127,7 @@ pub enum ControlCommand {
     },
     /// Keep dialling an address; answered at once.
     ConnectPeer {
-        /// The address, in a form that [`crate::support::address::parse_address`] accepts.
+        /// The address, in a form that [`p2p_sync_daemon_support::address::parse_address`] accepts.
         address: String,
         /// Done.
         reply: ReplyTo<()>,
@@ -189,11 +189,11 @@ pub enum ControlCommand {
 }
 
 /// Times that one invite may be redeemed: a classroom, not the internet.
-pub const MAX_INVITE_USES: u32 = 1_000;
+pub(crate) const MAX_INVITE_USES: u32 = 1_000;
 
 /// The group that was joined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Joined {
+pub(crate) struct Joined {
     /// The group.
     pub group: GroupId,
     /// This device's role in it.
@@ -202,7 +202,7 @@ pub struct Joined {
 
 /// The state of a path, from the engine and from the scanner.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WhyAnswer {
+pub(crate) struct WhyAnswer {
     /// The engine's.
     pub report: WhyReport,
     /// Why the scanner skips it; takes precedence over the engine's report.
@@ -213,7 +213,7 @@ pub struct WhyAnswer {
 
 /// The reason why the scanner skips a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Obstacle {
+pub(crate) enum Obstacle {
     /// It is ignored by its name or a pattern.
     Ignored,
     /// It is unreadable, or of a kind that is not synced.
@@ -222,7 +222,7 @@ pub enum Obstacle {
 
 /// The content of the crash journal.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct JournalSummary {
+pub(crate) struct JournalSummary {
     /// Whether the last run stopped cleanly; a first run counts as clean.
     pub last_stop_clean: bool,
     /// Paths that were in use when the last run crashed, and were looked at first; relative to the folder; `.` is all of it.
@@ -239,7 +239,7 @@ pub struct JournalSummary {
 
 /// A user's command about pairing by name.
 #[derive(Debug)]
-pub enum PairingCommand {
+pub(crate) enum PairingCommand {
     /// List the devices of the local network that can be asked.
     List {
         /// The devices.
@@ -281,7 +281,7 @@ pub enum PairingCommand {
 
 /// A step of a join by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum JoinStep {
+pub(crate) enum JoinStep {
     /// The digits can be typed there.
     Code {
         /// The device that was asked.
@@ -295,7 +295,7 @@ pub enum JoinStep {
 
 /// A device that was let in.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Approved {
+pub(crate) struct Approved {
     /// The device that was admitted.
     pub device: DeviceId,
     /// Its name.
@@ -306,7 +306,7 @@ pub struct Approved {
 
 /// A user's command about the quarantine.
 #[derive(Debug)]
-pub enum QuarantineCommand {
+pub(crate) enum QuarantineCommand {
     /// List its versions.
     List {
         /// The place before the first version; `None`: from the start.
@@ -338,7 +338,7 @@ pub enum QuarantineCommand {
 
 /// A user's command about conflicts.
 #[derive(Debug)]
-pub enum ConflictCommand {
+pub(crate) enum ConflictCommand {
     /// List them.
     List(ConflictsWanted, ReplyTo<ConflictPage>),
     /// Have the program for the file put the versions together; answers what it is called, and what ends the conflict. `None`:
@@ -350,7 +350,7 @@ pub enum ConflictCommand {
 
 /// A user's command about the directories that this device holds.
 #[derive(Debug)]
-pub enum ChoiceCommand {
+pub(crate) enum ChoiceCommand {
     /// List a directory of the group's folder; `None`: the folder itself.
     List(Option<RelPath>, ReplyTo<Parts>),
     /// Remove directories from this device; reports its progress. A closed receiver stops nothing.
@@ -361,7 +361,7 @@ pub enum ChoiceCommand {
 
 /// A question about the ledger. Exactly one answer goes to each `reply`.
 #[derive(Debug)]
-pub enum LedgerCommand {
+pub(crate) enum LedgerCommand {
     /// A page of events.
     List {
         /// The filter.

@@ -7,11 +7,11 @@ use p2p_sync_core::engine::PeerStatus;
 use p2p_sync_core::ids::{ContentHash, Dot, EventId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
-pub use p2p_sync_daemon_api::Pick;
+pub(crate) use p2p_sync_daemon_api::Pick;
 
 /// Versions of a path, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct HistoryPage {
+pub(crate) struct HistoryPage {
     /// The versions.
     pub versions: Vec<PathVersion>,
     /// Whether there are older ones.
@@ -20,7 +20,7 @@ pub struct HistoryPage {
 
 /// One version of a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PathVersion {
+pub(crate) struct PathVersion {
     /// Names it among the versions of its path.
     pub id: String,
     /// The author; `None` for a file that was replaced here and never published.
@@ -58,7 +58,7 @@ impl PathVersion {
 
 /// The place of a version's bytes on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AtHand {
+pub(crate) enum AtHand {
     /// There are none to have.
     NotNeeded,
     /// In a file of the folder.
@@ -116,7 +116,7 @@ pub(crate) struct LastCopies {
 
 /// A part of a version that is read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum VersionPart {
+pub(crate) enum VersionPart {
     /// The version; comes first.
     Version(Box<PathVersion>),
     /// Its next bytes.
@@ -125,7 +125,7 @@ pub enum VersionPart {
 
 /// The progress of a restore; the counts are totals.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RestoreStep {
+pub(crate) struct RestoreStep {
     /// Paths that hold their former version again.
     pub restored: u64,
     /// Paths that held it anyway.
@@ -142,7 +142,7 @@ pub struct RestoreStep {
 
 /// A path that could not be restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RestoreProblem {
+pub(crate) struct RestoreProblem {
     /// The path that could not be restored.
     pub path: RelPath,
     /// Whether no connected device has the bytes.
@@ -152,11 +152,11 @@ pub struct RestoreProblem {
 }
 
 /// A version in quarantine by its path and name; they are in order of these.
-pub type QuarantinePlace = (RelPath, Dot);
+pub(crate) type QuarantinePlace = (RelPath, Dot);
 
 /// A part of what is in quarantine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct QuarantinePage {
+pub(crate) struct QuarantinePage {
     /// The versions.
     pub items: Vec<Quarantined>,
     /// After what the next part begins; `None`: there is none.
@@ -165,7 +165,7 @@ pub struct QuarantinePage {
 
 /// A version in quarantine.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Quarantined {
+pub(crate) struct Quarantined {
     /// Its path.
     pub path: RelPath,
     /// The version.
@@ -176,7 +176,7 @@ pub struct Quarantined {
 
 /// A version that stands at its path again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Accepted {
+pub(crate) struct Accepted {
     /// The version that was published again.
     pub version: PathVersion,
     /// Whether it stood there anyway.
@@ -185,7 +185,7 @@ pub struct Accepted {
 
 /// Versions whose bytes were forgotten.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Dropped {
+pub(crate) struct Dropped {
     /// The versions, newest first.
     pub versions: Vec<PathVersion>,
     /// Files removed.
@@ -196,7 +196,7 @@ pub struct Dropped {
 
 /// The conflicts that are wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ConflictsWanted {
+pub(crate) enum ConflictsWanted {
     /// That of a path, or of the file that is a copy of it.
     Of(RelPath),
     /// At most so many, of the paths after this one.
@@ -205,7 +205,7 @@ pub enum ConflictsWanted {
 
 /// A part of the conflicts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ConflictPage {
+pub(crate) struct ConflictPage {
     /// The conflicts, in order of their paths.
     pub conflicts: Vec<Conflict>,
     /// Whether there are more behind them.
@@ -214,7 +214,7 @@ pub struct ConflictPage {
 
 /// A path of which several versions stand.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Conflict {
+pub(crate) struct Conflict {
     /// The path.
     pub path: RelPath,
     /// The version that is the file, if there is one, then the copies, newest first.
@@ -223,7 +223,7 @@ pub struct Conflict {
 
 /// One of these versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConflictVersion {
+pub(crate) struct ConflictVersion {
     /// The version.
     pub version: PathVersion,
     /// The name of its copy; `None`: it is the file.
@@ -234,7 +234,7 @@ pub struct ConflictVersion {
 
 /// A user's decision about a conflict.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConflictChoice {
+pub(crate) struct ConflictChoice {
     /// The path.
     pub path: RelPath,
     /// The ids of all versions that he has seen.
@@ -249,7 +249,7 @@ pub struct ConflictChoice {
 
 /// What a file becomes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NewFile {
+pub(crate) enum NewFile {
     /// It stays as it is.
     Same,
     /// The copy with this version.
@@ -260,7 +260,7 @@ pub enum NewFile {
 
 /// A conflict copy that becomes a file of its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OwnFile {
+pub(crate) struct OwnFile {
     /// The id of its version.
     pub version: String,
     /// The path of the new file; if that is taken, it gets a number.

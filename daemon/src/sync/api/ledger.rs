@@ -8,11 +8,11 @@ use p2p_sync_core::ledger::VerifiedEvent;
 use p2p_sync_core::ledger::audit::Fault;
 use p2p_sync_core::rel_path::RelPath;
 
-pub use crate::store::{LedgerEvent, LedgerOrder, LedgerPage, LedgerPlace, LedgerQuery};
+pub(crate) use p2p_sync_daemon_store::{LedgerEvent, LedgerOrder, LedgerPage, LedgerPlace, LedgerQuery};
 
 /// An event that was read, and judged.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct JudgedEvent {
+pub(crate) struct JudgedEvent {
     /// The stored event.
     pub event: LedgerEvent,
     /// Its content.
@@ -23,7 +23,7 @@ pub struct JudgedEvent {
 
 /// Names an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum EventRef {
+pub(crate) enum EventRef {
     /// By the first digits of its id.
     Id(String),
     /// By its place in a log.
@@ -32,7 +32,7 @@ pub enum EventRef {
 
 /// The target of a proof.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ProveTarget {
+pub(crate) enum ProveTarget {
     /// The version that stands at a path.
     Path(RelPath),
     /// An item of an event.
@@ -41,7 +41,7 @@ pub enum ProveTarget {
 
 /// A proof.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Proven {
+pub(crate) struct Proven {
     /// The file.
     pub proof: Vec<u8>,
     /// For whom it holds.
@@ -54,7 +54,7 @@ pub struct Proven {
 
 /// A message in a stream of events.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FollowPart {
+pub(crate) enum FollowPart {
     /// Events that arrived after this one follow.
     Started(u64),
     /// An event.
@@ -65,7 +65,7 @@ pub enum FollowPart {
 
 /// The progress of a check of the ledger; the counts are totals.
 #[derive(Debug, Default)]
-pub struct VerifyStep {
+pub(crate) struct VerifyStep {
     /// Events looked at.
     pub checked: u64,
     /// Events there are.

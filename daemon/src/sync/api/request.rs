@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use super::files::FilesCommand;
 use super::waiting::WaitCommand;
 use super::{ControlCommand, ReplyTo};
-use crate::transfer::ChunkId;
+use p2p_sync_daemon_transfer::ChunkId;
 
 /// A request to the event loop. New ones go here, since [`ControlCommand`] is released and exhaustive.
 #[derive(Debug)]

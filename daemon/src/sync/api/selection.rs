@@ -4,7 +4,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 /// What lies in a directory of the group's folder, whether or not it is held here.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Parts {
+pub(crate) struct Parts {
     /// The directories in it, in byte order.
     pub dirs: Vec<Part>,
     /// The files directly in it.
@@ -15,7 +15,7 @@ pub struct Parts {
 
 /// One directory, with all that lies below it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Part {
+pub(crate) struct Part {
     /// The directory.
     pub dir: RelPath,
     /// What is in it.
@@ -26,7 +26,7 @@ pub struct Part {
 
 /// Files and their bytes, as the ledger knows them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Amount {
+pub(crate) struct Amount {
     /// Files and links.
     pub files: u64,
     /// Their bytes.
@@ -35,7 +35,7 @@ pub struct Amount {
 
 impl Amount {
     /// Adds a file.
-    pub const fn add(&mut self, bytes: u64) {
+    pub(crate) const fn add(&mut self, bytes: u64) {
         self.files += 1;
         self.bytes = self.bytes.saturating_add(bytes);
     }
@@ -43,7 +43,7 @@ impl Amount {
 
 /// Whether a directory is held on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Held {
+pub(crate) enum Held {
     /// All of it, but for what is ignored by other patterns.
     Yes,
     /// Some directories below it are not.
@@ -54,7 +54,7 @@ pub enum Held {
 
 /// How far it is to remove directories from this device.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct LeaveStep {
+pub(crate) struct LeaveStep {
     /// What was removed.
     pub removed: Amount,
     /// Bytes that are free again. What a program still writes to is not.
@@ -72,11 +72,11 @@ pub struct LeaveStep {
 }
 
 /// Paths of one kind that an answer names.
-pub const MAX_NAMED: usize = 100;
+pub(crate) const MAX_NAMED: usize = 100;
 
 /// Why files cannot be removed from this device.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Obstacle {
+pub(crate) struct Obstacle {
     /// The path it is about.
     pub path: RelPath,
     /// The reason, for display.
@@ -85,7 +85,7 @@ pub struct Obstacle {
 
 /// Directories that come back.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct TakenIn {
+pub(crate) struct TakenIn {
     /// What is in them.
     pub amount: Amount,
     /// Directories in them that are still not held.

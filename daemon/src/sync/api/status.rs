@@ -10,7 +10,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::findings::Code;
 
 use crate::sync::progress::Progress;
-use crate::transfer::bandwidth::LimitsNow;
+use p2p_sync_daemon_transfer::bandwidth::LimitsNow;
 
 /// All that `status` and `peers` show.
 #[derive(Debug, Clone, PartialEq)]

@@ -20,9 +20,9 @@ use tracing::debug;
 use super::lookup::Look;
 use super::step::{Had, LASTS_MS, Step};
 use super::{Documents, LOCKS_MAX, SAVED};
-use crate::support::backoff::next_wait;
 use crate::sync::api::ControlError;
 use crate::sync::samba::{Bridge, Clients};
+use p2p_sync_daemon_support::backoff::next_wait;
 
 /// The time between two checks of an open document, and the longest wait after a failure.
 const AGAIN: Duration = Duration::from_secs(60);

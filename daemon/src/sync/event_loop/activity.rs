@@ -12,8 +12,8 @@ use p2p_sync_folder::in_use::{InUse, Purpose, Using};
 use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::Services;
-use crate::store::StoreView;
 use crate::sync::api::JournalSummary;
+use p2p_sync_daemon_store::StoreView;
 
 /// The paths in use, for the journal's summary and the order of the first scan.
 pub(crate) struct Activity {

@@ -12,15 +12,15 @@ use p2p_sync_folder::installer::Retention;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{EventLoop, Transfers};
-use crate::network::NetworkCommand;
-use crate::support::worker;
 use crate::sync::api::{ControlError, ReplyTo};
 use crate::sync::tasks::scan::ScanCommand;
-use crate::transfer::bandwidth::{Choice, Limits, Report};
+use p2p_sync_daemon_network::NetworkCommand;
+use p2p_sync_daemon_support::worker;
+use p2p_sync_daemon_transfer::bandwidth::{Choice, Limits, Report};
 
 /// Settings that can change while the daemon runs; each as in the `Options` that it started with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Changeable {
+pub(crate) struct Changeable {
     /// Addresses to keep dialling.
     pub peers: Vec<String>,
     /// Whether devices of the local network receive this one's name and may request to join.
@@ -53,7 +53,7 @@ pub(crate) type Changes = mpsc::Receiver<Change>;
 
 /// Changes settings of a running daemon.
 #[derive(Debug, Clone)]
-pub struct Changer(mpsc::Sender<Change>);
+pub(crate) struct Changer(mpsc::Sender<Change>);
 
 impl Changer {
     pub(crate) fn new() -> (Self, Changes) {
@@ -62,7 +62,7 @@ impl Changer {
     }
 
     /// Puts settings in force, all of them; returns whether the daemon still runs to do so.
-    pub async fn change(&self, to: Changeable) -> bool {
+    pub(crate) async fn change(&self, to: Changeable) -> bool {
         let (done, is_done) = oneshot::channel();
         self.0.send(Change { to, done }).await.is_ok() && is_done.await.is_ok()
     }

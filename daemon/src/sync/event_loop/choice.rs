@@ -10,10 +10,10 @@ use p2p_sync_folder::ignore_rules::pattern_of;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, IgnoreState, LoopError, Waiting};
-use crate::store::StoreView;
 use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members, warning};
 use crate::sync::history::choice::{Selection, SelectionAsk};
 use crate::sync::history::tree::live_children;
+use p2p_sync_daemon_store::StoreView;
 
 /// The number of local-only files that the warning names.
 const MAX_LISTED: usize = 20;

@@ -7,11 +7,11 @@ use p2p_sync_folder::clock;
 use tracing::{debug, info, trace, warn};
 
 use super::{Callers, EventLoop, LoopError, Services, Waiting};
-use crate::network::NetworkCommand;
 use crate::sync::api::{
     ControlCommand, ControlError, Joined, LedgerCommand, PairingCommand, ReplyTo, own_reply,
 };
 use crate::sync::ledger::Judge;
+use p2p_sync_daemon_network::NetworkCommand;
 
 /// Takes the answer to a command out of what the engine made of it.
 pub(super) fn answer<T>(
@@ -169,7 +169,7 @@ impl EventLoop {
                 person,
                 reply,
             } => {
-                let Ok(secret) = crate::support::identity::random32() else {
+                let Ok(secret) = p2p_sync_daemon_support::identity::random32() else {
                     let error = ControlError::Internal("cannot get random bytes from the operating system");
                     let _ = reply.send(Err(error));
                     return Ok(());
@@ -260,7 +260,6 @@ impl EventLoop {
         }
         match self.callers.waiting.remove(&id) {
             Some(Waiting::Invite(to)) => {
-                self.services.slot.invited();
                 let ticket = answer(reply, |reply| match reply {
                     Reply::Invited { group, secret } => Some(self.ticket(group, secret)),
                     _ => None,

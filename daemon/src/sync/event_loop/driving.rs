@@ -7,9 +7,9 @@ use p2p_sync_core::lock::Resource;
 use p2p_sync_folder::clock;
 
 use super::{EventLoop, LoopError, Waiting, scrubbing};
-use crate::network::NetworkCommand;
 use crate::sync::tasks::install::DiskCommand;
 use crate::sync::tasks::scan::ScanCommand;
+use p2p_sync_daemon_network::NetworkCommand;
 
 /// The commands that the engine has not answered yet, and the source of their ids.
 #[derive(Default)]
@@ -93,7 +93,6 @@ impl EventLoop {
                 EngineOutput::Damage(damage) => scrubbing::log_damage(&damage),
                 EngineOutput::Scrubbed(id, report) => self.scrubs.report(id, report),
                 EngineOutput::Purge(job) => self.services.versions.start_purge(job),
-                _ => {}
             }
         }
         self.release_abandoned_locks()
@@ -134,7 +133,6 @@ impl EventLoop {
                 self.services.to_scan(ScanCommand::Full(no));
             }
             Output::Rescan(paths) => self.services.rescan(paths),
-            Output::Vouch(vouch) => self.services.vouch(vouch),
             Output::Look { no, paths } => self.services.to_scan(ScanCommand::Look(no, paths)),
             Output::Reply { id, reply } => self.reply(id, reply),
             Output::Notify(notification) => {

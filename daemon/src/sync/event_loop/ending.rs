@@ -8,7 +8,7 @@ use tracing::{error, info, warn};
 use super::{Channels, EventLoop, LoopError};
 use crate::sync::api::other_members;
 use crate::sync::api::waiting::Outgoing;
-use crate::transfer::TransferStats;
+use p2p_sync_daemon_transfer::TransferStats;
 
 /// How long a daemon that stops waits for its peers to have its last events.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

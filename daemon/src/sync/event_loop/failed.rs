@@ -11,9 +11,9 @@ use p2p_sync_daemon_api::folder::Failure;
 use tracing::error;
 
 use super::{Channels, EventLoop, LoopError};
-use crate::network::NetworkEvent;
-use crate::store::StoreError;
 use crate::sync::api::{ControlCommand, LoopRequest};
+use p2p_sync_daemon_network::NetworkEvent;
+use p2p_sync_daemon_store::StoreError;
 
 /// The instructions at the end of a failure's text.
 const AFTER_CRASH: &str =
@@ -73,12 +73,12 @@ impl EventLoop {
         error!(error = %why, "Sync stopped");
         self.stand_still(kind, why);
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
-        let mut alive = crate::support::systemd::alive_ticks();
+        let mut alive = p2p_sync_daemon_support::systemd::alive_ticks();
         loop {
             tokio::select! {
                 biased;
                 _ = channels.shutdown.changed() => return,
-                _ = alive.tick() => crate::support::systemd::alive(),
+                _ = alive.tick() => p2p_sync_daemon_support::systemd::alive(),
                 _ = status.tick() => self.publish_status(),
                 Some(request) = channels.requests.recv() => self.answer_failed(request),
                 Some(question) = channels.judges.recv() => self.judge(question),

@@ -4,8 +4,8 @@ use p2p_sync_core::engine::{Notification, StateView as _, SyncEngine};
 use p2p_sync_proto::words::escape;
 
 use super::Notices;
-use crate::store::StoreView;
 use crate::sync::api::{Warning, warning};
+use p2p_sync_daemon_store::StoreView;
 
 impl Notices {
     pub(super) fn note_fenced(&mut self, engine: &SyncEngine, view: &StoreView, notification: &Notification) {

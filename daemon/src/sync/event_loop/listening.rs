@@ -6,9 +6,9 @@ use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
 use p2p_sync_proto::findings::Code;
 
-use crate::network::{Reach, is_relayed};
-use crate::support::address::{host_port, port_of};
 use crate::sync::api::Warning;
+use p2p_sync_daemon_network::{Reach, is_relayed};
+use p2p_sync_daemon_support::address::{host_port, port_of};
 
 /// The addresses at which connections are accepted, without those that the machine has lost.
 #[derive(Debug)]

@@ -17,12 +17,12 @@ use tracing::warn;
 
 use super::EventLoop;
 use super::omissions::Omissions;
-use crate::network::{DialLog, Halt, Markers, RelayState, unchecked_peer_of};
-use crate::store::StoreView;
-use crate::support::address::{host_port, port_of};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::api::{Warning, other_members, warning};
 use crate::sync::health::{DeviceHealth, Health, LogSizes, Presence, Report, Sighting, VaultReport};
+use p2p_sync_daemon_network::{DialLog, Halt, Markers, RelayState, unchecked_peer_of};
+use p2p_sync_daemon_store::StoreView;
+use p2p_sync_daemon_support::address::{host_port, port_of};
 
 /// The longest time between two status snapshots: dials fail and devices become absent without any input to the engine.
 pub(super) const INTERVAL: Duration = Duration::from_secs(5);
@@ -34,7 +34,7 @@ const NAMED_DELETIONS: usize = 20;
 
 pub(crate) struct Monitor {
     pub(super) health: Health,
-    dials: DialLog,
+    pub(super) dials: DialLog,
     pub(super) markers: watch::Sender<Markers>,
     pub(super) omissions: Omissions,
     pub(super) last_scan: Option<SystemTime>,

@@ -5,7 +5,7 @@ use p2p_sync_core::ids::DeviceId;
 use tracing::{debug, info, warn};
 
 use super::{EventLoop, LoopError, Transfers};
-use crate::network::NetworkEvent;
+use p2p_sync_daemon_network::NetworkEvent;
 
 impl Transfers {
     pub(super) fn serve(&self, from: DeviceId, stream: libp2p::Stream) {

@@ -12,11 +12,11 @@ use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
 
 use super::Monitor;
-use crate::network::Omitted;
 use crate::sync::api::files::WithdrawalScope;
 use crate::sync::api::{Warning, warning};
 use crate::sync::health::Receipt;
 use crate::sync::history::History;
+use p2p_sync_daemon_network::Omitted;
 
 /// The pause after a count, as a multiple of its duration. A count reads every path.
 const REST: u32 = 100;

@@ -14,9 +14,9 @@ use p2p_sync_proto::words::escape;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Services;
-use crate::store::StoreView;
 use crate::sync::api::{Warning, warning};
 use crate::sync::history::git::{CheckError, Depth, Findings, UserLocks};
+use p2p_sync_daemon_store::StoreView;
 
 /// The quiet before a check, since the files of one git command may arrive in several events. Doubles with each failed attempt.
 const QUIET: Duration = Duration::from_millis(200);

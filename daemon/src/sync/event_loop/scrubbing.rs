@@ -10,8 +10,8 @@ use p2p_sync_proto::words::counted;
 use tracing::{info, warn};
 
 use super::{EventLoop, LoopError};
-use crate::store::StoreView;
 use crate::sync::api::{ScrubCommand, ScrubReply, Warning};
+use p2p_sync_daemon_store::StoreView;
 
 /// The callers that wait for the report of a scrub.
 #[derive(Default)]

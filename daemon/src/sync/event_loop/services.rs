@@ -3,16 +3,13 @@
 use std::sync::Arc;
 
 use p2p_sync_core::engine::merging::MergeRecord;
-use p2p_sync_core::engine::{BatchNo, Notification, Summary, Vouch};
+use p2p_sync_core::engine::{BatchNo, Notification, Summary};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{Activity, Inbox, LoopError, Monitor, changing};
-use crate::network::{NetworkCommand, NetworkEvent, Slot};
-use crate::store::{StoreError, StoreView, StoreWriter};
-use crate::support::worker;
 use crate::sync::api::{MergeText, StatusSnapshot};
 use crate::sync::history::{Ask, History};
 use crate::sync::ledger::{Judge, Ledger};
@@ -20,8 +17,11 @@ use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
 use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
 use crate::sync::tasks::versions::OldVersions;
-use crate::transfer::FetchEvent;
 use crate::watcher::{FileWatcher, Hints};
+use p2p_sync_daemon_network::{NetworkCommand, NetworkEvent, Slot};
+use p2p_sync_daemon_store::{StoreError, StoreView, StoreWriter};
+use p2p_sync_daemon_support::worker;
+use p2p_sync_daemon_transfer::FetchEvent;
 
 /// The loop's ends of all channels.
 #[derive(Debug)]
@@ -101,13 +101,5 @@ impl Services {
         self.journal
             .failure()
             .map_or(Ok(()), |why| Err(LoopError::Journal(why)))
-    }
-
-    pub(super) fn vouch(&self, vouch: Vouch) {
-        let (id, network) = (vouch.id, self.network.clone());
-        self.history.vouch(vouch, move |response| {
-            // The task ends only after this loop.
-            let _ = network.send(NetworkCommand::Respond { id, response });
-        });
     }
 }

@@ -14,9 +14,9 @@ use p2p_sync_proto::words::counted;
 use tracing::info;
 
 use super::{EventLoop, IgnoreState, LoopError, Services, Transfers};
-use crate::store::StoreView;
 use crate::sync::api::{StatusSnapshot, Warning, other_members, warning};
 use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
+use p2p_sync_daemon_store::StoreView;
 
 /// The time between two measurements of the progress, while anything moves.
 pub(super) const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
@@ -163,7 +163,11 @@ impl EventLoop {
             .chain(vault)
             .chain(short_retention(self.services.changing.now.retention.keep))
             .chain(self.services.is_shared.then(shared))
-            .chain(upgrades::warnings(&releases, &engine))
+            .chain(upgrades::warnings(
+                &releases,
+                &engine,
+                &self.services.monitor.dials,
+            ))
             .collect();
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
         let mut next = StatusSnapshot {

@@ -19,7 +19,7 @@ use crate::sync::adapters::vault::VaultContents;
 use crate::sync::api::FetchState;
 use crate::sync::history::ContentRequests;
 use crate::sync::tasks::scan::ScanCommand;
-use crate::transfer::{ChunkReader, FetchEvent, FetchHandle, Provider, TransferStats};
+use p2p_sync_daemon_transfer::{ChunkReader, FetchEvent, FetchHandle, Provider, TransferStats};
 
 /// Who cancelled a fetch. The engine and the tasks of `history` share the fetcher, and neither may take the other's cancellation
 /// for a failure.

@@ -10,7 +10,7 @@ use p2p_sync_proto::words::escape;
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{VaultCommand, Warning, other_members};
 use crate::sync::vault::{self, FolderFacts, Vault};
-use crate::transfer::vault::VAULT;
+use p2p_sync_daemon_transfer::vault::VAULT;
 
 impl EventLoop {
     pub(crate) fn vault(&self) -> Vault {

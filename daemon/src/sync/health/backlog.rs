@@ -10,7 +10,7 @@ use p2p_sync_daemon_api::backlog::{Backlog, BacklogQuery, Backlogs};
 use self::changes::{Changes, Lacks};
 use super::presence::has_confirmed;
 use super::{DeviceHealth, Report};
-use crate::store::StoreView;
+use p2p_sync_daemon_store::StoreView;
 
 fn lacks((id, health): (&DeviceId, &DeviceHealth), path: &RelPath, version: &Version) -> bool {
     !has_confirmed(id, health.receipt.at(path), version.dot)

@@ -19,7 +19,7 @@ use p2p_sync_core::rel_path::RelPath;
 use serde::{Deserialize, Serialize};
 
 use super::receipt::{Receipt, StoredReceipt, decode_sizes, encode_sizes};
-use crate::network::Identity;
+use p2p_sync_daemon_network::Identity;
 
 const VERSION: u32 = 4;
 /// The shortest time between two writes while no files are synced.

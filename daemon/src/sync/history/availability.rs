@@ -18,14 +18,14 @@ use p2p_sync_proto::words::{escape, listed};
 use tokio::sync::oneshot;
 
 use super::{Ask, History, browsing, lookup};
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::NameFilter;
 use crate::sync::api::history::{
     AtHand, Content, LastCopies, LastCopy, Location, Locations, PathVersion, Pick,
 };
-use crate::transfer::Holdings;
-use crate::transfer::vault::VAULT;
+use p2p_sync_daemon_store::StoreView;
+use p2p_sync_daemon_transfer::Holdings;
+use p2p_sync_daemon_transfer::vault::VAULT;
 
 /// How long a listing waits for the members. `syncctl` waits five seconds for it.
 const LISTING_PATIENCE: Duration = Duration::from_secs(3);

@@ -17,10 +17,10 @@ use super::events::Events;
 use super::lookup::path_then;
 use super::renames::Renamed;
 use super::{History, lookup};
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::{Deleted, FilesCommand, Listed, MAX_MATCHES, NameFilter, OpenVersion};
 use crate::sync::api::history::Pick;
+use p2p_sync_daemon_store::StoreView;
 
 /// Deletions this close before that of their directory count as part of it.
 const SAME_DELETION_MS: u64 = 60_000;

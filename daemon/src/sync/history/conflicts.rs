@@ -25,11 +25,11 @@ use tokio::time::{Instant, sleep};
 
 use super::settling::{ASK_AGAIN, PATIENCE};
 use super::{Ask, History, TRIES, lookup};
-use crate::store::StoreView;
 use crate::sync::api::history::{
     Conflict, ConflictChoice, ConflictPage, ConflictVersion, ConflictsWanted, NewFile, OwnFile,
 };
 use crate::sync::api::{ControlError, ReplyTo};
+use p2p_sync_daemon_store::StoreView;
 
 /// Names that are tried for a copy that becomes a file of its own.
 const MAX_NAMES: u32 = 1_000;

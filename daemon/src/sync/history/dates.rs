@@ -9,8 +9,8 @@ use p2p_sync_folder::clock;
 
 use super::History;
 use super::lookup::millis;
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
+use p2p_sync_daemon_store::StoreView;
 
 #[derive(Debug, Default)]
 pub(super) struct Dates {

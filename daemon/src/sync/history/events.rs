@@ -9,7 +9,7 @@ use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::ledger::{Item, VerifiedEvent};
 use p2p_sync_core::rel_path::RelPath;
 
-use crate::store::StoreView;
+use p2p_sync_daemon_store::StoreView;
 
 /// Events kept while their items are looked at, at most 1 MiB each: those of one change lie side by side as a rule.
 const MAX_EVENTS: usize = 16;

@@ -18,9 +18,9 @@ use p2p_sync_folder::vfs::{Root, is_dir_fingerprint};
 use tokio::sync::oneshot;
 
 use super::{Ask, History};
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::{DeletePreview, UploadError};
+use p2p_sync_daemon_store::StoreView;
 
 /// Bounds the time between the first check and the change.
 const MAX_ENTRIES: usize = 10_000;

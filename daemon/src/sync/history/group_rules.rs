@@ -10,8 +10,8 @@ use tokio::sync::watch;
 
 use super::choice::SelectionAsk;
 use super::{Ask, History};
-use crate::support::backoff::next_wait;
 use crate::sync::api::ControlError;
+use p2p_sync_daemon_support::backoff::next_wait;
 
 /// The first and the longest delay before a missing version is requested again.
 const RETRY_MIN: Duration = Duration::from_millis(200);

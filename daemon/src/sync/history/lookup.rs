@@ -16,9 +16,9 @@ use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::installer::{Kept, KeptFile};
 
 use super::events::Events;
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::{AtHand, HistoryPage, PathVersion, Pick};
+use p2p_sync_daemon_store::StoreView;
 
 /// A version, and where it is known from.
 struct Row {

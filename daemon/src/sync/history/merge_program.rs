@@ -22,7 +22,7 @@ use p2p_sync_platform::ext::{DirBuilderExt as _, OsStrExt as _, PermissionsExt a
 use p2p_sync_proto::conflict::{MAX_CONTENT, split_name};
 use tempfile::TempDir;
 
-use crate::support::user_program;
+use p2p_sync_daemon_support::user_program;
 
 /// Name of the directory with the copies.
 const DIR: &str = "merging";

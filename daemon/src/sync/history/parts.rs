@@ -12,8 +12,8 @@ use p2p_sync_core::tree::Node;
 use p2p_sync_folder::free_space;
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 
-use crate::store::StoreView;
 use crate::sync::api::selection::{Amount, Held, Part, Parts};
+use p2p_sync_daemon_store::StoreView;
 
 /// A snapshot of what this device does not download.
 #[derive(Debug)]

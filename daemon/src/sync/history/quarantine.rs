@@ -19,11 +19,11 @@ use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
 use super::browsing::answer;
 use super::events::Events;
 use super::{History, lookup, settling};
-use crate::store::StoreView;
 use crate::sync::api::history::{
     Accepted, Dropped, PathVersion, QuarantinePage, QuarantinePlace, Quarantined, RestoreStep,
 };
 use crate::sync::api::{ControlError, ReplyTo};
+use p2p_sync_daemon_store::StoreView;
 
 /// Mentions read at once.
 const ROWS: usize = 256;

@@ -8,7 +8,7 @@ use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::lookup::{existed, path_then};
-use crate::store::StoreView;
+use p2p_sync_daemon_store::StoreView;
 
 /// Tells renamed directories from deleted ones: the ledger records both as deletions.
 #[derive(Debug)]

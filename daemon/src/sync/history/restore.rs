@@ -21,10 +21,10 @@ use tokio::sync::{mpsc, oneshot};
 use super::locked::WITHHELD;
 use super::renames::Scope;
 use super::{Ask, History, PinnedContent, TRIES};
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::RestorePreview;
 use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
+use p2p_sync_daemon_store::StoreView;
 
 /// Paths restored at once.
 pub(super) const BATCH_PATHS: usize = 256;

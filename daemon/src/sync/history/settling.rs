@@ -15,9 +15,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{Ask, History, lookup};
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::AtHand;
+use p2p_sync_daemon_store::StoreView;
 
 /// How long a command waits for the changes of its paths; `syncctl` waits 5 s for its answer.
 pub(super) const PATIENCE: Duration = Duration::from_secs(4);

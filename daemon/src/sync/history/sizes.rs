@@ -10,9 +10,9 @@ use p2p_sync_daemon_api::folder::LocalSize;
 use p2p_sync_folder::ignore_rules::{Pattern, Place};
 
 use super::History;
-use crate::network::Omitted;
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
+use p2p_sync_daemon_network::Omitted;
+use p2p_sync_daemon_store::StoreView;
 
 /// The paths of one query, for which other readers wait.
 const PAGE: usize = 1_000;

@@ -15,10 +15,10 @@ use p2p_sync_core::tree::{Entry, Node};
 
 use super::browsing::{answer, before, listed};
 use super::{History, lookup};
-use crate::store::StoreView;
 use crate::sync::api::files::Listed;
 use crate::sync::api::{ControlError, ReplyTo};
-use crate::transfer::{ChunkId, ChunkReader};
+use p2p_sync_daemon_store::StoreView;
+use p2p_sync_daemon_transfer::{ChunkId, ChunkReader};
 
 impl History {
     pub(super) async fn entry(

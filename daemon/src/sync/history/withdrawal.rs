@@ -13,10 +13,10 @@ use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::History;
 use super::events::Events;
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::{IgnoredEntry, Withdrawable, WithdrawalScope};
 use crate::sync::health::Report;
+use p2p_sync_daemon_store::StoreView;
 
 impl History {
     pub(crate) async fn withdrawable(

@@ -15,11 +15,11 @@ use std::time::Duration;
 use p2p_sync_core::engine::Notification;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
-use tokio::sync::{broadcast, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use crate::config::PATHS;
-use crate::support::user_program::{self, Running};
+use p2p_sync_daemon_support::user_program::{self, Running};
 
 /// A list ends when nothing arrived for so long.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -32,8 +32,6 @@ const MAX_ARGUMENTS: usize = 64 << 10;
 #[derive(Debug, Default)]
 struct List {
     paths: BTreeSet<RelPath>,
-    /// How many others there were, if the daemon was too busy to note them.
-    missed: u64,
     since: Option<Instant>,
     due: Option<Instant>,
 }
@@ -86,37 +84,22 @@ impl Arrivals {
         }
     }
 
-    /// Like [`tell`]. Only the first call has an effect.
+    /// Runs the command after each batch of arrivals, until the folder has stopped. Only the first call has an effect.
     pub(crate) fn spawn_hook(&self, folder: PathBuf, command: Vec<String>) {
         self.0.get_or_init(|| {
             let (sender, receiver) = mpsc::unbounded_channel();
-            tokio::spawn(tell_after(PAUSE, Feed::Complete(receiver), folder, command));
+            tokio::spawn(tell_after(PAUSE, receiver, folder, command));
             sender
         });
     }
 }
 
-enum Feed {
-    Lossy(broadcast::Receiver<Notification>),
-    Complete(mpsc::UnboundedReceiver<Notification>),
-}
-
-impl Feed {
-    /// Returns `None` after the folder has stopped, if the hook is still to get what has arrived.
-    async fn recv(&mut self) -> Option<Result<Notification, broadcast::error::RecvError>> {
-        match self {
-            Self::Lossy(receiver) => Some(receiver.recv().await),
-            Self::Complete(receiver) => receiver.recv().await.map(Ok),
-        }
-    }
-}
-
-/// Runs the program, a name and its arguments, after each arrival until the daemon has stopped.
-pub async fn tell(notifications: broadcast::Receiver<Notification>, folder: PathBuf, command: Vec<String>) {
-    tell_after(PAUSE, Feed::Lossy(notifications), folder, command).await;
-}
-
-async fn tell_after(pause: Duration, mut notifications: Feed, folder: PathBuf, command: Vec<String>) {
+async fn tell_after(
+    pause: Duration,
+    mut notifications: mpsc::UnboundedReceiver<Notification>,
+    folder: PathBuf,
+    command: Vec<String>,
+) {
     let mut list = List::default();
     let Some(program) = command.first() else { return };
     let mut running: Option<Running> = None;
@@ -124,18 +107,12 @@ async fn tell_after(pause: Duration, mut notifications: Feed, folder: PathBuf, c
         let due = list.due.filter(|_| running.is_none());
         tokio::select! {
             biased;
-            Some(notification) = notifications.recv() => match notification {
-                Ok(Notification::PathSynced { path, removed: false, .. }) => {
+            Some(notification) = notifications.recv() => {
+                if let Notification::PathSynced { path, removed: false, .. } = notification {
                     list.paths.insert(path);
                     list.put_off(pause, Instant::now());
                 }
-                Ok(_) => {}
-                Err(broadcast::error::RecvError::Lagged(count)) => {
-                    list.missed += count;
-                    list.put_off(pause, Instant::now());
-                }
-                Err(broadcast::error::RecvError::Closed) => return,
-            },
+            }
             () = async { sleep_until(due.unwrap_or_else(Instant::now)).await }, if due.is_some() => {
                 list.retain_files(&folder).await;
                 running = start(&command, &folder, &mut list);
@@ -150,8 +127,7 @@ async fn tell_after(pause: Duration, mut notifications: Feed, folder: PathBuf, c
 }
 
 fn start(line: &[String], folder: &Path, list: &mut List) -> Option<Running> {
-    let missed = std::mem::take(&mut list.missed);
-    if list.paths.is_empty() && missed == 0 {
+    if list.paths.is_empty() {
         *list = List::default();
         return None;
     }
@@ -164,10 +140,7 @@ fn start(line: &[String], folder: &Path, list: &mut List) -> Option<Running> {
         let input = lines(&std::mem::take(list).paths);
         (user_program::command(line, &[])?, folder, input)
     };
-    command
-        .current_dir(dir)
-        .env("MISSED", missed.to_string())
-        .env("FOLDER", folder);
+    command.current_dir(dir).env("FOLDER", folder);
     Some(user_program::start(command, input))
 }
 
@@ -208,8 +181,8 @@ mod tests {
     #[tokio::test]
     async fn what_arrives_together_is_one_list_and_a_program_is_waited_for() {
         let dir = tempfile::tempdir().unwrap();
-        let (sender, notifications) = broadcast::channel(16);
-        let script = "cat >> list; echo $MISSED >> list; echo done >> list";
+        let (sender, notifications) = mpsc::unbounded_channel();
+        let script = "cat >> list; echo done >> list";
         let command = ["sh", "-c", script].map(str::to_owned).to_vec();
         std::fs::create_dir(dir.path().join("directory")).unwrap();
         for name in ["b", "a b", "x\ny"] {
@@ -226,18 +199,13 @@ mod tests {
             sender.send(notification).unwrap();
         }
         let folder = dir.path().to_owned();
-        let telling = tokio::spawn(tell_after(
-            Duration::ZERO,
-            Feed::Lossy(notifications),
-            folder,
-            command,
-        ));
+        let telling = tokio::spawn(tell_after(Duration::ZERO, notifications, folder, command));
         let list = dir.path().join("list");
         let read = || std::fs::read_to_string(&list).unwrap_or_default();
         while !read().ends_with("done\n") {
             tokio::task::yield_now().await;
         }
-        assert_eq!(read(), "a b\nb\n0\ndone\n");
+        assert_eq!(read(), "a b\nb\ndone\n");
         drop(sender);
         telling.await.unwrap();
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape_line;
 
-use crate::support::user_program;
 use crate::sync::api::Warning;
+use p2p_sync_daemon_support::user_program;
 
 /// The shortest time between two notifications of a folder. What comes up meanwhile is combined.
 pub(super) const INTERVAL: Duration = Duration::from_secs(30);

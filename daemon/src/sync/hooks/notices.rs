@@ -15,8 +15,8 @@ use tokio::sync::watch;
 
 use super::desktop;
 use crate::config::NOTICE;
-use crate::support::user_program;
 use crate::sync::api::{StatusSnapshot, Warning, warning};
+use p2p_sync_daemon_support::user_program;
 
 /// Each distinct message with these codes is news. In the others, only numbers change.
 const ONE_BY_ONE: [Code; 5] = [
@@ -30,11 +30,6 @@ const ONE_BY_ONE: [Code; 5] = [
 const SETTLE: Duration = Duration::from_secs(2);
 /// How long the program may run.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Tells what comes up, until the daemon has stopped. `command` is the program and its arguments.
-pub async fn tell(status: watch::Receiver<Arc<StatusSnapshot>>, command: Vec<String>) {
-    Notifier::new(command).run(status, || None).await;
-}
 
 /// The notify hook. Clones share the record of past notices, so a daemon that is started again repeats none.
 #[derive(Debug, Clone)]

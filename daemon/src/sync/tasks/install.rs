@@ -18,7 +18,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::{debug, error, warn};
 
-use crate::support::worker::{self, Job, Sender, Worker};
+use p2p_sync_daemon_support::worker::{self, Job, Sender, Worker};
 
 /// The shortest time between two checks of old inodes that a program may still be writing to, or that could not be moved away
 /// yet.

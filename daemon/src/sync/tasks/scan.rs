@@ -39,9 +39,9 @@ use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
 pub(crate) use self::saving::Saving;
-use crate::support::worker::{self, Job, Sender, Worker};
 use crate::sync::history::git::committed::Committed;
 use crate::watcher::{FileWatcher, GONE_DELAY};
+use p2p_sync_daemon_support::worker::{self, Job, Sender, Worker};
 
 /// Batches of changes under way to the engine.
 pub(crate) const CHANGE_BATCHES: usize = 4;

@@ -22,11 +22,11 @@ use p2p_sync_folder::installer::{Installer, Maintenance, Prune, Purged, Retentio
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
-use crate::store::StoreView;
-use crate::support::worker::{self, Job, Sender, Worker};
 use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
 use crate::sync::history::{AncestorCache, Ask};
 use crate::sync::vault::count_files;
+use p2p_sync_daemon_store::StoreView;
+use p2p_sync_daemon_support::worker::{self, Job, Sender, Worker};
 
 /// The maximum time between two passes.
 const PASS_INTERVAL: Duration = Duration::from_secs(3600);

@@ -12,7 +12,7 @@ use p2p_sync_proto::words::{counted, escape};
 use p2p_sync_vault::{Archive, Error, Site, Unusable};
 
 use super::task::time;
-use crate::store::{Store, StoreError, StoreView};
+use p2p_sync_daemon_store::{Store, StoreError, StoreView};
 
 /// The events of one transaction end with the one that takes them to this size.
 const PAGE_BYTES: usize = 1 << 20;

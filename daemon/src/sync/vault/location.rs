@@ -12,7 +12,7 @@ use p2p_sync_platform::fs::stat_path;
 use p2p_sync_proto::vault;
 use p2p_sync_vault::{Address, Bucket, Credentials, Directory, Error, Location, Shaper, Site};
 
-use crate::support::sandbox;
+use p2p_sync_daemon_support::sandbox;
 
 /// Why a location cannot hold a vault.
 #[derive(Debug, thiserror::Error)]

@@ -14,11 +14,11 @@ use p2p_sync_vault::{Content, Cursor, Error, File, Snapshot, Source, Step};
 use tokio::sync::oneshot;
 
 use super::{FolderFacts, Shared, lock};
-use crate::store::StoreView;
 use crate::sync::adapters::SharedStore;
 use crate::sync::api::waiting::WaitCommand;
 use crate::sync::api::{LoopRequest, VaultCommand};
-use crate::transfer::{ChunkId, Provider};
+use p2p_sync_daemon_store::StoreView;
+use p2p_sync_daemon_transfer::{ChunkId, Provider};
 
 /// A page of events ends with the one that takes it to this size.
 const PAGE_BYTES: usize = 1 << 20;

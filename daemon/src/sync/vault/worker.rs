@@ -18,9 +18,9 @@ use tracing::{info, warn};
 use super::source::Folder;
 use super::task::{Request, State, Updated, time};
 use super::{FolderFacts, Shared, credentials, location, lock};
-use crate::support::identity::random32;
 use crate::sync::api::{LoopRequest, VaultCommand};
 use crate::sync::health::VaultState;
+use p2p_sync_daemon_support::identity::random32;
 
 /// How often the task checks what is due. Changes are collected for one to two of these.
 const TICK: Duration = Duration::from_secs(5);

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use p2p_sync_core::engine::{
     Callback, Command, CommandId, EngineInput, EngineOutput, FetchJob, FoundBy, Input, Output, Request,
-    Response, ScrubInput, Vouch, Write,
+    Response, ScrubInput, Write,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_folder::ignore_rules::Rules;
 
 use super::{Event, Moment, OUTPUTS_MAX, Work, World};
@@ -176,7 +175,6 @@ impl World {
             | EngineOutput::Damage(_)
             | EngineOutput::Summary(..)
             | EngineOutput::Purge(_) => {}
-            _ => {}
         }
     }
 
@@ -237,13 +235,6 @@ impl World {
             Output::Persist(batch) => self.persist(device, batch),
             Output::Request { to, id, request } => self.send_request(device, &to, id, request),
             Output::Respond { id, response } => return self.send_response(device, id, response),
-            Output::Vouch(Vouch { id, files }) => {
-                let disk = &self.devices[device].disk;
-                let stands = |file: &(RelPath, Fingerprint)| disk.fingerprint(&file.0) == Some(file.1);
-                let held = files.iter().map(|file| file.as_ref().is_some_and(stands));
-                let response = Response::Holds(held.collect());
-                return self.send_response(device, id, response);
-            }
             Output::Gossip(message) => self.broadcast(device, &message),
             // The engine is in the middle of its outputs; links change after them.
             Output::Members(members) => self.set_members(device, members),
@@ -384,7 +375,6 @@ fn is_activity(output: &Output) -> bool {
         | Output::SeekLan
         | Output::Dial { .. }
         | Output::Undial { .. }
-        | Output::Vouch(_)
         | Output::Reply { .. } => true,
         Output::Request { request, .. } => {
             let idle = Request::is_join(request)

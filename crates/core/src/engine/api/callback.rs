@@ -3,7 +3,6 @@
 use std::fmt;
 
 /// A function that the engine may call while it handles an input, for facts that are costly to collect in advance.
-#[doc(hidden)] // Internal.
 pub struct Callback<'a, F: ?Sized>(pub &'a F);
 
 impl<F: ?Sized> fmt::Debug for Callback<'_, F> {

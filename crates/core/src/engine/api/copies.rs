@@ -14,9 +14,7 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Checks of the other devices' copies.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum CopiesInput<'a> {
     /// See [`SyncEngine::check_copies`].
     Check {
@@ -34,7 +32,7 @@ pub enum CopiesInput<'a> {
     },
     /// See [`SyncEngine::cancel_copy_check`].
     Cancel { id: CommandId },
-    /// See [`SyncEngine::compare_with_members`].
+    /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
     Compare,
 }
 
@@ -94,7 +92,6 @@ impl SyncEngine {
 
     /// Returns the paths that a connected member lacks, if it has reported to have everything else that is known here.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn paths_lacked_by(&self, device: &DeviceId) -> Option<&BTreeSet<RelPath>> {
         let peers = &self.parts.peers;
         peers.get(device)?.receipt.as_ref()?.paths_at(peers.digest?)
@@ -103,11 +100,6 @@ impl SyncEngine {
     /// Abandons a check.
     pub fn cancel_copy_check(&mut self, id: CommandId) {
         self.parts.peers.cancel_check(id);
-    }
-
-    /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
-    pub fn compare_with_members(&mut self, now: Now, view: &dyn StateView) {
-        self.handle(CopiesInput::Compare, now, view);
     }
 
     /// Returns whether the folder's state is scanning or syncing; cheaper than [`status`](Self::status).

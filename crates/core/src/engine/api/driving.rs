@@ -27,9 +27,7 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Everything that a running engine can be told. An input with an immediate result writes it to its `&mut` field.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum EngineInput<'a> {
     Basic(Input),
     /// See [`SyncEngine::handle_timeout`].
@@ -73,9 +71,7 @@ convert! {
 }
 
 /// Everything that the engine asks of its caller, in the order in which it is returned.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum EngineOutput {
     Basic(Output),
     /// See [`SyncEngine::poll_summary`].
@@ -98,13 +94,11 @@ pub enum EngineOutput {
 
 impl SyncEngine {
     /// Handles one input. Afterwards, drain [`Self::poll`].
-    #[doc(hidden)] // Internal.
     pub fn handle<'a>(&mut self, input: impl Into<EngineInput<'a>>, now: Now, view: &dyn StateView) {
         input.into().apply(self, now, view);
     }
 
     /// Returns the next output; call it until it returns `None`.
-    #[doc(hidden)] // Internal.
     pub fn poll(&mut self) -> Option<EngineOutput> {
         let fetches = |it| (it != FetchChanges::default()).then_some(EngineOutput::FetchChanges(it));
         (self.poll_output().map(EngineOutput::Basic))

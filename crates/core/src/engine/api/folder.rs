@@ -18,9 +18,7 @@ const S_IFMT: u32 = 0o170_000;
 const S_IFDIR: u32 = 0o040_000;
 
 /// Commands for the whole folder.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum FolderInput<'a> {
     /// See [`SyncEngine::pause_until`].
     PauseUntil { id: CommandId, wall_ms: u64 },

@@ -34,7 +34,6 @@ impl SyncEngine {
     }
 
     /// Returns the files of a shared folder that are read-only until their new versions are installed.
-    #[doc(hidden)] // Internal.
     #[must_use]
     pub const fn outdated_files(&self) -> &BTreeSet<RelPath> {
         self.parts.folder.outdated.read_only()

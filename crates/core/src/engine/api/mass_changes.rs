@@ -5,21 +5,17 @@ use std::ops::Range;
 
 use crate::engine::SyncEngine;
 use crate::engine::folder::mass::report::{MassReport, RestorePreview, needed_content};
-use crate::engine::io::{
-    CommandError, CommandId, MassCounts, Output, RestoreOutcome, RestoreReport, StateView,
-};
+use crate::engine::io::{CommandError, CommandId, Output, RestoreOutcome, RestoreReport, StateView};
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Facts for the mass-change guard, and restores.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum MassInput {
     /// See [`SyncEngine::note_tracked`].
     Tracked { files: BTreeMap<RelPath, bool> },
-    /// See [`SyncEngine::note_moved_out`].
+    /// Files were moved to another synced folder. Confirms this device's mass change if it has no others.
     MovedOut { paths: BTreeSet<RelPath> },
     /// Like [`SyncEngine::restore_changes`], within several paths.
     Restore {
@@ -74,12 +70,6 @@ impl MassInput {
 }
 
 impl SyncEngine {
-    /// Returns how many changes of a device await confirmation.
-    #[must_use]
-    pub fn mass_counts(&self, device: &DeviceId) -> MassCounts {
-        self.parts.folder.mass.counts(device, &self.parts.global)
-    }
-
     /// Returns the mass changes that await an answer, and then the applied ones of the last week, newest first.
     #[must_use]
     pub fn mass_reports(&self, wall_ms: u64) -> Vec<MassReport> {
@@ -106,11 +96,6 @@ impl SyncEngine {
     /// Returns this device's changes that await an answer, with their former contents, if all are deletions.
     pub fn own_held_deletions(&self) -> impl Iterator<Item = (&RelPath, Option<ContentHash>)> {
         self.parts.folder.mass.own_held_deletions(&self.parts.global)
-    }
-
-    /// Reports files that were moved to another synced folder. Confirms this device's mass change if it has no others.
-    pub fn note_moved_out(&mut self, paths: BTreeSet<RelPath>, now: Now, view: &dyn StateView) {
-        self.handle(MassInput::MovedOut { paths }, now, view);
     }
 
     /// Undoes a listed change. Replies when it has finished; the outcomes are then in [`Self::take_restore_report`].

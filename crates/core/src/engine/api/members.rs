@@ -6,14 +6,11 @@ use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, Output
 use crate::engine::replica::recovery_keys::{RecoveryKeys, RecoveryStatus};
 use crate::engine::replica::upgrade::capabilities::UpgradeStatus;
 use crate::ids::DeviceId;
-use crate::ledger::Annotation as _;
 use crate::ledger::annotation::Capabilities;
 use crate::time::Now;
 
 /// Commands about membership.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum MemberInput<'a> {
     /// See [`SyncEngine::leave_group`].
     Leave {
@@ -111,7 +108,6 @@ impl SyncEngine {
 
     /// Founds the group with this public recovery key, and creates no phrase. Does nothing if there is a group already; call it
     /// before [`Input::Start`](crate::engine::Input::Start).
-    #[doc(hidden)] // Internal.
     pub fn reuse_recovery_key(&mut self, key: Option<DeviceId>) {
         self.parts.joining.reused_recovery = key.filter(|_| self.parts.global.replica.group.is_none());
     }
@@ -162,18 +158,6 @@ impl SyncEngine {
                 || replica.logs.contains_key(&device.short())
                 || peers.get(device).is_some_and(|peer| peers.holds_all(peer))
         });
-        let predates_departures = replica
-            .members_lacking(Capabilities::TAG)
-            .any(|device| status.older.contains(&device));
-        if let Some(group) = replica.group.as_ref().filter(|_| predates_departures) {
-            let former = replica
-                .member_reports()
-                .into_iter()
-                .filter(|it| it.role.is_none() && group.has_authority(&it.device));
-            status
-                .still_served
-                .extend(former.map(|it| replica.display_name(&it.device)));
-        }
         let is_newer = |device: &DeviceId| {
             replica
                 .upgrades
@@ -186,7 +170,6 @@ impl SyncEngine {
 
     /// Makes the engine advertise, skip and replay items like a release that understands these tags from 24 on. For
     /// simulations of mixed groups; call it before [`Input::Start`](crate::engine::Input::Start).
-    #[doc(hidden)]
     pub fn emulate_release(&mut self, tags: impl IntoIterator<Item = u64>) {
         self.parts.global.replica.upgrades.supported = Capabilities(tags.into_iter().collect());
     }

@@ -10,9 +10,7 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// The steps of a merge.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum MergeInput<'a> {
     /// See [`SyncEngine::begin_merge`].
     Begin {
@@ -20,9 +18,9 @@ pub enum MergeInput<'a> {
         change: MergeChange,
         result: &'a mut Result<MergeWrite, MergeError>,
     },
-    /// See [`SyncEngine::cancel_merge`].
+    /// Drops the pending change of a file that was not written.
     Cancel { path: &'a RelPath },
-    /// See [`SyncEngine::finish_merge`].
+    /// Reports that the result of a plan was written to the folder, or why not.
     Finish {
         plan: &'a MergePlan,
         result: Result<(), MergeError>,
@@ -75,24 +73,13 @@ impl SyncEngine {
         self.parts.folder.auto_merge.rules = rules;
     }
 
-    /// Returns the next merge to carry out. Each must be followed by [`finish_merge`](Self::finish_merge).
+    /// Returns the next merge to carry out. Each must be followed by [`MergeInput::Finish`].
     pub fn poll_merge(&mut self) -> Option<MergePlan> {
         self.parts.folder.auto_merge.plans.pop_front()
     }
 
-    /// Reports that the result of a plan was written to the folder, or why not.
-    pub fn finish_merge(
-        &mut self,
-        plan: &MergePlan,
-        result: Result<(), MergeError>,
-        now: Now,
-        view: &dyn StateView,
-    ) {
-        self.handle(MergeInput::Finish { plan, result }, now, view);
-    }
-
     /// Records a change as pending and returns how to write it. The caller waits for the [`Output::Reply`] with `id` before it
-    /// writes, and calls [`cancel_merge`](Self::cancel_merge) if the file was not written.
+    /// writes, and sends [`MergeInput::Cancel`] if the file was not written.
     ///
     /// # Errors
     /// If the conflict has changed, or a role or lock forbids the write. There is no reply then.
@@ -111,11 +98,6 @@ impl SyncEngine {
         };
         self.handle(input, now, view);
         result
-    }
-
-    /// Drops the pending change of a file that was not written.
-    pub fn cancel_merge(&mut self, path: &RelPath, now: Now, view: &dyn StateView) {
-        self.handle(MergeInput::Cancel { path }, now, view);
     }
 
     /// Returns the next merge or undo that was published here or has arrived, for the log.

@@ -11,9 +11,7 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// The steps of a purge.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum PurgeInput<'a> {
     /// See [`SyncEngine::purge`].
     Order { id: CommandId, path: &'a RelPath },

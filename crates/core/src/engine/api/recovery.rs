@@ -64,7 +64,6 @@ impl Rebuilder {
 
     /// Like [`Self::add`], but leaves the skipped events in `events`, to be offered again. Also counts those of them that are
     /// neither duplicates nor ignored by the group's rules.
-    #[doc(hidden)] // Internal.
     pub fn offer(
         &mut self,
         events: &mut Vec<SignedEvent>,
@@ -86,7 +85,6 @@ impl Rebuilder {
     ///
     /// # Errors
     /// [`CommandError::WrongRecovery`] unless the key is valid in the group.
-    #[doc(hidden)] // Internal.
     pub fn recover(
         &mut self,
         secret: [u8; 32],

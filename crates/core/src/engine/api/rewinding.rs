@@ -6,9 +6,8 @@ use crate::engine::SyncEngine;
 use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
 
-/// The paths at which the folder differs from the ledger for a reason other than a transfer. Internal.
+/// The paths at which the folder differs from the ledger for a reason other than a transfer.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Unsettled {
     /// Missing entries whose deletion is held.
     pub missing: BTreeSet<RelPath>,
@@ -22,7 +21,6 @@ pub struct Unsettled {
     pub withheld: BTreeSet<RelPath>,
 }
 
-#[doc(hidden)] // Internal.
 impl SyncEngine {
     /// Returns the paths that a rewind cannot treat like others.
     #[must_use]

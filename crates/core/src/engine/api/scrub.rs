@@ -14,9 +14,7 @@ use crate::time::Now;
 type WrittenAt<'a> = dyn Fn(&RelPath, &RelPath) -> Option<i64> + 'a;
 
 /// Local changes with the evidence that tells edits from damage, and the steps of a scrub.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum ScrubInput<'a> {
     /// See [`SyncEngine::handle_changes_with_writes`].
     Changes {
@@ -95,34 +93,10 @@ impl SyncEngine {
         self.parts.folder.scrub.configure(timestamps, interval);
     }
 
-    /// Like [`Self::handle_fs_event`], with evidence of writes that timestamps may hide. `written_at` returns when a file was
-    /// last known to be written or created, in nanoseconds since 1970; it is called only for suspect files.
-    pub fn handle_watched_changes(
-        &mut self,
-        changes: Vec<LocalChange>,
-        written_at: &dyn Fn(&RelPath) -> Option<i64>,
-        now: Now,
-        view: &dyn StateView,
-    ) {
-        self.handle_changes_with_evidence(changes, written_at, &|_| false, now, view);
-    }
-
-    /// Like [`Self::handle_watched_changes`]. `is_linked` returns whether a file has several hard links, which may account for
-    /// a new change time.
-    pub fn handle_changes_with_evidence(
-        &mut self,
-        changes: Vec<LocalChange>,
-        written_at: &dyn Fn(&RelPath) -> Option<i64>,
-        is_linked: &dyn Fn(&RelPath) -> bool,
-        now: Now,
-        view: &dyn StateView,
-    ) {
-        let at_either = |path: &RelPath, from: &RelPath| written_at(path).max(written_at(from));
-        self.handle_changes_with_writes(changes, &at_either, is_linked, now, view);
-    }
-
-    /// Like [`Self::handle_changes_with_evidence`]. `written_at` gets a file's present path and the one at which it is recorded,
-    /// so that it can leave out the writes to another file that has taken the latter.
+    /// Like [`Self::handle_fs_event`], with evidence of writes that timestamps may hide. `written_at` returns when a suspect file was
+    /// last known to be written or created, in nanoseconds since 1970. It gets the file's present path and the one at which it is
+    /// recorded, so that it can leave out the writes to another file that has taken the latter. `is_linked` returns whether a file
+    /// has several hard links, which may account for a new change time.
     pub fn handle_changes_with_writes(
         &mut self,
         changes: Vec<LocalChange>,

@@ -14,9 +14,7 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Commands and facts for selective sync and ignore rules.
-#[doc(hidden)] // Internal.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum SelectionInput<'a> {
     /// See [`SyncEngine::set_opt_in`].
     OptIn { is_opt_in: bool },
@@ -35,7 +33,7 @@ pub enum SelectionInput<'a> {
     Migrate { dirs: &'a mut Vec<RelPath> },
     /// See [`SyncEngine::drop_moved_patterns`].
     DropMovedPatterns { texts: &'a [String] },
-    /// See [`SyncEngine::handle_sightings`].
+    /// Entries that the scanner has seen. They must precede the reports about them.
     Sightings { sightings: &'a [Sighting] },
     /// See [`SyncEngine::release_withheld`].
     Release {
@@ -191,11 +189,6 @@ impl SyncEngine {
         self.handle(SelectionInput::DropMovedPatterns { texts }, now, view);
     }
 
-    /// Handles entries that the scanner has seen. They must precede the reports about them.
-    pub fn handle_sightings(&mut self, sightings: &[Sighting], now: Now, view: &dyn StateView) {
-        self.handle(SelectionInput::Sightings { sightings }, now, view);
-    }
-
     /// Returns the entries that no rule ignores, and that stay unpublished because one has kept them back. The contents of a
     /// withheld directory are left out.
     pub fn withheld(&self) -> impl Iterator<Item = &RelPath> {
@@ -225,20 +218,13 @@ impl SyncEngine {
         self.handle(SelectionInput::Waive { pattern }, now, view);
     }
 
-    /// Returns the record of kept-back entries if it has changed, for a copy that outlasts the store.
-    pub const fn poll_kept_back(&mut self) -> Option<Vec<u8>> {
-        self.parts.folder.ignoring.take_saved_record()
-    }
-
-    /// Returns the pages of that record that have changed; an empty one is to be removed. From the first call on, this replaces
-    /// [`poll_kept_back`](Self::poll_kept_back). Internal.
-    #[doc(hidden)]
+    /// Returns the changed pages of the record of kept-back entries, for a copy that outlasts the store; an empty one is to be
+    /// removed.
     pub fn poll_kept_back_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
         self.parts.folder.ignoring.take_saved_pages()
     }
 
-    /// Returns the paths to which synced files were renamed although a built-in pattern ignores them. Internal.
-    #[doc(hidden)]
+    /// Returns the paths to which synced files were renamed although a built-in pattern ignores them.
     pub fn hidden_by_built_in(&self) -> impl Iterator<Item = &RelPath> {
         self.parts.folder.ignoring.hidden()
     }

@@ -17,7 +17,6 @@ const OTHER_GROUP: CommandError = CommandError::Invalid(
 
 /// Commands and questions about the vault.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum VaultInput<'a> {
     /// Sets the location, or with `None` removes it. The reply follows once that is durable.
     Set {

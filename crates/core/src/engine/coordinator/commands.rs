@@ -65,7 +65,6 @@ impl Parts {
                 let report = self.peers.explain(path, locks, &self.global, &self.folder, cx);
                 cx.reply(id, Ok(Reply::Why(Box::new(report))));
             }
-            Command::WhoHolds(files) => self.peers.ask_holders(id, files, &self.global, &self.folder, cx),
             Command::SetPaused { paused } => {
                 if self.folder.set_paused(paused, cx) {
                     // Members that were refused content meanwhile ask again when they hear that this device is in sync.

@@ -20,17 +20,16 @@ impl Parts {
         {
             self.publish(EventKind::Work, vec![confirmation], cx);
         }
-        while let (mass, mut deps) = self.folder.split_mass()
-            && let Some(mut run) = mass.next_restore(&self.peers, &mut deps, &self.global, cx)
-        {
-            if !self.run_restore(&mut run, cx) {
+        let (mass, mut deps) = self.folder.split_mass();
+        if let Some(mut run) = mass.next_restore(&mut deps, &self.global, cx) {
+            if self.run_restore(&mut run, cx) {
+                let (mass, mut deps) = self.folder.split_mass();
+                let drafts = mass.closing_drafts(&run, &mut deps, &self.global, cx);
+                self.publish_drafts(drafts, cx);
+                self.folder.mass.end_restore(run, cx);
+            } else {
                 self.folder.mass.suspend_restore(run);
-                break;
             }
-            let (mass, mut deps) = self.folder.split_mass();
-            let drafts = mass.closing_drafts(&run, &mut deps, &self.global, cx);
-            self.publish_drafts(drafts, cx);
-            self.folder.mass.end_restore(run, cx);
         }
         let (mass, mut deps) = self.folder.split_mass();
         mass.update_holds(&mut deps, &self.global, cx);

@@ -3,7 +3,7 @@
 use super::Folder;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
-use crate::engine::io::{Cause, CopyState, FileAt, InboundId, Output, Vouch};
+use crate::engine::io::{Cause, CopyState, FileAt};
 use crate::engine::scrub::ScrubId;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -59,23 +59,5 @@ impl Folder {
         let row = |file: &FileAt| Some((file.path.clone(), self.own_copy(file, global, cx).ok()?));
         let files: Vec<_> = files.iter().filter_map(row).collect();
         (!files.is_empty()).then(|| self.scrub.hash(files))
-    }
-
-    /// Answers a member that runs an older release, which cannot wait for files to be hashed.
-    pub(in crate::engine) fn vouch(
-        &self,
-        id: InboundId,
-        files: &[FileAt],
-        global: &GlobalState,
-        cx: &mut Context<'_>,
-    ) {
-        let held = |file: &FileAt| {
-            Some((
-                file.path.clone(),
-                self.own_copy(file, global, cx).ok()?.fingerprint,
-            ))
-        };
-        let files = files.iter().map(held).collect();
-        cx.emit(Output::Vouch(Vouch { id, files }));
     }
 }

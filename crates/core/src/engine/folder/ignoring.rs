@@ -134,11 +134,6 @@ impl Ignoring {
         self.walk.is_some()
     }
 
-    /// Returns the identifier of the rules if they are applied to all paths.
-    pub(in crate::engine) fn applied(&self) -> Option<[u8; 32]> {
-        self.walk.is_none().then(|| self.rules.id())
-    }
-
     /// Returns whether this device leaves out whole directories.
     pub(in crate::engine) fn leaves_out(&self) -> bool {
         self.rules.leaves_out()
@@ -232,11 +227,6 @@ impl Ignoring {
         if self.record.save_at <= cx.now.boot {
             self.record.save(cx);
         }
-    }
-
-    /// Takes the record as last saved, for a shell that copies it whole.
-    pub(in crate::engine) const fn take_saved_record(&mut self) -> Option<Vec<u8>> {
-        self.record.written.take()
     }
 
     /// Takes the saved pages of the record that the shell has yet to copy.

@@ -39,7 +39,7 @@ use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, LookNo, RestoreRe
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
-use crate::ids::{DeviceId, ShortId};
+use crate::ids::ShortId;
 use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -106,8 +106,6 @@ pub(in crate::engine) struct MassChanges {
     /// The listed change that is being restored, unless the held ones are.
     undoing: Option<Losses>,
     refetches: Vec<Refetch>,
-    /// Restores that members with release a19c34f asked for, with the number of events that each covers.
-    requested: BTreeMap<DeviceId, u64>,
     reports: BTreeMap<CommandId, RestoreReport>,
 }
 
@@ -140,7 +138,7 @@ impl MassChanges {
         let old = std::mem::take(self);
         (self.limit, self.is_recovered) = (old.limit, true);
         let refetches = old.refetches.iter().map(|run| run.command());
-        for id in refetches.chain(old.restoring.and_then(|run| run.command())) {
+        for id in refetches.chain(old.restoring.map(|run| run.command())) {
             cx.reply(id, Err(CommandError::NoGroup));
         }
     }

@@ -40,7 +40,6 @@ const MAX_EXCLUDED: usize = 4096;
 
 /// Why the set of excluded directories was not changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum SelectionError {
     /// The first scan has not ended.
     #[error("The initial scan is still in progress")]

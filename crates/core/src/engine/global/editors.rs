@@ -10,7 +10,6 @@ use crate::rel_path::RelPath;
 
 /// Who has a file open for writing, or had a moment ago.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Editor {
     /// The user's name; `None` if it is unknown, or if there are several users.
     pub user: Option<String>,

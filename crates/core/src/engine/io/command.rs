@@ -1,16 +1,13 @@
 //! User commands, their replies and their errors.
 
-use super::InboundId;
 use super::locks::{LockCommand, LockReply};
 use super::members::{MembersCommand, MembersReply};
-use super::message::FileAt;
 use super::pairing::{PairCommand, PairReply};
 use super::status::WhyReport;
 use crate::access::{Role, Scopes};
 use crate::ids::{DeviceId, GroupId};
 use crate::ledger::Person;
 use crate::rel_path::RelPath;
-use crate::tree::Fingerprint;
 
 /// A user's command to the engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,8 +65,6 @@ pub enum Command {
         /// The path in question.
         path: RelPath,
     },
-    /// Report which of these files this device and the other members hold; at most [`MAX_FILES_ASKED`](crate::engine::MAX_FILES_ASKED).
-    WhoHolds(Vec<FileAt>),
     /// Pause or resume: while paused, the engine changes nothing in the folder, and publishes and fetches nothing.
     SetPaused {
         /// Whether to pause.
@@ -115,32 +110,9 @@ pub enum Reply {
     Lock(Box<LockReply>),
     /// Why a path is not in sync.
     Why(Box<WhyReport>),
-    /// The result of a [`Command::WhoHolds`].
-    Holders(Holders),
     /// The group was left.
     Left {
         /// The new group, whose only member is this device.
         group: GroupId,
     },
-}
-
-/// Which files are where, in the order of the question.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Holders {
-    /// Whether a file is on this device as the group's current version is, with nothing to be published or installed there.
-    pub here: Vec<bool>,
-    /// Whether a connected member has it in its folder.
-    pub elsewhere: Vec<bool>,
-    /// The number of members that were asked.
-    pub asked: usize,
-}
-
-/// The files that this device should have, to be looked at before a peer is answered with
-/// [`Response::Holds`](crate::engine::Response::Holds).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Vouch {
-    /// The peer's request.
-    pub id: InboundId,
-    /// Each file with the fingerprint that it must have; `None`: it is not here.
-    pub files: Vec<Option<(RelPath, Fingerprint)>>,
 }

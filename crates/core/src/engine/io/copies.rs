@@ -7,7 +7,6 @@ use crate::rel_path::RelPath;
 
 /// What is known about another device's copy of a file, from worst to best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum CopyState {
     /// This device has not published the file yet.
     Unpublished,
@@ -21,7 +20,7 @@ pub enum CopyState {
     Missing,
     /// The device found its copy damaged.
     Damaged,
-    /// The device has the file but did not read it: it runs an older release, or was not asked to.
+    /// The device has the file but was not asked to read it.
     Unverified,
     /// The device has read the file from its disk, and the hash matches.
     Verified,
@@ -44,7 +43,7 @@ impl CopyState {
             Self::NoAnswer => "the other devices did not answer",
             Self::Missing => "no other connected device has it",
             Self::Damaged => "the other device's copy is damaged and not repaired yet",
-            Self::Unverified => "the device that has it runs an older release and cannot verify its copy",
+            Self::Unverified => "the device that has it did not verify its copy",
             Self::Verified => "another device has verified its copy",
         }
     }
@@ -52,7 +51,6 @@ impl CopyState {
 
 /// Whether members read their copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CopyDepth {
     /// They answer from their records, so no copy is [`CopyState::Verified`].
     Records,
@@ -62,7 +60,6 @@ pub enum CopyDepth {
 
 /// The progress or result of a check for copies.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CopyReport {
     /// The number of files that another device has, verified or not.
     pub files: u64,

@@ -9,7 +9,6 @@ use crate::tree::Fingerprint;
 
 /// Facts about the directories of one [`Output::Install`](super::Output::Install).
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct InstallContext {
     /// The former paths of entries whose directory was renamed, by new path. Their local attributes must be preserved.
     pub origins: BTreeMap<RelPath, RelPath>,

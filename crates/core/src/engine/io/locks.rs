@@ -164,7 +164,6 @@ pub struct VoterReport {
 
 /// Why the voters were not changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum VotersError {
     /// There must be one, three or five different voters.
     #[error("Specify one, three or five different devices as lock voters")]

@@ -195,7 +195,6 @@ impl fmt::Debug for RecoverySecret {
 
 /// What a device handed over when it left.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LeaveReport {
     /// The new group, whose only member is this device.
     pub group: GroupId,
@@ -209,8 +208,6 @@ pub struct LeaveReport {
     pub new_voters: Vec<String>,
     /// The number of explicit locks that were released.
     pub released_locks: u64,
-    /// Always `None`: a device no longer leaves while the members lack one of its files.
-    pub partial_copy_on: Option<String>,
     /// Why some of this device's files may have no intact copy elsewhere; `None` if members have verified all.
     pub unverified: Option<String>,
 }
@@ -224,7 +221,6 @@ impl LeaveReport {
             new_owner: None,
             new_voters: Vec::new(),
             released_locks: 0,
-            partial_copy_on: None,
             unverified: None,
         }
     }
@@ -232,7 +228,6 @@ impl LeaveReport {
 
 /// Why a device has not left its group. Devices are given by name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum LeaveError {
     /// The command was refused before anything was checked.
     #[error(transparent)]

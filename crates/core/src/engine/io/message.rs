@@ -45,10 +45,9 @@ pub enum Request {
         /// The amount that is missing.
         lacks: Lacks,
     },
-    /// Asks which of these files the recipient has in its folder; answered by [`Response::Holds`]. Daemons that do not know this
-    /// request read it as [`Request::Heads`]. Members only.
+    /// Asks which of these files the recipient has in its folder; answered by [`Response::Holds`]. Members only.
     Holds {
-        /// From older releases, the digest of the heads; otherwise the kind and id of the question (`peers/holders/wire.rs`).
+        /// The kind and id of the question (`peers/holders/wire.rs`).
         digest: [u8; 32],
         /// From one to [`MAX_FILES_ASKED`] files.
         files: Vec<FileAt>,

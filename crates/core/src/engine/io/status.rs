@@ -208,7 +208,6 @@ pub struct WhyReport {
 
 /// The changes of one device that await confirmation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[non_exhaustive]
 pub struct MassCounts {
     /// The number of deleted files.
     pub deletions: u64,
@@ -218,7 +217,6 @@ pub struct MassCounts {
 
 /// The result of a restore for one file, or the expected result in a preview.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RestoreOutcome {
     /// The deleted file comes back.
     Undeleted,
@@ -240,7 +238,6 @@ pub enum RestoreOutcome {
 
 /// The reason why a file cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum RestoreFailure {
     /// Neither a folder nor an old version on a connected device has the content.
     #[error("no connected device has its content")]

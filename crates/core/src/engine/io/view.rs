@@ -56,7 +56,6 @@ pub trait StateView {
     }
 
     /// Returns `false` if [`Self::copy_origin`] finds nothing for any name.
-    #[doc(hidden)] // Internal.
     fn has_copy_names(&self) -> bool {
         true
     }

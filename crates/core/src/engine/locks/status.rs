@@ -28,7 +28,6 @@ const MAX_BROKEN: usize = 10;
 
 /// The state of locking, for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LockStatus {
     /// Whether the voters are chosen automatically.
     pub is_automatic: bool,
@@ -46,7 +45,6 @@ pub struct LockStatus {
 
 /// A lock voter, for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VoterStatus {
     /// The voter.
     pub device: DeviceId,
@@ -60,7 +58,6 @@ pub struct VoterStatus {
 
 /// A lock of this device that another device broke.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BrokenLock {
     /// The file or directory.
     pub resource: Resource,

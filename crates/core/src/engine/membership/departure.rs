@@ -227,8 +227,6 @@ impl Attempt {
                 }
                 self.verified = verified;
                 self.until = cx.now.boot.after(timers::LEAVE_TIMEOUT);
-                let older: Vec<DeviceId> = report.unverified_on.into_iter().collect();
-                let older = global.replica.display_names(&older).join(", ");
                 self.report.unverified = if !folder.local_only.entries().is_empty() {
                     Some("this device may not publish some of its files".to_owned())
                 } else if folder.ignoring.withheld().next().is_some() {
@@ -237,8 +235,7 @@ impl Attempt {
                             .to_owned(),
                     )
                 } else {
-                    (!older.is_empty())
-                        .then(|| format!("an older release on {older} cannot verify its copies"))
+                    None
                 };
             }
             let Some(verified) = self.verified.take_if(|_| self.checked != size) else {
@@ -321,8 +318,8 @@ impl Attempt {
 }
 
 impl Joining {
-    /// Returns the item that withdraws this device's departure after it has joined again through an older release, which issued
-    /// no new Grant.
+    /// Returns the item that withdraws this device's departure after it has joined again through a member that had not seen
+    /// it, and so issued no new Grant.
     pub(in crate::engine) fn departure_withdrawal(
         &self,
         global: &GlobalState,

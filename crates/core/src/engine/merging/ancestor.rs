@@ -30,7 +30,6 @@ const BEHIND: u8 = 4;
 
 /// The result of [`common_ancestor`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Ancestor {
     /// The newest version that both sides were derived from; it may belong to the file's previous name.
     Found(Box<Version>),

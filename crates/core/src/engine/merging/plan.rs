@@ -33,7 +33,6 @@ pub struct MergePlan {
 
 /// One conflict copy to merge into the result of the previous steps.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct MergeStep {
     /// The conflict copy.
     pub theirs: Entry,
@@ -290,7 +289,6 @@ impl MergeChange {
 
 /// The undo of a merge. The parents become ordinary files rather than a conflict, which older releases would merge again.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Unmerge {
     /// The file's present name.
     pub path: RelPath,

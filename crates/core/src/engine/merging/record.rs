@@ -16,7 +16,6 @@ const RECENT_MS: u64 = 7 * 24 * 3_600_000;
 
 /// A version with a [`MergeNote`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MergeRecord {
     /// The version; its device published the merge.
     pub dot: Dot,

@@ -24,7 +24,6 @@ const EXCLUDED_SUFFIXES: &str = "-lock.json .lock.json .min.css .min.js";
 
 /// How the files that match a configured pattern are merged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum MergeDriver {
     /// Line by line, without a parser's check.
     Lines,
@@ -92,7 +91,6 @@ impl MergeRules {
 
     /// Returns whether a file's automatic merges need the contents of their common ancestor.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn needs_ancestor(&self, path: &RelPath) -> bool {
         self.method(path)
             .is_some_and(|method| method != Method::DropEmpty)

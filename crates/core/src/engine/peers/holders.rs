@@ -21,8 +21,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{
-    CommandId, CopyDepth, CopyReport, CopyState, FileAt, Holders, RefuseReason, Reply, Request,
-    RequestFailed, Response,
+    CommandId, CopyDepth, CopyReport, CopyState, RefuseReason, Reply, Request, RequestFailed, Response,
 };
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
@@ -31,8 +30,6 @@ use crate::time::BootInstant;
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     running: BTreeMap<CommandId, CopyCheck>,
-    /// The files of each [`Command::WhoHolds`](crate::engine::Command::WhoHolds).
-    who_holds: BTreeMap<CommandId, Vec<FileAt>>,
 }
 
 impl Checks {
@@ -119,35 +116,15 @@ impl Peers {
         if result == Ok(Response::Refused(RefuseReason::Busy)) {
             self.send_question(id, &check, from, cx);
         } else if let Some(question) = check.questions.remove(&from) {
-            let (count, in_sync) = (
-                question.files.len(),
-                self.get(&from).filter(|it| self.holds_all(it)),
-            );
-            let absent = in_sync.map_or(CopyState::Missing, |_| CopyState::LeftOut);
+            let count = question.files.len();
             let states = match result {
-                Ok(Response::Holds(flags)) => wire::states(&flags, count, check.depth, absent),
-                // A release that does not know the question can only have reported that it is in sync.
-                Ok(Response::Heads(_)) => in_sync.map(|_| vec![CopyState::Unverified; count]),
+                Ok(Response::Holds(flags)) => wire::states(&flags, count, check.depth),
                 _ => None,
             };
             let states = states.unwrap_or_else(|| vec![CopyState::NoAnswer; count]);
             check.answered(from, &question.files, &states);
         }
         self.checks.running.insert(id, check);
-    }
-
-    /// Starts a [`Command::WhoHolds`](crate::engine::Command::WhoHolds).
-    pub(in crate::engine) fn ask_holders(
-        &mut self,
-        id: CommandId,
-        files: Vec<FileAt>,
-        global: &GlobalState,
-        folder: &Folder,
-        cx: &mut Context<'_>,
-    ) {
-        let scope = Scope::Poll(files.iter().map(|file| (file.clone(), 0)).collect());
-        self.start_check(id, scope, CopyDepth::Bytes, global, folder, cx);
-        self.checks.who_holds.insert(id, files);
     }
 
     /// Advances this device's checks, and its answers to those of the members.
@@ -160,18 +137,6 @@ impl Peers {
         self.answers.settle(global, folder, cx);
         for (id, check) in std::mem::take(&mut self.checks.running) {
             self.advance_check(id, check, global, folder, cx);
-        }
-        for (id, files) in std::mem::take(&mut self.checks.who_holds) {
-            let Some((_, report)) = self.take_check(id) else {
-                self.checks.who_holds.insert(id, files);
-                continue;
-            };
-            let holders = Holders {
-                here: (files.iter().map(|file| folder.own_copy(file, global, cx).is_ok())).collect(),
-                elsewhere: (files.iter().map(|file| !report.lacking.contains_key(&file.path))).collect(),
-                asked: report.devices.len(),
-            };
-            cx.reply(id, Ok(Reply::Holders(holders)));
         }
         self.evict(global, folder, cx);
     }

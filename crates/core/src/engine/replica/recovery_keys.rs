@@ -19,7 +19,6 @@ const KEY_NAME: &str = "recovery phrase";
 
 /// What the ledger shows about the group's recovery phrases.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecoveryStatus {
     /// Whether a phrase was created by a current owner, or has been used and so is known to have a backup.
     pub is_covered: bool,

@@ -21,7 +21,6 @@ type Stored = (Format<1>, GroupId, Arc<[u8]>, u64);
 
 /// Where a group is backed up.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VaultSetting {
     /// The group for which the vault was added.
     pub group: GroupId,
@@ -57,7 +56,6 @@ impl VaultSetting {
 
 /// Who may read a group's vault, and whose uploads count.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VaultAccess {
     /// The current members.
     pub members: BTreeSet<DeviceId>,
@@ -77,7 +75,6 @@ pub struct VaultAccess {
 
 /// What must be erased from a vault, and whether anything may be.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VaultErasure {
     /// The contents of all known purges, at any stage. They are never uploaded as old versions.
     pub purged: BTreeSet<ContentHash>,

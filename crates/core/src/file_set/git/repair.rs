@@ -30,7 +30,6 @@ pub type FileStates = BTreeSet<(Vec<u8>, Vec<u8>)>;
 
 /// Why a repository cannot be repaired.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum RepairError {
     /// A version of this file is not in git's format.
     #[error("{0} or its conflict copy is not in git's format")]
@@ -57,7 +56,6 @@ pub trait Objects {
 
 /// The concurrent versions of one file.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Versions {
     /// The bytes at the path; `None` if a directory has taken it.
     pub current: Option<Vec<u8>>,
@@ -75,7 +73,6 @@ impl Versions {
 
 /// The files of a git directory, by their names in it.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Repository {
     /// Refs, the ref table, lists of tables, indexes, reflogs and the shallow boundary.
     pub files: BTreeMap<String, Versions>,

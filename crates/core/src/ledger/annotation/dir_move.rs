@@ -8,7 +8,6 @@ use crate::rel_path::RelPath;
 /// The rename of a directory. Its entries are moved by ordinary Put and Del items; a move that fills several events is
 /// recorded in each.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct DirMove {
     /// The directory's old path.
     pub from: RelPath,

@@ -8,7 +8,6 @@ use crate::rel_path::RelPath;
 
 /// How a version relates to a merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum MergeKind {
     /// Merged automatically, line by line.
     Lines = 0,
@@ -33,7 +32,6 @@ impl MergeKind {
 
 /// Describes the Put of `path` in the same event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MergeNote {
     /// The merged file.
     pub path: RelPath,

@@ -8,7 +8,6 @@ use crate::ledger::VerifiedEvent;
 /// Marks the Puts of its event as the inverse of a mass change. A `Reviewed` item in the same event completes the restore,
 /// although its `restore` field is `false`: on `true`, release a19c34f would roll back unrelated work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Restore {
     /// The device that made the mass change.
     pub device: DeviceId,

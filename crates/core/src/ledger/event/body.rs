@@ -30,7 +30,6 @@ pub struct ItemProof {
 
 /// Why a body does not match its header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum BodyError {
     /// Length, number of items or tree head differ.
     #[error("The length, item count or Merkle root does not match the header")]

@@ -72,7 +72,6 @@ pub trait Source {
 
 /// Why no proof could be created.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum MakeError<E> {
     /// The ledger cannot be read.
     #[error("The ledger cannot be read")]

@@ -26,7 +26,6 @@ const MAX_HEADROOM: u64 = 64 << 20;
 
 /// The inputs of [`Kept::maintain`].
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Maintenance {
     /// The limits of age and size.
     pub retention: Retention,
@@ -45,7 +44,6 @@ pub struct Maintenance {
 
 /// The result of [`Kept::maintain`].
 #[derive(Debug, Clone, Copy, Default)]
-#[non_exhaustive]
 pub struct Maintained {
     /// The removed versions, and the disk space that this freed.
     pub removed: Purged,

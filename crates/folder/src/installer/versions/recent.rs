@@ -74,7 +74,6 @@ impl Kept {
     ///
     /// # Errors
     /// If a version cannot be read.
-    #[doc(hidden)] // Internal.
     pub fn pack_recent(&self, job: &Maintenance, stop: &dyn Fn() -> bool) -> io::Result<bool> {
         self.try_pack_recent(job, stop)
             .inspect_err(|_| self.request_pass())

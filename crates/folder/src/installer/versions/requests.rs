@@ -19,7 +19,6 @@ const LARGEST: usize = 10;
 
 /// The disk space of old versions. A shared chunk counts for the most valuable version that uses it.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Usage {
     /// Versions of which a newer old version exists.
     pub intermediate: Purged,
@@ -37,7 +36,6 @@ pub struct Usage {
 
 /// Selects the versions for [`Kept::prune`].
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct Prune {
     /// Only versions of this file, or of the files in this directory.
     pub path: Option<RelPath>,

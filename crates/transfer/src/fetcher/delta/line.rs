@@ -22,7 +22,6 @@ use super::super::Shared;
 pub(in crate::fetcher) enum DeltaStreamError {
     #[error("Cannot open a stream")]
     Open(#[from] OpenError),
-    /// Older daemons have no such streams.
     #[error("The file transfer was interrupted")]
     Stream(#[from] io::Error),
     #[error("The peer did not answer in time")]

@@ -2,6 +2,7 @@
 
 use p2p_sync_core::engine::{Status, UpgradeStatus};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_daemon_network::{DialLog, unchecked_peer_of};
 
 use crate::sync::api::{Warning, warning};
 
@@ -15,12 +16,28 @@ pub(super) fn failure(upgrades: &UpgradeStatus, status: &Status) -> Option<Strin
 }
 
 /// Returns the warnings that name the devices to upgrade.
-pub(super) fn warnings(upgrades: &UpgradeStatus, status: &Status) -> impl Iterator<Item = Warning> {
-    let older = (!upgrades.older.is_empty()).then(|| warning!(
-        MEMBER_OUTDATED,
-        "Upgrade p2p-sync on {}: files still sync with an older release, but newer features do not work there",
-        names(&upgrades.older, status)
-    ));
+pub(super) fn warnings(
+    upgrades: &UpgradeStatus,
+    status: &Status,
+    dials: &DialLog,
+) -> impl Iterator<Item = Warning> {
+    let mut older = upgrades.older.clone();
+    // The ledger does not tell the releases from 0.2.0 to 0.4.0 apart: they advertise the same capabilities.
+    let connected = status
+        .peers
+        .iter()
+        .filter(|peer| peer.connected && !upgrades.older.contains(&peer.device));
+    older.extend(connected.map(|peer| peer.device).filter(|device| {
+        let identity = unchecked_peer_of(device).and_then(|peer| dials.identity(peer));
+        identity.is_some_and(|it| is_unsupported(&it.version))
+    }));
+    let older = (!older.is_empty()).then(|| {
+        warning!(
+            MEMBER_OUTDATED,
+            "Upgrade p2p-sync on {}: an older release lacks features, and one before 0.4.0 may not sync or confirm its copies",
+            names(&older, status)
+        )
+    });
     let newer = (!upgrades.newer.is_empty()).then(|| {
         warning!(
             DEVICE_OUTDATED,
@@ -28,11 +45,14 @@ pub(super) fn warnings(upgrades: &UpgradeStatus, status: &Status) -> impl Iterat
             names(&upgrades.newer, status)
         )
     });
-    let served = (!upgrades.still_served.is_empty()).then(|| warning!(
-FORMER_MEMBER_SERVED,
-"{} can still read new files through an older release that does not know of departures. Upgrade or remove {}", upgrades.still_served.join(", "), names(&upgrades.older, status)
-));
-    served.into_iter().chain(older).chain(newer)
+    older.into_iter().chain(newer)
+}
+
+/// Returns whether a reported version is one of those before 0.4.0.
+fn is_unsupported(version: &str) -> bool {
+    ["0.1.", "0.2.", "0.3."]
+        .iter()
+        .any(|old| version.starts_with(old))
 }
 
 fn names(devices: &[DeviceId], status: &Status) -> String {

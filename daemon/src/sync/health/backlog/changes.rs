@@ -10,7 +10,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_daemon_api::backlog::Change;
 
-use crate::store::StoreView;
+use p2p_sync_daemon_store::StoreView;
 
 /// Returns whether the members in question lack a version.
 pub(super) type Lacks<'a> = &'a dyn Fn(&RelPath, &Version) -> bool;

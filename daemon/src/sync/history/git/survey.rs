@@ -14,7 +14,7 @@ use p2p_sync_folder::installer::Installer;
 use p2p_sync_folder::vfs::Root;
 
 use super::{CheckError, MAX_BYTES, UserLocks};
-use crate::store::StoreView;
+use p2p_sync_daemon_store::StoreView;
 
 /// A path with its installed entry.
 pub(super) type Row = (RelPath, Installed);

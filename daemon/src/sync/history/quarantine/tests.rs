@@ -16,9 +16,9 @@ use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
-use crate::store::{Store, StoreError, StoreWriter};
 use crate::sync::api::history::{AtHand, Pick};
 use crate::sync::history::{AncestorCache, Ask};
+use p2p_sync_daemon_store::{Store, StoreError, StoreWriter};
 
 fn nothing_kept() -> AncestorCache {
     AncestorCache::new("/nowhere".into())

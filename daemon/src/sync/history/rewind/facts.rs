@@ -120,7 +120,7 @@ impl Rewinder {
             known.obstacles.insert(path.clone(), reason);
         }
         let history = Arc::clone(&self.0);
-        let examine = move |view: &crate::store::StoreView| {
+        let examine = move |view: &p2p_sync_daemon_store::StoreView| {
             let rows = unchecked.into_iter().map(|path| (view.installed(&path), path));
             rows.map(|(row, path)| (on_disk(&history, &path, row.map(|it| it.fingerprint)), path))
                 .collect::<Vec<_>>()

@@ -9,10 +9,10 @@ use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::bursts::{Activity, MAX_GAP_MS};
 
-use crate::store::StoreView;
 use crate::sync::api::ControlError;
 use crate::sync::api::rewind::{RewindCommand, Rewound, Selection};
 use crate::sync::history::lookup::path_then;
+use p2p_sync_daemon_store::StoreView;
 
 /// Returns what a command changes, and its result so far. `missing` has the held deletions.
 pub(super) fn changes(

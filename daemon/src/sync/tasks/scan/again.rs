@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use p2p_sync_core::rel_path::RelPath;
 
-use crate::support::backoff::next_wait;
+use p2p_sync_daemon_support::backoff::next_wait;
 
 /// The first wait before a file is scanned again that changed while, or just before, it was read; it doubles each time.
 const RETRY_AFTER: Duration = Duration::from_millis(60);

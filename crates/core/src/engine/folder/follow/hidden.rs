@@ -22,7 +22,6 @@ type Record = (Format<1>, Vec<HiddenEdit>);
 
 /// An edit that followed a move into a hidden directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HiddenEdit {
     /// The path at which it was saved.
     pub from: RelPath,

@@ -56,10 +56,8 @@ pub(in crate::engine) struct KeptBack {
     pub(super) save_at: BootInstant,
     /// The time at which a whole burst of saves is allowed again.
     rested_at: BootInstant,
-    /// The saved pages that the shell has yet to copy, if it copies pages. An empty page is removed.
-    uncopied: Option<BTreeMap<u8, Vec<u8>>>,
-    /// Otherwise the whole record as last saved.
-    pub(in crate::engine) written: Option<Vec<u8>>,
+    /// The saved pages that the shell has yet to copy. An empty page is removed.
+    uncopied: BTreeMap<u8, Vec<u8>>,
 }
 
 /// A path that was kept back.
@@ -215,13 +213,8 @@ impl KeptBack {
         let mut pages = self.encode(|page| dirty.contains(&page).then_some(page));
         for page in dirty {
             let bytes = pages.remove(&page);
-            if let Some(uncopied) = &mut self.uncopied {
-                uncopied.insert(page, bytes.clone().unwrap_or_default());
-            }
+            self.uncopied.insert(page, bytes.clone().unwrap_or_default());
             cx.pending.set_setting(&SETTINGS[usize::from(page)], bytes);
-        }
-        if self.uncopied.is_none() {
-            self.written = self.encode(|_| Some(0)).remove(&0);
         }
         let (now, limit) = (
             cx.now.boot,
@@ -237,10 +230,7 @@ impl KeptBack {
 
     /// Returns the saved pages that the shell has yet to copy.
     pub(super) fn take_pages(&mut self) -> BTreeMap<u8, Vec<u8>> {
-        if self.written.take().is_some() {
-            self.rewrite();
-        }
-        self.uncopied.replace(BTreeMap::new()).unwrap_or_default()
+        std::mem::take(&mut self.uncopied)
     }
 
     /// Encodes each row into the page that `target` returns for its own. The first page exists even without rows.

@@ -16,7 +16,6 @@ type Record = (Format<1>, RemovedCopies);
 
 /// The copies of deleted files that were found in the folder and removed. They are kept as old versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RemovedCopies {
     /// Their number.
     pub files: u64,

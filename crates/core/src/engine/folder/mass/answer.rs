@@ -13,7 +13,7 @@ use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandError, CommandId};
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::ids::{DeviceId, ShortId};
-use crate::ledger::{Annotation as _, Item, Restore, VerifiedEvent};
+use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 
 impl MassChanges {
@@ -63,19 +63,18 @@ impl MassChanges {
         global: &GlobalState,
         cx: &Context<'_>,
     ) -> Result<Option<Item>, CommandError> {
-        // Other members may hold changes that this device does not: an older release holds more, and near the limit the count
-        // depends on the order of concurrent events. A viewer cannot answer for itself.
+        // A viewer cannot answer for itself, and may hold changes that this device does not: near the limit the count depends on
+        // the order of concurrent events.
         let replica = &global.replica;
         let has_viewer = replica
             .group
             .iter()
             .any(|group| group.members().any(|(_, role, _)| !role.may_write()));
-        let may_be_for_others = has_viewer || replica.members_lacking(Restore::TAG).next().is_some();
         let logs = replica.logs.values().filter(|log| log.author == device);
         let mut listed = logs
             .filter_map(|log| self.listings.get(&log.name))
             .flat_map(|it| &it.all);
-        let asked = if !restore && (may_be_for_others || listed.any(|it| it.unexpected + it.reverts > 0)) {
+        let asked = if !restore && (has_viewer || listed.any(|it| it.unexpected + it.reverts > 0)) {
             Ok(())
         } else {
             self.check_pending(device, global)
@@ -83,7 +82,7 @@ impl MassChanges {
         asked?;
         self.check_is_free(restore, state, global)?;
         if restore {
-            self.restoring = Some(Restoring::new(Some(id), device, u64::MAX, None, cx.now.boot));
+            self.restoring = Some(Restoring::new(id, device, None, cx.now.boot));
             return Ok(None);
         }
         Ok(Some(confirmation(device, global.replica.log_size(device))))
@@ -108,7 +107,7 @@ impl MassChanges {
             }
             None => self.check_pending(device, global)?,
         }
-        self.restoring = Some(Restoring::new(Some(id), device, u64::MAX, within, cx.now.boot));
+        self.restoring = Some(Restoring::new(id, device, within, cx.now.boot));
         Ok(())
     }
 
@@ -181,8 +180,7 @@ impl MassChanges {
                 continue;
             };
             if is_request {
-                // Release a19c34f expects the other members to publish the inverse. The hold lasts until one of them has.
-                self.requested.insert(device, size.min(replica.log_size(device)));
+                // A request to restore accepts nothing. Only release 0.1.0 published one; the hold lasts until a user answers.
                 continue;
             }
             for log in logs_of(device) {

@@ -19,7 +19,6 @@ const MAX_EXAMPLES: usize = 5;
 
 /// Many files that one device deleted or rewrote.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MassReport {
     /// The device.
     pub device: DeviceId,

@@ -29,8 +29,7 @@ pub(in crate::engine) type RestoreFile = (ShortId, RelPath);
 /// A restore in progress.
 #[derive(Debug)]
 pub(in crate::engine) struct Restoring {
-    /// `None` if a member with release a19c34f asked for it.
-    command: Option<CommandId>,
+    command: CommandId,
     answer: Restore,
     /// The files and directories to which the user has limited it.
     within: Option<BTreeSet<RelPath>>,
@@ -52,11 +51,10 @@ pub(in crate::engine) struct Restoring {
 }
 
 impl Restoring {
-    /// Creates a restore of the mass changes in at most the first `size` events of a device.
+    /// Creates a restore of a device's mass changes.
     pub(super) fn new(
-        command: Option<CommandId>,
+        command: CommandId,
         device: DeviceId,
-        size: u64,
         within: Option<BTreeSet<RelPath>>,
         now: BootInstant,
     ) -> Self {
@@ -64,8 +62,8 @@ impl Restoring {
             command,
             answer: Restore {
                 device,
-                from: size,
-                size,
+                from: u64::MAX,
+                size: u64::MAX,
             },
             within,
             gone: BTreeSet::new(),
@@ -93,7 +91,7 @@ impl Restoring {
         self.report.push((path, RestoreOutcome::Failed(failure)));
     }
 
-    pub(super) const fn command(&self) -> Option<CommandId> {
+    pub(super) const fn command(&self) -> CommandId {
         self.command
     }
 
@@ -137,9 +135,7 @@ impl MassChanges {
 
     /// Ends a restore whose last event is published.
     pub(in crate::engine) fn end_restore(&mut self, run: Restoring, cx: &mut Context<'_>) {
-        if let Some(id) = run.command {
-            self.reply_with_report(id, run.report, cx);
-        }
+        self.reply_with_report(run.command, run.report, cx);
         self.undoing = None;
     }
 

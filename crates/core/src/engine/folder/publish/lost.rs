@@ -24,7 +24,6 @@ use crate::tree::Node;
 
 /// The files whose changes were cancelled since the start.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct LostChanges {
     /// Their number.
     pub files: u64,

@@ -19,7 +19,6 @@ use crate::tree::Installed;
 
 /// What an override does to the group's entry at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum OverrideOutcome {
     /// It is replaced with this device's.
     Replaced,

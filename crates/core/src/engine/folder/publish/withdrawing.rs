@@ -22,7 +22,6 @@ use crate::tree::{Fingerprint, Installed, Node};
 
 /// The result of a withdrawal.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct WithdrawalReport {
     /// The number of files that were withdrawn.
     pub files: u64,

@@ -24,7 +24,6 @@ const BATCH: usize = 256;
 
 /// Directories to exclude, with facts about the disk that the scanner has not reported.
 #[derive(Debug, Clone, Default)]
-#[non_exhaustive]
 pub struct ExcludeRequest {
     /// The directories.
     pub dirs: Vec<RelPath>,
@@ -36,7 +35,6 @@ pub struct ExcludeRequest {
 
 /// The result of [`SyncEngine::exclude`](crate::engine::SyncEngine::exclude).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct EvictionReport {
     /// The files and links that were removed from this device.
     pub removed: Vec<(RelPath, Node, Fingerprint)>,

@@ -15,7 +15,6 @@ const MIN_FILES: usize = 2;
 
 /// Changes to fetches that [`Output::Fetch`](crate::engine::Output::Fetch) has started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FetchChanges {
     /// Contents to stop fetching, with their sizes. Keep the partial files. Each still needs its one result, which is
     /// [`Input::FetchFailed`](crate::engine::Input::FetchFailed) with any reason unless it is complete.

@@ -6,7 +6,6 @@ use crate::rel_path::RelPath;
 
 /// The work that remains at and below a path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Remaining {
     /// The number of paths that are still to be installed.
     pub files: u64,

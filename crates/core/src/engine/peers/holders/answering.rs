@@ -111,7 +111,8 @@ impl Peers {
         cx: &mut Context<'_>,
     ) {
         let Some(depth) = wire::depth_of(&digest).filter(|_| files.len() <= wire::MAX_FILES) else {
-            return folder.vouch(id, &files, global, cx);
+            // An answer without information, so that the member relies on no copy here.
+            return cx.respond(id, Response::Ack);
         };
         if depth == CopyDepth::Records {
             let state = |file| {

@@ -1,8 +1,7 @@
-//! Encodes questions about copies in [`Request::Holds`], so that older releases give the best answer that they can.
+//! Encodes questions about copies in [`Request::Holds`], and their answers.
 //!
 //! The request's digest is `"p2p-sync/copies1" ‖ depth (0: records, 1: bytes) ‖ 15 random bytes`. The random bytes identify the
-//! question when it is repeated after [`RefuseReason::Busy`]. The response has `true`, then two flags for each file; an older
-//! release, which disregards the digest, sends one flag for each.
+//! question when it is repeated after [`RefuseReason::Busy`]. The response has `true`, then two flags for each file.
 //!
 //! [`Request::Holds`]: crate::engine::Request::Holds
 //! [`RefuseReason::Busy`]: crate::engine::RefuseReason::Busy
@@ -20,7 +19,7 @@ pub(super) fn question(depth: CopyDepth, mut random: [u8; 32]) -> [u8; 32] {
     random
 }
 
-/// Returns the depth that a digest asks for; `None` if the question comes from an older release.
+/// Returns the depth that a digest asks for; `None` if it is no such question.
 pub(super) fn depth_of(digest: &[u8; 32]) -> Option<CopyDepth> {
     match digest.strip_prefix(TAG)?.first()? {
         0 => Some(CopyDepth::Records),
@@ -39,17 +38,8 @@ pub(super) fn answer(states: impl Iterator<Item = CopyState>) -> Response {
     Response::Holds(std::iter::once(true).chain(flags).collect())
 }
 
-/// Reads the answer about `count` files; `None` if it is malformed. A file that an older release lacks has the state `absent`.
-pub(super) fn states(
-    flags: &[bool],
-    count: usize,
-    depth: CopyDepth,
-    absent: CopyState,
-) -> Option<Vec<CopyState>> {
-    if flags.len() == count {
-        let state = |has: &bool| if *has { CopyState::Unverified } else { absent };
-        return Some(flags.iter().map(state).collect());
-    }
+/// Reads the answer about `count` files; `None` if it is malformed.
+pub(super) fn states(flags: &[bool], count: usize, depth: CopyDepth) -> Option<Vec<CopyState>> {
     let pairs = flags
         .strip_prefix(&[true])
         .filter(|pairs| pairs.len() == 2 * count)?;
@@ -80,13 +70,9 @@ mod tests {
         let all = [Verified, Damaged, LeftOut, Missing];
         let flags = [1, 1, 1, 1, 0, 0, 1, 0, 0].map(|flag| flag == 1);
         assert_eq!(answer(all.into_iter()), Response::Holds(flags.to_vec()));
-        assert_eq!(states(&flags, 4, CopyDepth::Bytes, Missing).unwrap(), all);
-        assert_eq!(
-            states(&flags, 4, CopyDepth::Records, Missing).unwrap()[0],
-            Unverified
-        );
-        assert_eq!(states(&flags, 3, CopyDepth::Bytes, Missing), None);
-        let older = states(&[true, false], 2, CopyDepth::Bytes, LeftOut);
-        assert_eq!(older.unwrap(), [Unverified, LeftOut]);
+        assert_eq!(states(&flags, 4, CopyDepth::Bytes).unwrap(), all);
+        assert_eq!(states(&flags, 4, CopyDepth::Records).unwrap()[0], Unverified);
+        assert_eq!(states(&flags, 3, CopyDepth::Bytes), None);
+        assert_eq!(states(&[true, true], 2, CopyDepth::Bytes), None);
     }
 }

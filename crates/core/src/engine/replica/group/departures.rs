@@ -97,7 +97,7 @@ impl Group {
                 .filter(|(at, event, _)| is_valid(*at) && event.has_seen(dot, at.item))
                 .map(|(at, ..)| at)
                 .collect();
-            // An older release still considers the device a member and readmits it without a Grant. The device then withdraws
+            // A member that has not seen the departure still considers the device a member and readmits it without a Grant. The device then withdraws
             // its departure with another admin event.
             let mut events = history.events();
             let is_withdrawn = later_grants.is_empty()

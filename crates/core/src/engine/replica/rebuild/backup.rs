@@ -96,7 +96,6 @@ impl Backup {
 
     /// Returns whether the device had a vault for the group, which may have its events.
     #[must_use]
-    #[doc(hidden)] // Internal.
     pub fn has_vault(&self) -> bool {
         let setting = self.settings.get(vault::SETTING);
         setting

@@ -12,7 +12,6 @@ use crate::time::BootInstant;
 
 /// How this device's release compares with those of the other members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct UpgradeStatus {
     /// Members that have not advertised all capabilities of this release.
     pub older: Vec<DeviceId>,
@@ -20,8 +19,6 @@ pub struct UpgradeStatus {
     pub newer: Vec<DeviceId>,
     /// An owner who made an event that this release cannot apply. No file is published or installed until the upgrade.
     pub required_by: Option<DeviceId>,
-    /// The names of devices that have left, but that a member from before 0.1.0 still serves, since no senior owner revoked them.
-    pub still_served: Vec<String>,
 }
 
 impl Upgrades {

@@ -19,7 +19,6 @@ impl Kept {
     ///
     /// # Errors
     /// If a copy cannot be removed.
-    #[doc(hidden)] // Internal.
     pub fn maintain_saves(
         &self,
         job: &Maintenance,

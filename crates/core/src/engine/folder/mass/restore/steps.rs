@@ -7,7 +7,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::connections::Connections;
 use crate::engine::folder::mass::change::content_of;
 use crate::engine::folder::mass::{MassChanges, MassDeps};
-use crate::engine::folder::run_state::{Phase, RunState};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::{FetchJob, Output, RestoreFailure, RestoreOutcome};
@@ -15,7 +15,6 @@ use crate::engine::timers;
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::ledger::{EndReason, Item, LockEnd, Put, Restore};
 use crate::rel_path::RelPath;
-use crate::time::BootInstant;
 
 /// The maximum number of files in a batch; bounds the fetcher's queue.
 const BATCH_FILES: usize = 2_048;
@@ -31,31 +30,22 @@ pub(in crate::engine) enum RestoreStep {
 }
 
 impl MassChanges {
-    /// Takes the restore in progress, or one that a member with release a19c34f asked for. Fails those that are not allowed.
+    /// Takes the restore in progress, or fails it if it is no longer allowed.
     pub(in crate::engine) fn next_restore(
         &mut self,
-        peers: &impl Connections,
         deps: &mut MassDeps<'_>,
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<Restoring> {
-        while let Some(mut run) = self
-            .restoring
-            .take()
-            .or_else(|| self.requested_restore(cx.now.boot, peers, deps.state))
-        {
-            run.wake_at.take_if(|at| *at <= cx.now.boot);
-            if let Err(error) = deps.state.check_may_answer(true, global) {
-                run.release_fetched(deps.work);
-                self.undoing = None;
-                if let Some(id) = run.command {
-                    cx.reply(id, Err(error));
-                }
-            } else {
-                return Some(run);
-            }
+        let mut run = self.restoring.take()?;
+        run.wake_at.take_if(|at| *at <= cx.now.boot);
+        if let Err(error) = deps.state.check_may_answer(true, global) {
+            run.release_fetched(deps.work);
+            self.undoing = None;
+            cx.reply(run.command, Err(error));
+            return None;
         }
-        None
+        Some(run)
     }
 
     /// Does all work that is possible before the next event.
@@ -152,22 +142,6 @@ impl MassChanges {
             })
         });
         restore_drafts(ends.chain(puts.into_values().map(Item::Put)), run.answer)
-    }
-
-    fn requested_restore(
-        &mut self,
-        now: BootInstant,
-        peers: &impl Connections,
-        state: &RunState,
-    ) -> Option<Restoring> {
-        if self.requested.is_empty() || state.is_suspended() || peers.is_pulling() {
-            return None;
-        }
-        let (device, size) = self.requested.pop_first()?;
-        let mut run = Restoring::new(None, device, size, None, now);
-        // The member publishes the files that it still has right after its answer.
-        run.wake_at = Some(now.after(timers::RESTORE_QUIET));
-        Some(run)
     }
 
     fn plan_restore(
@@ -286,7 +260,7 @@ impl MassChanges {
     }
 
     /// Returns the events that restore the empty directories and close the question. It stays open if a file is left: closing it
-    /// lets the other devices delete their copies. A restore that another member asked for has no such events.
+    /// lets the other devices delete their copies.
     pub(in crate::engine) fn closing_drafts(
         &mut self,
         run: &Restoring,
@@ -294,9 +268,6 @@ impl MassChanges {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Vec<Draft> {
-        if run.command.is_none() {
-            return Vec::new();
-        }
         let answer @ Restore { device, size, .. } = run.answer;
         self.update_holds(deps, global, cx);
         let (losses, store) = (self.target(), cx.store());
