@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
-use p2p_sync_tests::harness::{Device, PATIENCE, Tree, wait_until};
+use p2p_sync_tests::harness::{Device, Item, PATIENCE, Tree, wait_until};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
 use serde_json::Value;
 
@@ -103,7 +103,7 @@ fn the_vault_of_67d04ca_is_exported_and_continued() -> Result<()> {
     let mut atlas = Device::new("atlas")?;
     unpack(archive, &atlas)?;
     keep_old_versions(&atlas)?;
-    vault.exports(&[], &atlas.tree()?)?;
+    vault.exports(&[], &unlocked(&atlas)?)?;
 
     // The stored location does not exist here.
     atlas.start()?;
@@ -112,7 +112,16 @@ fn the_vault_of_67d04ca_is_exported_and_continued() -> Result<()> {
     atlas.write("later", "saved after the upgrade")?;
     back_up(&atlas)?;
     atlas.ctl_ok(["vault", "check", "--read-data"])?;
-    vault.exports(&[], &atlas.tree()?)
+    vault.exports(&[], &unlocked(&atlas)?)
+}
+
+/// Returns a device's tree without the effect of laptop's lock, which makes a file read-only.
+fn unlocked(device: &Device) -> Result<Tree> {
+    let mut tree = device.tree()?;
+    if let Some(Item::File { mode, .. }) = tree.items.get_mut(Path::new("docs/plan.txt")) {
+        *mode |= 0o200;
+    }
+    Ok(tree)
 }
 
 /// Checks an archive with ignore rules and an excluded directory. `outdated` devices must advertise new capabilities.

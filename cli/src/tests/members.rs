@@ -170,7 +170,14 @@ async fn all_of_them_answer_as_text_and_as_json() {
         ("device rename atlas", "device-rename/1"),
     ] {
         let (exit, out, err) = run(line).await;
-        assert_eq!((exit, err.as_str()), (Exit::Ok, ""), "{line}");
+        // The fake goes on listing a removed member.
+        let warning = match schema {
+            "member-remove/1" => {
+                "warning: still a member of sync; to remove it from all folders, use --all instead\n"
+            }
+            _ => "",
+        };
+        assert_eq!((exit, err.as_str()), (Exit::Ok, warning), "{line}");
         assert!(!out.is_empty() && out.ends_with('\n'), "{line}");
         let (_, out, _) = run(&format!("{line} --json")).await;
         let json: serde_json::Value = serde_json::from_str(&out).unwrap();

@@ -117,8 +117,10 @@ fn on_a_file_server_each_fenced_save_stays_under_its_users_name() {
     let mut peers = TestGroup::with_office();
     peers.lock("a", 1);
     for (user, number) in [("anna", 2), ("ben", 3)] {
-        let mut editor = Editor::default();
-        editor.user = Some(user.to_owned());
+        let editor = Editor {
+            user: Some(user.to_owned()),
+            ..Editor::default()
+        };
         peers.devices[OTHER]
             .engine
             .set_editors(Some([(path("a"), editor)].into()));

@@ -396,8 +396,11 @@ fn a_request_to_restore_deletes_nothing_and_leaves_the_question_open() {
     let held = there(&peers, 1, "d");
     peers.pass(60_000);
     assert!(held > 0 && there(&peers, 1, "d") == held && !asked(&peers, 1).is_empty());
-    answer(&mut peers, 1, true);
-    assert_everywhere(&peers, &files("d", 150, 1));
+    peers.command(1, restore_command(&peers));
+    peers.pass(120_000);
+    for index in [1, 2] {
+        assert_eq!((there(&peers, index, "d"), asked(&peers, index)), (150, vec![]));
+    }
 }
 
 #[test]

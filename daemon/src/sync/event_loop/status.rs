@@ -163,11 +163,7 @@ impl EventLoop {
             .chain(vault)
             .chain(short_retention(self.services.changing.now.retention.keep))
             .chain(self.services.is_shared.then(shared))
-            .chain(upgrades::warnings(
-                &releases,
-                &engine,
-                &self.services.monitor.dials,
-            ))
+            .chain(upgrades::warnings(&releases, &engine, &self.services))
             .collect();
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
         let mut next = StatusSnapshot {

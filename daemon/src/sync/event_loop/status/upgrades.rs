@@ -2,9 +2,10 @@
 
 use p2p_sync_core::engine::{Status, UpgradeStatus};
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_daemon_network::{DialLog, unchecked_peer_of};
+use p2p_sync_daemon_network::unchecked_peer_of;
 
 use crate::sync::api::{Warning, warning};
+use crate::sync::event_loop::services::Services;
 
 /// Returns why synchronisation has stopped, if this device must be upgraded.
 pub(super) fn failure(upgrades: &UpgradeStatus, status: &Status) -> Option<String> {
@@ -19,7 +20,7 @@ pub(super) fn failure(upgrades: &UpgradeStatus, status: &Status) -> Option<Strin
 pub(super) fn warnings(
     upgrades: &UpgradeStatus,
     status: &Status,
-    dials: &DialLog,
+    services: &Services,
 ) -> impl Iterator<Item = Warning> {
     let mut older = upgrades.older.clone();
     // The ledger does not tell the releases from 0.2.0 to 0.4.0 apart: they advertise the same capabilities.
@@ -28,7 +29,7 @@ pub(super) fn warnings(
         .iter()
         .filter(|peer| peer.connected && !upgrades.older.contains(&peer.device));
     older.extend(connected.map(|peer| peer.device).filter(|device| {
-        let identity = unchecked_peer_of(device).and_then(|peer| dials.identity(peer));
+        let identity = unchecked_peer_of(device).and_then(|peer| services.monitor.dials.identity(peer));
         identity.is_some_and(|it| is_unsupported(&it.version))
     }));
     let older = (!older.is_empty()).then(|| {
