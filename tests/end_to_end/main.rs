@@ -64,6 +64,7 @@ mod restart;
 mod restored;
 mod rewinding;
 mod roles;
+mod saving;
 mod scheduling;
 mod scrubbing;
 mod selecting;

@@ -39,13 +39,31 @@ fn after_an_edit(role: Role) -> (World, RelPath) {
     plan.devices[2].role = Role::Viewer;
     plan.automatic_locks = true;
     let world = invariants::run(plan, Sink::Drop).expect("a correct run");
-    let save = world.users.last_saves.outstanding().find(|save| save.device == 1);
+    let save = world.users.saves.outstanding().find(|save| save.device == 1);
     let path = save.expect("the edit").paths[0].clone();
     (world, path)
 }
 
 fn check(world: &World) -> Result<(), String> {
     invariants::intent::check(world, &Oracle::read(world.devices[0].store.durable())?)
+}
+
+#[test]
+fn an_editor_that_saves_every_two_seconds_leaves_at_most_two_copies() {
+    for (seed, other) in (0..12).zip(["write x =other 644", "lock x"].into_iter().cycle()) {
+        let mut text = format!("{}set span 120000\n0 0 write x =first 644\n", Plan::quiet(2));
+        for second in (30..90).step_by(2) {
+            text += &format!("{second}000 1 write x =save{second} 644\n");
+            if second == 40 {
+                text += &format!("40000 0 {other}\n");
+            }
+        }
+        let mut plan: Plan = text.parse().expect("a valid plan");
+        (plan.seed, plan.automatic_locks) = (seed, seed % 3 == 0);
+        let world = invariants::run(plan, Sink::Drop).expect("a correct run");
+        let copies = world.devices[0].status().conflicts;
+        assert!((1..=2).contains(&copies), "seed {seed}: {copies} copies");
+    }
 }
 
 #[test]

@@ -180,7 +180,7 @@ fn a_lock_fences_what_its_holder_had_not_heard_of() {
     peers.connect(VOTER, OTHER);
     peers.pass(20_000);
     peers.edit("a", 3);
-    peers.expect("a", Some(1), &[3]);
+    peers.expect("a", Some(1), &[2, 3]);
     let broken = Item::LockBreak(LockBreak {
         grant: dot,
         reason: "Away.".into(),
@@ -188,7 +188,7 @@ fn a_lock_fences_what_its_holder_had_not_heard_of() {
     peers.say_as(VOTER, vec![broken], &[OTHER]);
     peers.pass(20_000);
     peers.edit("a", 4);
-    peers.expect("a", Some(4), &[3]);
+    peers.expect("a", Some(4), &[2, 3]);
 }
 
 #[test]

@@ -90,7 +90,7 @@ pub fn wait_closely(what: &str, limit: Duration, mut condition: impl FnMut() -> 
     poll(what, limit, POLL_CLOSELY, POLL_CLOSELY, &mut look)
 }
 
-/// Holds the suites' only sleep: the pause between two looks.
+/// Checks the condition with a growing pause until it holds or `limit` has passed.
 fn poll<T>(
     what: &str,
     limit: Duration,
@@ -110,4 +110,9 @@ fn poll<T>(
         thread::sleep(pause);
         pause = (pause * 2).min(pause_most);
     }
+}
+
+/// Lets time pass between two actions of a simulated program. To wait for a result, use [`wait_until`].
+pub fn pace(interval: Duration) {
+    thread::sleep(interval);
 }

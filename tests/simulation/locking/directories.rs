@@ -23,7 +23,7 @@ fn a_directory_is_locked_with_all_that_comes_into_it() {
     peers.connect(VOTER, OTHER);
     peers.pass(20_000);
     peers.edit("docs/old", 7);
-    peers.expect("docs/old", Some(2), &[7]);
+    peers.expect("docs/old", Some(2), &[4, 7]);
     let end = Item::LockEnd(LockEnd {
         grant: lock,
         reason: EndReason::Released,
@@ -31,7 +31,7 @@ fn a_directory_is_locked_with_all_that_comes_into_it() {
     peers.say(vec![end]);
     peers.expect("docs/new", Some(5), &[]);
     peers.edit("docs/old", 8);
-    peers.expect("docs/old", Some(8), &[7]);
+    peers.expect("docs/old", Some(8), &[4, 7]);
 }
 
 #[test]

@@ -5,20 +5,19 @@ use p2p_sync_core::engine::FoundBy;
 use super::*;
 
 #[test]
-fn who_saves_again_and_again_under_somebodys_lock_has_one_copy() {
+fn each_save_that_a_lock_has_reverted_stays_as_a_copy() {
     let mut peers = TestGroup::locked(Role::Editor);
     peers.edit("a", 2);
     peers.acquire(HOLDER, "a").expect("it is free");
     for number in 3..6 {
         peers.edit("a", number);
-        peers.expect("a", Some(2), &[number]);
+        peers.expect("a", Some(2), &Vec::from_iter(3..=number));
     }
-    // One from before the next lock stays beside that of the next.
     peers.release(HOLDER, "a").expect("it was held");
     peers.pass(1_000);
     peers.acquire(HOLDER, "a").expect("it is free");
     peers.edit("a", 7);
-    peers.expect("a", Some(2), &[5, 7]);
+    peers.expect("a", Some(2), &[3, 4, 5, 7]);
 }
 
 #[test]

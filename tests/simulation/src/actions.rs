@@ -16,8 +16,6 @@ use super::users::Users;
 const FILE_MODE: u32 = 0o644;
 /// The mark in the name of a conflict copy.
 const COPY_MARK: &[u8] = b" (conflict ";
-/// Two saves that are no further apart are one while others write the file, too; reports may come late.
-const MOMENT_NS: i64 = 60_000_000_000;
 
 /// What a user did, for the trace, and where a watcher would see it.
 #[derive(Debug)]
@@ -114,7 +112,7 @@ impl Hand<'_> {
         let ino = self.disk.lstat(path)?.ino;
         let what = format!("begin to copy {path}");
         let path = self.disk.spelled(path);
-        self.users.last_saves.supersede(self.device, path.clone());
+        self.users.saves.supersede(self.device, path.clone());
         Some((done(what, vec![path.clone()])?, Copying { path, ino, whole }))
     }
 
@@ -129,7 +127,6 @@ impl Hand<'_> {
         }
         self.users.give_up(self.device, &half);
         self.users.remember(&whole, self.device, path.clone());
-        self.note_save(&path, &whole);
         self.disk.write_open(ino, whole, self.now_ns);
         done(format!("end the copy of {path}"), vec![path])
     }
@@ -161,7 +158,6 @@ impl Hand<'_> {
         for (rest, inode) in entries {
             let path = RelPath::parse([top.as_bytes(), &rest].concat()).ok()?;
             if let Kind::File(bytes) = &inode.kind {
-                self.note_save(&path, bytes);
                 self.users.remember(bytes, self.device, path.clone());
             }
             let date = if keeps_dates || inode.is_dir() {
@@ -211,7 +207,6 @@ impl Hand<'_> {
         }
         let what = format!("write {path} = {:?}", String::from_utf8_lossy(&bytes));
         let old = self.bytes(path);
-        self.note_save(path, &bytes);
         self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if let Some(old) = old.as_ref().filter(|old| **old != bytes) {
             self.users.give_up(self.device, old);
@@ -226,18 +221,6 @@ impl Hand<'_> {
         done(what, vec![path.clone()])
     }
 
-    /// Notes that a file was saved.
-    fn note_save(&mut self, path: &RelPath, bytes: &[u8]) {
-        let save = (ContentHash::of(bytes), self.now_ns);
-        let path = self.disk.spelled(path);
-        let before = self.users.saves.insert((self.device, path), save);
-        if let Some((content, at_ns)) = before
-            && self.now_ns - at_ns <= MOMENT_NS
-        {
-            self.users.saved_again.insert(content);
-        }
-    }
-
     pub(super) fn move_to(&mut self, from: &RelPath, to: &RelPath) -> Option<Action> {
         let from = &self.disk.spelled(from);
         let there = self.disk.spelled(to);
@@ -247,9 +230,6 @@ impl Hand<'_> {
             return None;
         }
         self.disk.rename(from, to);
-        if let Some(bytes) = self.bytes(to) {
-            self.note_save(to, &bytes);
-        }
         self.note_rename(from, to);
         done(format!("mv {from} {to}"), vec![from.clone(), to.clone()])
     }
@@ -267,15 +247,7 @@ impl Hand<'_> {
             let Ok(old) = RelPath::parse([from.as_bytes(), rest].concat()) else {
                 continue;
             };
-            self.users
-                .last_saves
-                .renamed(self.device, old.clone(), path, bytes);
-            if let Some(save) = self.users.saves.get(&(self.device, old.clone())).copied() {
-                self.users
-                    .saves
-                    .entry((self.device, path.clone()))
-                    .or_insert(save);
-            }
+            self.users.saves.renamed(self.device, old.clone(), path, bytes);
             let (content, old, new) = (ContentHash::of(bytes), shown_name(&old), shown_name(path));
             let renames = &mut self.users.renames;
             // Over a name in between it was renamed all the same.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::rel_path::RelPath;
 
-/// A user's last save of a file.
+/// A user's save of a file.
 #[derive(Debug, Clone)]
 pub struct Save {
     /// The user's device.
@@ -28,7 +28,7 @@ impl Save {
     }
 }
 
-/// The last save of each file by each user.
+/// The saves of all users.
 #[derive(Debug, Default)]
 pub struct Saves {
     /// The old and new paths of the `rename-dir` actions, in order.
@@ -42,22 +42,19 @@ pub struct Saves {
 }
 
 impl Saves {
-    /// Returns the last saves that no user has knowingly replaced.
+    /// Returns the saves that no user has knowingly replaced.
     pub fn outstanding(&self) -> impl Iterator<Item = &Save> {
         let is_replaced = |save: &Save| self.replaced.iter().any(|file| save.is_contained_in(file));
-        self.last.values().filter(move |save| !is_replaced(save))
+        self.all().filter(move |save| !is_replaced(save))
     }
 
-    /// Returns every save, and whether it is its user's last at that path.
-    pub(crate) fn all(&self) -> impl Iterator<Item = (&Save, bool)> {
-        let last = self.last.values().map(|save| (save, true));
-        last.chain(self.earlier.iter().map(|save| (save, false)))
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Save> {
+        self.last.values().chain(&self.earlier)
     }
 
     /// Returns whether a save's user has later saved another file at a path.
     pub(crate) fn is_reused(&self, save: &Save, path: &RelPath) -> bool {
-        (self.all())
-            .any(|(it, _)| it.device == save.device && it.number > save.number && it.paths.contains(path))
+        (self.all()).any(|it| it.device == save.device && it.number > save.number && it.paths.contains(path))
     }
 
     pub(super) fn saved(&mut self, device: usize, path: RelPath, bytes: &[u8]) {

@@ -10,8 +10,8 @@ use super::saves::Saves;
 /// All users' memory: what was written, and what somebody replaced or deleted having it before his eyes.
 #[derive(Debug, Default)]
 pub struct Users {
-    /// Each user's last saves.
-    pub last_saves: Saves,
+    /// Every save.
+    pub saves: Saves,
     pub(super) written: Vec<Vec<u8>>,
     /// Contents, with the device on which each was written first.
     pub authors: BTreeMap<ContentHash, usize>,
@@ -27,23 +27,19 @@ pub struct Users {
     pub merged: BTreeSet<ContentHash>,
     /// What was written into the daemon's own directory, where nothing is synced and copies come and go.
     pub unsynced: BTreeSet<ContentHash>,
-    /// What was saved and, a moment later on the same device, saved again: of the two, the second is in a folder.
-    pub saved_again: BTreeSet<ContentHash>,
     /// Contents that a mass change wrote and a restore replaced.
     pub undone: BTreeSet<ContentHash>,
     /// Whether a program went on writing to a file that had been replaced or removed: the old version is no longer what it was.
     pub wrote_on: bool,
     /// The intact bytes of files that have rotted, by their damaged bytes.
     pub(super) rotten: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The newest save on a device at a path, and when.
-    pub(super) saves: BTreeMap<(usize, RelPath), (ContentHash, i64)>,
     /// Renames of files: of which content, on which device, from where and to where; a copy's name is that of its file.
     pub(super) renames: BTreeSet<(ContentHash, usize, RelPath, RelPath)>,
 }
 
 impl Users {
     pub(super) fn remember(&mut self, bytes: &[u8], device: usize, path: RelPath) {
-        self.last_saves.saved(device, path, bytes);
+        self.saves.saved(device, path, bytes);
         self.authors.entry(ContentHash::of(bytes)).or_insert(device);
         self.written.push(bytes.to_vec());
     }
@@ -51,7 +47,7 @@ impl Users {
     pub(super) fn give_up(&mut self, device: usize, bytes: &[u8]) {
         // A user who replaces a rotten file replaces the version that it was.
         for bytes in std::iter::once(bytes).chain(self.rotten.get(bytes).map(Vec::as_slice)) {
-            self.last_saves.replaced(bytes);
+            self.saves.replaced(bytes);
             self.given_up.insert(ContentHash::of(bytes));
             self.given_up_on.insert((device, ContentHash::of(bytes)));
         }

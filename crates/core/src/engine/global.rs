@@ -1,7 +1,7 @@
 //! The state that all devices agree on. Derives the wanted tree from the versions in the ledger (docs/internals/merge.md):
 //! applies items to path states and names conflict copies.
 
-mod databases;
+mod busy_files;
 pub(super) mod draft;
 pub(super) mod editors;
 pub(super) mod lock_events;
@@ -18,7 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::editors::Editors;
 use self::locks::Locks;
 pub(super) use self::read_only::WRITE_BITS;
-pub(super) use self::replaced::ONE_SAVE_MS;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Notification;
 use crate::engine::replica::Replica;

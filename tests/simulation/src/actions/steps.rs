@@ -91,7 +91,7 @@ impl Hand<'_> {
                     .lstat(&from)
                     .is_some_and(|inode| inode.kind == Kind::Dir);
                 let action = is_dir.then(|| self.move_to(&from, &to)).flatten();
-                let renames = &mut self.users.last_saves.dir_renames;
+                let renames = &mut self.users.saves.dir_renames;
                 renames.extend(action.is_some().then_some((from, to)));
                 action
             }

@@ -1,4 +1,4 @@
-//! A user's last save is the current file, a named conflict, or was replaced by someone who had seen it. Surviving only as
+//! Every save is the current file, a named conflict, or was replaced by someone who had seen it. Surviving only as
 //! an old version is a failure. docs/internals/testing.md lists the exceptions and their reasons.
 //!
 //! One member's folder is enough here: `equal_trees` checks that the others have the same.
@@ -18,7 +18,7 @@ use crate::world::World;
 
 pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let (users, members) = (&world.users, world.insiders());
-    for save in users.last_saves.outstanding() {
+    for save in users.saves.outstanding() {
         let content = ContentHash::of(&save.bytes);
         // `given_up` also has the writes that a power cut lost before they were durable.
         if users.given_up.contains(&content)
@@ -56,7 +56,7 @@ pub(super) fn is_excused(save: &Save, world: &World, oracle: &Oracle) -> bool {
         || users.in_restored_folder.contains(&content)
         || users.crossed(&content)
         // Undoing a merge saves the same bytes again under another name.
-        || (users.last_saves.all()).any(|(same, _)| same.bytes == save.bytes && is_refused(same, world, oracle))
+        || (users.saves.all()).any(|same| same.bytes == save.bytes && is_refused(same, world, oracle))
         || is_stranded(save, world, oracle)
         || is_cut_off(&content, world)
         || is_moved_out_of_sight(save, world)
@@ -77,7 +77,7 @@ fn is_refused(save: &Save, world: &World, oracle: &Oracle) -> bool {
     let tables = world.devices[0].store.durable();
     // A refused rename must return to its old path, unless the user has put another file there.
     let is_free =
-        |path: &&RelPath| Some(*path) == save.paths.last() || !world.users.last_saves.is_reused(save, path);
+        |path: &&RelPath| Some(*path) == save.paths.last() || !world.users.saves.is_reused(save, path);
     let histories = save
         .paths
         .iter()

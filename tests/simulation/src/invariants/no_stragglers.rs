@@ -14,7 +14,7 @@ pub(super) fn check(world: &World) -> Result<(), String> {
         return Ok(());
     }
     let mut vacated: BTreeSet<&RelPath> = BTreeSet::new();
-    for (from, to) in &world.users.last_saves.dir_renames {
+    for (from, to) in &world.users.saves.dir_renames {
         let is_vacated = |path: &RelPath| vacated.iter().any(|old| path == *old || path.is_below(old));
         if is_vacated(from) || is_vacated(to) {
             return Ok(());

@@ -1,6 +1,5 @@
 //! No user data is lost: every written content is in a folder, unless a user knowingly replaced or deleted
-//! it. These may survive only as old versions: the parents of a merge; a save quickly followed by another while others also
-//! wrote the file; all but the last save under another device's lock; and the saves that the intent check excuses.
+//! it. These may survive only as old versions: the parents of a merge, and the saves that the intent check excuses.
 
 use p2p_sync_core::ids::ContentHash;
 
@@ -24,14 +23,9 @@ pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
         };
         if !world.devices.iter().any(in_folder) {
             let aside = world.devices.iter().any(|device| device.disk.put_aside(content));
-            let mut saves =
-                (world.users.last_saves.all()).filter(|(save, _)| ContentHash::of(&save.bytes) == *content);
-            let may_be_aside = world.users.merged.contains(content)
-                || world.users.saved_again.contains(content)
-                || saves.any(|(save, is_last)| {
-                    let is_locked = |path| world.was_locked_against(save.device, path);
-                    is_excused(save, world, oracle) || (!is_last && save.paths.iter().any(is_locked))
-                });
+            let mut saves = (world.users.saves.all()).filter(|save| ContentHash::of(&save.bytes) == *content);
+            let may_be_aside =
+                world.users.merged.contains(content) || saves.any(|save| is_excused(save, world, oracle));
             if aside && may_be_aside {
                 continue;
             }

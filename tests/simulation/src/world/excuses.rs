@@ -66,7 +66,7 @@ impl World {
     }
 
     /// Returns whether another device has locked a path at some time, or an owner has required locks there.
-    pub(crate) fn was_locked_against(&self, device: usize, path: &RelPath) -> bool {
+    fn was_locked_against(&self, device: usize, path: &RelPath) -> bool {
         let is_above = |word: &str| {
             let top = RelPath::parse(word.trim_end_matches('/'));
             word == "." || top.is_ok_and(|top| *path == top || path.is_below(&top))

@@ -87,9 +87,9 @@ impl World {
             // A file that was moved in from outside may have been published before.
             let is_new = || {
                 self.users
-                    .last_saves
+                    .saves
                     .all()
-                    .filter(|(it, _)| ContentHash::of(&it.bytes) == content)
+                    .filter(|it| ContentHash::of(&it.bytes) == content)
                     .count()
                     == 1
             };

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use self::incoming_moves::waiting::IncomingMoves;
 use super::Folder;
 use super::connections::Connections;
+use super::work::busy_writers::BusyWriters;
 use super::work::file_sets::SetOrder;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
@@ -26,6 +27,7 @@ pub(in crate::engine) struct Reconciler {
     /// Paths with needs of an earlier run, to be checked once the engine runs.
     recovered: Vec<RelPath>,
     moves: IncomingMoves,
+    busy_writers: BusyWriters,
     set_order: SetOrder,
     /// The untracked entries whose move has failed, by new path. Their new directory may not have been installed yet.
     unmoved: BTreeMap<RelPath, RelPath>,

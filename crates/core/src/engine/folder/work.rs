@@ -4,6 +4,7 @@
 //! outdated one. One group of installs is in progress at a time; fetching goes on meanwhile.
 
 mod backlog;
+pub(super) mod busy_writers;
 mod by_content;
 pub(super) mod dates;
 pub(in crate::engine) mod explain;

@@ -34,8 +34,6 @@ pub(in crate::engine) struct Draft {
     /// Paths that already have a Put or Del in this event.
     pub(in crate::engine) written: BTreeSet<RelPath>,
     pub(in crate::engine) seq: u64,
-    /// When the event is made, in milliseconds since 1970.
-    pub(in crate::engine) wall_ms: u64,
     /// Files that vanished, by inode and node: possible sources of renames.
     pub(in crate::engine) vanished: BTreeMap<(u64, Node), RelPath>,
     /// Paths whose needs have to be updated after publishing.

@@ -1,120 +1,21 @@
 //! Finds the versions that a change on disk replaces.
-
-use std::sync::Arc;
+//!
+//! **A save replaces only the bytes that it overwrote.** An earlier save that has become a conflict copy stays, because a program
+//! may have read the file again in between. `busy_files` limits the number of such copies.
 
 use super::GlobalState;
 use super::draft::Draft;
 use crate::engine::context::Store;
-use crate::engine::io::view::was_locked_by_hand;
-use crate::file_set::git::GitDir;
-use crate::file_set::sqlite::is_database_size;
-use crate::fold::{Origin, PathState, Version};
+use crate::fold::{PathState, Version};
 use crate::ids::Dot;
-use crate::ledger::{Item, MAX_DOTS};
+use crate::ledger::MAX_DOTS;
 use crate::rel_path::RelPath;
-use crate::tree::{Entry, Installed, Node};
+use crate::tree::Installed;
 
-/// The maximum time between two saves of a file by one device that count as one where other devices write the file as well:
-/// within it, no user has looked at the copy of the first save and begun to merge the two.
-pub(in crate::engine) const ONE_SAVE_MS: u64 = 10_000;
 /// The maximum number of fenced saves through which a file's earlier saves are looked for.
 const MAX_FENCED_SAVES: usize = 64;
 
 impl GlobalState {
-    /// Returns the versions that this device wrote at a path a moment ago and that lost to others: of a file that is saved
-    /// repeatedly while another device writes it, only the last save becomes a copy. Files that a user locked are exempt, since
-    /// there the user knows whose turn it is.
-    fn saved_just_now(
-        &self,
-        path: &RelPath,
-        after: &Entry,
-        wall_ms: u64,
-        state: &PathState,
-        store: Store<'_>,
-    ) -> Vec<Dot> {
-        let is_it = |write: &&Version| {
-            // Neither time suffices alone: a file saved long ago may have been found only now, and a program can set any file
-            // time. A link or a directory is no save of a file.
-            let is_new = matches!(after.node, Node::File { .. })
-                && write.entry.as_ref().is_some_and(|entry| {
-                    matches!(entry.node, Node::File { .. })
-                        && after.mtime_ns.abs_diff(entry.mtime_ns) <= ONE_SAVE_MS * 1_000_000
-                        && wall_ms.abs_diff(write.hlc.wall_ms()) <= ONE_SAVE_MS
-                });
-            // A touch is as old as the content that it preserves.
-            let is_recent = |origin: &Origin| wall_ms.abs_diff(origin.order.0.wall_ms()) <= ONE_SAVE_MS;
-            is_new && write.origins.iter().all(is_recent) && self.replica.is_own(write.dot.device)
-        };
-        let fenced: Vec<&Version> = state.fenced.iter().filter(is_it).collect();
-        let is_by_hand = || {
-            !self.locks.above(path).is_empty()
-                || was_locked_by_hand(
-                    path,
-                    |path| store.path_state(path).map(Arc::unwrap_or_clone),
-                    |dot| store.item_at(dot),
-                )
-        };
-        let fenced = Some(fenced).filter(|fenced| !fenced.is_empty() && !is_by_hand());
-        let writes = state.heads.iter().filter(is_it);
-        writes
-            .chain(fenced.into_iter().flatten())
-            .map(|write| write.dot)
-            .collect()
-    }
-
-    /// Returns this device's earlier saves that a new save of the file supersedes, although they are conflict copies: those of
-    /// a moment ago, and those under the same lock of another device. A deletion, rename or mode change supersedes none.
-    pub(in crate::engine) fn superseded_saves(
-        &self,
-        path: &RelPath,
-        have: Option<&Installed>,
-        after: &Entry,
-        wall_ms: u64,
-        state: &PathState,
-        store: Store<'_>,
-    ) -> Vec<Dot> {
-        // On a file server, the earlier save may be another person's. A rewind continues no save.
-        if self.editors.is_some() || self.is_rewinding {
-            return Vec::new();
-        }
-        // A database or a ref is changed from its state on disk, so a later save does not contain the one that lost.
-        if is_database_size(after.node.size()) || GitDir::member(path, |entry| store.is_live(entry)).is_some()
-        {
-            return Vec::new();
-        }
-        let mut saves = self.saved_just_now(path, after, wall_ms, state, store);
-        // A save over a file that was moved here continues that file, and not the one that it displaced.
-        let was_moved_here =
-            |dot: &Dot| matches!(store.item_at(*dot), Some(Item::Put(put)) if store.is_moved_in(*dot, &put));
-        if let Some(have) = have {
-            // Neither do further saves: what an earlier one left is not theirs to replace.
-            let was_left =
-                |save: &Dot| (have.dots.iter()).any(|dot| dot.device == save.device && dot.seq > save.seq);
-            saves.retain(|save| !have.dots.contains(save) && !was_left(save));
-            if !saves.is_empty() && have.dots.iter().any(was_moved_here) {
-                saves.clear();
-            }
-        }
-        if matches!(after.node, Node::File { .. }) {
-            saves.extend(self.own_fenced_writes(path, state, store).map(|write| write.dot));
-        }
-        // The installed versions are replaced in any case, so the usual save reads no event.
-        saves.retain(|dot| have.is_none_or(|have| !have.dots.contains(dot)));
-        // A file that this device touched, moved, merged or restored here may be another device's edit.
-        let is_own_save = |dot: Dot| {
-            self.replica.is_own(dot.device)
-                && matches!(store.item_at(dot), Some(Item::Put(put)) if !store.is_moved_in(dot, &put))
-                && !store.is_merge(dot)
-                && !store.is_restored(dot)
-        };
-        saves.retain(|dot| {
-            // A fenced touch leaves its content where it is.
-            let heads = state.heads.iter().filter(|head| head.dot == *dot);
-            is_own_save(*dot) && heads.flat_map(|head| &head.origins).all(|it| is_own_save(it.dot))
-        });
-        saves
-    }
-
     /// Discards this device's conflict copy of a database that it went on writing under another device's lock. Fenced saves do not
     /// replace it, so each change of the lock's holder would leave one more copy of the same work.
     pub(in crate::engine) fn discard_continued_save(

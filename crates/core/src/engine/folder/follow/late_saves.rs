@@ -7,13 +7,16 @@
 use super::{FollowDeps, Followers};
 use crate::engine::context::Store;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
-use crate::engine::global::{GlobalState, ONE_SAVE_MS};
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
 use crate::ledger::{Item, Put, PutFlags};
 use crate::lock::Token;
 use crate::rel_path::RelPath;
+
+/// Saves that are closer together than this keep the order of their events.
+const MIN_LATE_MS: u64 = 10_000;
 
 impl Followers {
     /// Notes a path that has a new conflict, which no automatic merge will end.
@@ -90,7 +93,7 @@ impl Followers {
         let saved_ms = ms(row.fingerprint.stat().ctime_ns?.max(row.entry.mtime_ns));
         let is_later = |other: &Version| {
             let written_ms = other.entry.as_ref().map_or(0, |entry| ms(entry.mtime_ns));
-            written_ms.min(other.hlc.wall_ms()) > saved_ms + ONE_SAVE_MS
+            written_ms.min(other.hlc.wall_ms()) > saved_ms + MIN_LATE_MS
         };
         // An import has no base, by which it could follow a rename.
         let stays = |it: &Version| {

@@ -27,7 +27,6 @@ impl Drafting {
     pub(in crate::engine) fn start(global: &GlobalState, folder: &Folder, cx: &Context<'_>) -> (Self, Draft) {
         let mut draft = Draft {
             seq: global.replica.own_log().size(),
-            wall_ms: cx.now.wall_ms,
             ..Draft::default()
         };
         find_moves(&folder.unpublished, &mut draft, cx.store());

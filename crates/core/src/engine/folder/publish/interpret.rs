@@ -284,24 +284,14 @@ impl Folder {
             metadata = have
                 .as_ref()
                 .is_some_and(|have| have.entry.node == after.entry.node);
-            // Another file that was moved here is no newer save of this one. A full scan reports its old path last.
-            let is_recorded_elsewhere =
-                || state.standing().count() > 1 && cx.store().recorded_elsewhere(&path, &after).is_some();
-            if !metadata && moved_from.is_none() && !is_recorded_elsewhere() {
-                base.extend(global.superseded_saves(
-                    &path,
-                    have.as_ref(),
-                    &after.entry,
-                    draft.wall_ms,
-                    &state,
-                    cx.store(),
-                ));
-                if let Some(have) = have
-                    .as_ref()
-                    .filter(|_| is_database_size(after.entry.node.size()))
-                {
-                    global.discard_continued_save(&path, have, &state, draft, cx.store());
-                }
+            let is_database = !metadata && moved_from.is_none() && is_database_size(after.entry.node.size());
+            // A file that was moved here does not continue this one. A full scan reports its old path last.
+            if let Some(have) = have
+                .as_ref()
+                .filter(|_| is_database && state.standing().count() > 1)
+                && cx.store().recorded_elsewhere(&path, &after).is_none()
+            {
+                global.discard_continued_save(&path, have, &state, draft, cx.store());
             }
             base = global.base_of(&path, have.as_ref(), base, &state, cx.store());
         }

@@ -121,8 +121,7 @@ impl Folder {
             && global.may_install(&queued.path, cx.store());
         let have = cx.store().installed(&queued.path);
         let wanted = wanted
-            && (queued.fetched.is_none()
-                || !global.has_busy_writer(&queued.path, have.as_ref(), cx.now, cx.store()));
+            && (queued.fetched.is_none() || global.busy_for(&queued.path, cx.now, cx.store()).is_none());
         let want = global
             .want_with(&queued.path, queued.fetched, cx.store())
             .filter(|_| wanted);

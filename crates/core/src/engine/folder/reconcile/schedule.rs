@@ -15,9 +15,9 @@ use crate::engine::folder::work::{NeedStage, Queued};
 use crate::engine::global::GlobalState;
 use crate::engine::io::{FetchJob, Output, SEND_ONLY_DIFFERS};
 use crate::engine::replica::versions::Want;
-use crate::file_set::IN_USE;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
+use crate::time::Now;
 use crate::tree::{Installed, Node};
 
 /// One round of scheduling.
@@ -61,6 +61,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
             return;
         }
         folder.work.unblock();
+        folder.reconciler.busy_writers.prune(&folder.work);
         folder.work.installs_mut().requeue_obstructed();
         folder.reconciler.set_order.release(&mut folder.work, cx.store());
         folder.work.retry_appeared(cx.now);
@@ -72,7 +73,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
             self.schedule_puts(cx);
         }
         self.folder.work.cancel_unneeded();
-        self.schedule_removals(cx.store());
+        self.schedule_removals(cx.now, cx.store());
         let folder = self.folder;
         if folder.work.is_empty() {
             folder.work.temp_files_mut().discard_kept();
@@ -134,8 +135,11 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         {
             return;
         }
-        if global.has_busy_writer(&path, have.as_ref(), cx.now, store) {
-            return work.park(&path, Some(IN_USE.to_owned()), cx.now);
+        // The next save replaces the version that a busy file's conflict copy would show.
+        let is_there = |origin: &&RelPath| store.installed(origin).is_some_and(|row| row.dots == want.dots);
+        let file = want.copy_of.as_ref().filter(is_there).unwrap_or(&path);
+        if let Some(wait) = global.busy_for(file, cx.now, store) {
+            return (folder.reconciler.busy_writers).wait(&path, wait, work, cx.now.boot);
         }
         if !folder.reconciler.set_order.hold(&path, work, store) {
             jobs.extend(self.start_put(path, class, &want, have.as_ref(), store));
@@ -187,7 +191,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
     }
 
     /// Queues the ready removals that need not wait.
-    fn schedule_removals(&mut self, store: Store<'_>) {
+    fn schedule_removals(&mut self, now: Now, store: Store<'_>) {
         let folder = &mut *self.folder;
         folder.successors.release(&mut folder.work);
         let limit = folder.work.prepare_removals();
@@ -199,6 +203,10 @@ impl<'a, C: Connections> Scheduler<'a, C> {
             let work = &mut folder.work;
             if !self.global.may_install(&path, store) {
                 work.wait_for_answer(path, SEND_ONLY_DIFFERS);
+                continue;
+            }
+            if let Some(wait) = self.global.busy_for(&path, now, store) {
+                folder.reconciler.busy_writers.wait(&path, wait, work, now.boot);
                 continue;
             }
             let have = store.installed(&path);

@@ -1,41 +1,32 @@
-//! Installs of databases that are written without a pause. The engine recognises them by size alone; for other files of such
-//! a size these rules change only when a version is installed.
+//! Installs of files that are written without a pause. The engine recognises databases by size alone; for other files of such
+//! a size their rule changes only when a version is installed.
+
+use std::time::Duration;
 
 use super::GlobalState;
 use crate::engine::context::Store;
 use crate::engine::replica::versions::Want;
+use crate::engine::timers;
 use crate::file_set::sqlite::is_database_size;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::time::Now;
-use crate::tree::{Entry, Installed};
+use crate::tree::Entry;
 
-/// A database counts as being written for this long after its last change.
-const WRITING_MS: u64 = 5_000;
 /// The most versions by which a fetched state may lag behind and still be installed.
 const MAX_LAG: usize = 1_024;
 
 impl GlobalState {
-    /// Returns whether a database that lost a conflict is still being written here. It stays until its writer pauses: replaced
-    /// between two transactions, it would fork again and add a conflict copy each time.
-    pub(in crate::engine) fn has_busy_writer(
-        &self,
-        path: &RelPath,
-        have: Option<&Installed>,
-        now: Now,
-        store: Store<'_>,
-    ) -> bool {
-        have.is_some_and(|have| {
-            let written_ms = u64::try_from(have.entry.mtime_ns / 1_000_000).unwrap_or_default();
-            is_database_size(have.entry.node.size())
-                && written_ms.abs_diff(now.wall_ms) < WRITING_MS
-                && store.path_state(path).is_some_and(|state| {
-                    state
-                        .shown
-                        .iter()
-                        .any(|(_, dot)| have.dots.contains(dot) && self.replica.is_own(dot.device))
-                })
-        })
+    /// Returns for how much longer a file that lost a conflict counts as being written here. It stays until its writer pauses:
+    /// replaced between two saves, it would fork again and add a conflict copy each time.
+    pub(in crate::engine) fn busy_for(&self, path: &RelPath, now: Now, store: Store<'_>) -> Option<Duration> {
+        let state = store.path_state(path).filter(|state| !state.shown.is_empty())?;
+        let have = store.installed(path)?;
+        let mut lost = state.shown.iter().map(|(_, dot)| dot);
+        lost.find(|dot| have.dots.contains(dot) && self.replica.is_own(dot.device))?;
+        let written_ms = u64::try_from(have.entry.mtime_ns / 1_000_000).unwrap_or_default();
+        let age = Duration::from_millis(written_ms.abs_diff(now.wall_ms));
+        (age < timers::WRITER_PAUSE).then(|| timers::WRITER_PAUSE - age)
     }
 
     /// Returns the entry to install, given the content that was fetched. That is the wanted one, or the fetched state of a
