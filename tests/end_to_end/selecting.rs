@@ -54,6 +54,19 @@ fn without_archive() -> Result<Group> {
 }
 
 #[test]
+fn a_move_into_an_exclusion_keeps_the_files_that_the_mover_lacks() -> Result<()> {
+    let group = without_archive()?;
+    let (nas, laptop) = (&group[0], &group[1]);
+    nas.ctl_ok(["exclude", "job"])?;
+    fs::rename(laptop.path("data"), laptop.path("job/data"))?;
+    wait_for(nas, "job/data/archive/f001.jpg")?;
+    flush(laptop, nas, "marker")?;
+    ensure!(fs::read(nas.path("job/data/archive/f001.jpg"))? == b"data/archive/f001.jpg");
+    ensure!(!nas.path("data").exists() && !nas.path("job/data/report.txt").exists());
+    Ok(())
+}
+
+#[test]
 fn concurrently_added_group_rules_all_apply() -> Result<()> {
     // A negation keeps the two versions from being merged.
     for extra in ["*.tmp", "!keep"] {

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod last_copies;
 mod opt_in;
 mod withholding;
 

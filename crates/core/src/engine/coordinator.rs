@@ -20,7 +20,7 @@ mod upgrade;
 mod vault;
 mod voters;
 
-use crate::engine::context::Context;
+use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
 use crate::engine::folder::drafts::draft_orphans;
 use crate::engine::folder::purges::Purges;
@@ -31,13 +31,14 @@ use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::work::explain::MAX_STUCK;
 use crate::engine::global::GlobalState;
 use crate::engine::global::locks::Locks;
-use crate::engine::io::{EngineConfig, Input, Recovered, Status};
+use crate::engine::io::{CopyDepth, EngineConfig, Input, Recovered, Status};
 use crate::engine::locks::election::Election;
 use crate::engine::locks::holding::Holding;
 use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::Joining;
 use crate::engine::membership::leaving::Leaving;
+use crate::engine::peers::holders::Scope;
 use crate::engine::peers::{Locality, Peers};
 use crate::engine::replica::Replica;
 use crate::ledger::{EventKind, LogState};
@@ -278,7 +279,7 @@ impl Parts {
         }
         self.folder.recheck_renames(cx);
         self.peers.settle_copies(&self.global, &mut self.folder, cx);
-        Scheduler::new(&mut self.folder, &self.global, &self.peers).run(cx);
+        self.schedule(cx);
         self.settle_purges(cx);
         let (mass, deps) = self.folder.split_mass();
         mass.finish_refetches(&deps, &self.global, cx);
@@ -293,6 +294,34 @@ impl Parts {
         self.settle_leaving(cx);
         if self.folder.work.is_empty() && self.folder.is_all_published() {
             cx.pending.forget_recent();
+        }
+    }
+
+    /// Starts the fetches and installs that are possible, and asks the members about the files whose removal waits for that.
+    fn schedule(&mut self, cx: &mut Context<'_>) {
+        loop {
+            Scheduler::new(&mut self.folder, &self.global, &self.peers).run(cx);
+            if self.peers.check_progress(NO_COMMAND).is_none()
+                && let Some(files) = self
+                    .folder
+                    .reconciler
+                    .last_copies()
+                    .begin_check(&self.folder.work)
+            {
+                let scope = Scope::Removal(files);
+                (self.peers).start_check(
+                    NO_COMMAND,
+                    scope,
+                    CopyDepth::Bytes,
+                    &self.global,
+                    &self.folder,
+                    cx,
+                );
+            }
+            let Some((_, report)) = self.peers.take_check(NO_COMMAND) else {
+                return;
+            };
+            self.folder.reconciler.last_copies().end_check(&report.lacking);
         }
     }
 }

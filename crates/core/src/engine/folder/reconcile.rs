@@ -4,6 +4,7 @@ mod fetch;
 mod incoming_moves;
 mod install;
 mod interim_modes;
+mod last_copies;
 mod old_ends;
 pub(in crate::engine) mod schedule;
 mod untracked;
@@ -11,6 +12,7 @@ mod untracked;
 use std::collections::BTreeMap;
 
 use self::incoming_moves::waiting::IncomingMoves;
+use self::last_copies::LastCopies;
 use super::Folder;
 use super::connections::Connections;
 use super::work::busy_writers::BusyWriters;
@@ -29,6 +31,7 @@ pub(in crate::engine) struct Reconciler {
     moves: IncomingMoves,
     busy_writers: BusyWriters,
     set_order: SetOrder,
+    last_copies: LastCopies,
     /// The untracked entries whose move has failed, by new path. Their new directory may not have been installed yet.
     unmoved: BTreeMap<RelPath, RelPath>,
     /// The context of the newest group of installs, until the shell takes it.
@@ -41,6 +44,10 @@ impl Reconciler {
             recovered,
             ..Self::default()
         }
+    }
+
+    pub(in crate::engine) const fn last_copies(&mut self) -> &mut LastCopies {
+        &mut self.last_copies
     }
 
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {

@@ -339,7 +339,10 @@ impl Replica {
                 return false;
             }
             let seen = self.local_seen(&header, store);
-            if let Some((_, next)) = seen.iter().find(|(log, _)| *log == one.device) {
+            // A header that names another branch implies only the shared events; an earlier one may name more of this log.
+            if let Some((_, next)) = seen.iter().find(|(log, _)| *log == one.device)
+                && (*next > one.seq || self.forks.is_empty())
+            {
                 return *next > one.seq;
             }
         }

@@ -4,6 +4,7 @@
 //! the folder. A path is then queued for an install, fetched first, or parked.
 
 use super::interim_modes;
+use super::last_copies::{LastCopies, left_out_target};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::connections::Connections;
@@ -66,6 +67,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         folder.reconciler.set_order.release(&mut folder.work, cx.store());
         folder.work.retry_appeared(cx.now);
         folder.start_incoming_moves(global, cx);
+        self.release_last_copies(cx);
         self.schedule_puts(cx);
         // A move may have waited for a parent that cannot be installed now.
         if self.folder.work.installs().queue_len() == 0 && self.folder.reconciler.moves.has_complete() {
@@ -215,9 +217,37 @@ impl<'a, C: Connections> Scheduler<'a, C> {
                 .hold_if_pending(&path, have.as_ref(), &folder.dir_moves, work, store)
                 || folder.reconciler.set_order.hold(&path, work, store)
                 || work.waits_for_origin(&path, have.as_ref())
-                || have.is_some_and(|have| folder.successors.hold(&path, &have, work, store));
-            if !waits {
-                work.enqueue(Queued::new(path));
+                || (have.as_ref()).is_some_and(|have| folder.successors.hold(&path, have, work, store));
+            if waits {
+                continue;
+            }
+            let target = have.and_then(|have| {
+                let moved_to = folder.successors.moved_to(&path, store);
+                let target = left_out_target(&path, &have, moved_to, (folder, self.global), store)?;
+                Some((target, have.entry.node.size()))
+            });
+            if !(folder.reconciler.last_copies).hold(&path, target, &mut folder.work, now) {
+                folder.work.enqueue(Queued::new(path));
+            }
+        }
+    }
+
+    /// Continues the removals that waited for the members to confirm a copy.
+    fn release_last_copies(&mut self, cx: &mut Context<'_>) {
+        let folder = &mut *self.folder;
+        for (path, unconfirmed) in folder.reconciler.last_copies.take_answered() {
+            if folder.work.stage(&path) != Some(NeedStage::Parked) {
+                continue;
+            }
+            if let Some(target) = &unconfirmed {
+                folder.selection.admitted.insert(target.clone());
+                folder.update_need(target, self.global, cx);
+            }
+            match unconfirmed {
+                Some(target) if !folder.work.needs(&target) => {
+                    LastCopies::keep(&path, &mut folder.work, cx.now);
+                }
+                _ => folder.work.resume(&path),
             }
         }
     }

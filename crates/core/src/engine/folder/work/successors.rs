@@ -19,7 +19,7 @@ use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
 /// The maximum number of successive renames that are followed.
-const MAX_RENAMES: usize = 16;
+pub(in crate::engine::folder) const MAX_RENAMES: usize = 16;
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Successors {
@@ -74,17 +74,23 @@ impl Successors {
         }
     }
 
+    /// Returns the path to which a deleted file was moved.
+    pub(in crate::engine::folder) fn moved_to(
+        &mut self,
+        path: &RelPath,
+        store: Store<'_>,
+    ) -> Option<RelPath> {
+        let deletion = deletion_of(path, store)?;
+        let has_moves = self.summary(deletion, store)?.has_moves;
+        has_moves.then(|| store.moved_to(deletion)).flatten()
+    }
+
     /// Returns a path that may continue a deleted file, and whose content has yet to arrive.
     fn find(&mut self, path: &RelPath, size: u64, work: &Work, store: Store<'_>) -> Option<RelPath> {
         let mut path = path.clone();
         for _ in 0..MAX_RENAMES {
-            let deletion = store
-                .path_state(&path)?
-                .winner()
-                .filter(|it| it.entry.is_none())?
-                .dot;
-            let has_moves = self.summary(deletion, store)?.has_moves;
-            match has_moves.then(|| store.moved_to(deletion)).flatten() {
+            let deletion = deletion_of(&path, store)?;
+            match self.moved_to(&path, store) {
                 Some(to) if awaits_download(work, &to) => return Some(to),
                 Some(to) => path = to,
                 None if size <= CHUNK_SIZE => break,
@@ -120,6 +126,16 @@ impl Successors {
         }
         Some(vacant.insert(summary))
     }
+}
+
+fn deletion_of(path: &RelPath, store: Store<'_>) -> Option<Dot> {
+    Some(
+        store
+            .path_state(path)?
+            .winner()
+            .filter(|it| it.entry.is_none())?
+            .dot,
+    )
 }
 
 /// Returns whether a path's content is about to be downloaded, is being downloaded, or has no source now.
