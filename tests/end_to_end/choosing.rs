@@ -99,6 +99,29 @@ fn a_directory_that_is_left_out_takes_no_room_is_deleted_nowhere_and_comes_back(
 }
 
 #[test]
+fn a_file_that_is_open_for_writing_stays_and_keeps_syncing() -> Result<()> {
+    let group = Group::of(2)?;
+    let (nas, laptop) = (&group[0], &group[1]);
+    for name in ["lab/run.log", "lab/data"] {
+        nas.write(name, "first\n")?;
+    }
+    group.settle()?;
+    let mut log = std::fs::File::options()
+        .append(true)
+        .open(laptop.path("lab/run.log"))?;
+    let report = laptop.ctl_json(["exclude", "lab", "--json"])?;
+    ensure!(
+        report["removed_files"] == 1 && report["stayed"][0]["path"] == "lab/run.log",
+        "{report}"
+    );
+    std::io::Write::write_all(&mut log, b"later\n")?;
+    p2p_sync_tests::harness::wait_until("the later line", PATIENCE, || {
+        let text = std::fs::read_to_string(nas.path("lab/run.log"))?;
+        Ok((text == "first\nlater\n").then_some(()).ok_or(text))
+    })
+}
+
+#[test]
 fn nothing_is_removed_that_no_other_device_has() -> Result<()> {
     let mut group = Group::of(2)?;
     group[0].write("videos/v", "v")?;

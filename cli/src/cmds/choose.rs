@@ -191,7 +191,9 @@ fn render_without(last: &v1::LeaveOutResponse, typed: &[OsString]) -> String {
     }
     if last.stayed_total > 0 {
         let files = counted(last.stayed_total, "file", "files");
-        text.push_str(&format!("Kept {files} found only on this device:\n"));
+        text.push_str(&format!(
+            "Kept {files} open for writing or found only on this device:\n"
+        ));
         for path in last.stayed.iter().take(SHOWN) {
             text.push_str(&format!("  {}\n", escape(path)));
         }
@@ -401,7 +403,7 @@ mod tests {
             render_without(&last, &["my photos".into()]),
             "Removed 2 files from this device and freed 1.0 KiB\n\
              Kept 1.0 KiB as old versions because the files were still open\n\
-             Kept 1 file found only on this device:\n  photos/own\n\
+             Kept 1 file open for writing or found only on this device:\n  photos/own\n\
              To download again: syncctl include 'my photos'"
         );
     }

@@ -1,7 +1,7 @@
 //! The disk work of `syncctl choose`. The engine decides what is excluded and which files are removed.
 //!
-//! A removed file is kept as an old version long enough to detect programs that still write to it; then its
-//! space is freed. The operation continues if the caller disconnects.
+//! A file that a visible process has open for writing stays. A removed file becomes an old version, whose space is freed
+//! unless a program still has it open. The operation continues if the caller disconnects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,6 +14,8 @@ use p2p_sync_core::tree::Installed;
 use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
 use p2p_sync_folder::installer::{KnownFile, Survey};
 use p2p_sync_folder::own_dir;
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::process;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -115,7 +117,12 @@ impl History {
 
     /// Compares the directories with the store.
     fn exclude_request(&self, dirs: Vec<RelPath>) -> Result<ExcludeRequest, ControlError> {
-        let mut request = ExcludeRequest::default();
+        let open = process::open_for_writing(self.installer.folder()).into_iter();
+        let open = open.filter_map(|path| RelPath::parse(path.as_os_str().as_bytes()).ok());
+        let mut request = ExcludeRequest {
+            open: open.collect(),
+            ..ExcludeRequest::default()
+        };
         for dir in dirs {
             let (is_dir, rows) =
                 self.read(|view| Ok((parts::is_dir(view, &dir), view.installed_in(&dir, MAX_PATHS))))?;

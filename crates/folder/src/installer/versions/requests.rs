@@ -125,12 +125,12 @@ impl Kept {
     }
 
     /// Removes these versions at the user's request and returns their lengths. A version that was written to since it was listed
-    /// stays, because its content is a different one.
+    /// stays, because its content is a different one, and so does one that a program is known to have open.
     ///
     /// # Errors
     /// If a version cannot be removed.
     pub fn forget(&self, files: &[KeptFile]) -> io::Result<Purged> {
-        let _maintainer = self.interrupt();
+        let mut maintainer = self.interrupt();
         let listed: BTreeSet<_> = files
             .iter()
             .map(|file| (Some(file.place.clone()), file.size, file.mtime_ns))
@@ -143,7 +143,9 @@ impl Kept {
                 item.record.mtime_ns,
             ))
         };
-        let doomed: Vec<&Item> = items.iter().filter(is_listed).collect();
+        // Where open files cannot be detected, the caller's pause must suffice.
+        let is_closed = |item: &&Item| self.is_settled(&mut maintainer.probes, item, 1, 0);
+        let doomed: Vec<&Item> = items.iter().filter(is_listed).filter(is_closed).collect();
         self.remove_with_chunks(&doomed)?;
         let mut removed = Purged::default();
         doomed.iter().for_each(|item| removed.count(item.record.size));

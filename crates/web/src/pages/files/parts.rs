@@ -159,7 +159,7 @@ pub(crate) async fn leave_out(site: &Site, query: &Query) -> Result<String, Stat
     }
     let stayed = match last.stayed_total {
         0 => String::new(),
-        count => format!(" Local-only files kept: {count}."),
+        count => format!(" Open or local-only files kept: {count}."),
     };
     let freed = size(last.freed_bytes);
     Ok(format!("Excluded {name} and freed {freed}.{stayed}"))

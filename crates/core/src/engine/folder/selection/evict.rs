@@ -31,6 +31,8 @@ pub struct ExcludeRequest {
     pub changed: Vec<RelPath>,
     /// Entries within them that match their installed rows. Ignored entries are removed only if they are listed here.
     pub verified: BTreeMap<RelPath, Fingerprint>,
+    /// Files within them that a program has open for writing. They stay, and keep syncing.
+    pub open: BTreeSet<RelPath>,
 }
 
 /// The result of [`SyncEngine::exclude`](crate::engine::SyncEngine::exclude).
@@ -50,6 +52,7 @@ pub(in crate::engine) struct Eviction {
     /// The directories that were not excluded before.
     pub(in crate::engine) added: Vec<RelPath>,
     verified: BTreeMap<RelPath, Fingerprint>,
+    open: BTreeSet<RelPath>,
     /// The directories that are still to be listed, and the position in the last of them.
     unlisted: Vec<RelPath>,
     cursor: Option<RelPath>,
@@ -86,7 +89,7 @@ impl Eviction {
         while files.len() < BATCH
             && let Some(path) = self.next_path(cx)
         {
-            let Some(have) = cx.store().installed(&path) else {
+            let Some(have) = cx.store().installed(&path).filter(|_| !self.open.contains(&path)) else {
                 continue;
             };
             let scanned = (!have.is_set_aside()).then_some(have.fingerprint);
@@ -146,6 +149,7 @@ impl Selection {
             dirs,
             changed,
             verified,
+            open,
         } = request;
         if self.eviction.is_some() {
             return Err(SelectionError::Busy);
@@ -163,6 +167,7 @@ impl Selection {
             obstacles: unpublished
                 .into_iter()
                 .chain(changed)
+                .filter(|path| !open.contains(path))
                 .map(|path| (path, CopyState::Unpublished.reason()))
                 .collect(),
         };
@@ -170,6 +175,7 @@ impl Selection {
             id,
             added,
             verified,
+            open,
             dirs: dirs.clone(),
             unlisted: dirs.clone(),
             cursor: None,
