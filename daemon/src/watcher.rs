@@ -21,6 +21,7 @@ mod open_files;
 mod polling;
 mod recent;
 mod replacing;
+mod truncated;
 mod watches;
 
 use std::collections::{BTreeMap, HashMap};
@@ -81,6 +82,7 @@ struct Shared {
 #[derive(Debug, Default)]
 struct State {
     coalescer: Coalescer,
+    truncations: truncated::Truncations,
     catching_up: CatchingUp,
     burst: Option<bursts::Burst>,
     /// The path of the watcher's own mark.
@@ -197,7 +199,7 @@ impl FileWatcher {
         self.shared.lock().coalescer.waiting()
     }
 
-    /// Returns whether a program is still writing a new file, as far as the kernel reported; there is a hint once it is
+    /// Returns whether a program is still writing a new or truncated file, as far as the kernel reported; there is a hint once it is
     /// complete.
     #[must_use]
     pub fn is_unfinished(&self, path: &RelPath) -> bool {

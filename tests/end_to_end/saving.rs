@@ -86,3 +86,56 @@ fn an_editor_that_keeps_saving_under_a_lock_is_named_and_leaves_one_copy() -> Re
     ensure!(tree.conflict_copies().len() <= 2, "{:?}", tree.conflict_copies());
     ensure_everywhere(&group, 2, &written)
 }
+
+/// Returns the sizes of a file's versions, oldest first.
+fn sizes(device: &Device, name: &str) -> Result<Vec<u64>> {
+    let history = device.ctl_json(["history", name, "--json"])?;
+    let versions = history["versions"].as_array().into_iter().flatten().rev();
+    Ok(versions.filter_map(|version| version["size"].as_u64()).collect())
+}
+
+#[test]
+fn a_render_over_an_existing_file_is_one_version_while_an_open_log_syncs() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    anna.write("review.mp4", [1; 5_000])?;
+    anna.write("log", "")?;
+    settle_as_left(&group, 0)?;
+    let mut log = File::options().append(true).open(anna.path("log"))?;
+    let mut render = File::create(anna.path("review.mp4"))?;
+    for frame in 1..=4 {
+        render.write_all(&[2; 2_000])?;
+        log.write_all(b"frame\n")?;
+        wait_until("the log", PATIENCE, || {
+            // A render that pauses for long counts as finished.
+            render.set_modified(std::time::SystemTime::now())?;
+            let size = fs::metadata(ben.path("log"))?.len();
+            Ok((size == frame * 6).then_some(()).ok_or(size.to_string()))
+        })?;
+    }
+    drop(render);
+    settle_as_left(&group, 0)?;
+    let sizes = sizes(ben, "review.mp4")?;
+    ensure!(sizes == [5_000, 8_000], "{sizes:?}");
+    Ok(())
+}
+
+#[test]
+fn a_new_file_is_not_published_before_its_first_write_has_ended() -> Result<()> {
+    let group = Group::of(2)?;
+    let (anna, ben) = (&group[0], &group[1]);
+    group.settle()?;
+    let mut image = File::create(anna.path("image"))?;
+    // A link is never closed, and must not wait.
+    fs::write(anna.state().with_file_name("staged"), "object")?;
+    fs::hard_link(anna.state().with_file_name("staged"), anna.path("link"))?;
+    wait_until("the link", PATIENCE, || {
+        Ok(ben.path("link").exists().then_some(()).ok_or(String::new()))
+    })?;
+    image.write_all(b"pixels")?;
+    drop(image);
+    settle_as_left(&group, 0)?;
+    let sizes = sizes(ben, "image")?;
+    ensure!(sizes == [6], "{sizes:?}");
+    Ok(())
+}

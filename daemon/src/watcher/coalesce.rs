@@ -7,7 +7,7 @@
 //! | entry removed or moved away | after [`GONE_DELAY`] |
 //! | entry moved within the folder | both ends together after [`RENAME_DELAY`] |
 //! | written or changed in mode or time | after [`QUIET_MIN`] of quiet |
-//! | made here, written, and not closed | once more when it counts as finished (`open_files`) |
+//! | made or truncated here, written, and not closed | once more when it counts as finished (`open_files`) |
 //!
 //! If a path changes again soon after a scan, its quiet period doubles, up to [`QUIET_MAX`]. No path waits
 //! longer than [`WAIT_MAX`].
@@ -141,6 +141,18 @@ impl Coalescer {
     /// Returns whether a new file is still being written, for all that is known; there will be a hint when it is not.
     pub(super) fn is_unfinished(&self, path: &RelPath, now: Instant) -> bool {
         self.open.is_unfinished(path, now)
+    }
+
+    pub(super) const fn open(&self) -> &OpenFiles {
+        &self.open
+    }
+
+    /// Makes a file that a program has open for writing count as a new one.
+    pub(super) fn found_open(&mut self, path: &RelPath, now: Instant) {
+        if !self.open.contains(path) {
+            self.open.made(path, now);
+        }
+        self.open.written(path, now);
     }
 
     /// Takes both ends of a rename within the folder.

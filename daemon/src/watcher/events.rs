@@ -29,6 +29,7 @@ impl Shared {
             self.drained.notify_all();
         }
         drop(state);
+        self.measure(root);
         if news {
             self.changed.notify_one();
         }
@@ -99,12 +100,8 @@ impl State {
             } else if matches!(kind, Kind::NewDir | Kind::Gone) {
                 self.new_dirs.created.remove(&path);
             }
-            if kind == Kind::Written {
-                self.evidence.written(&path, SystemTime::now());
-            } else if kind == Kind::Closed {
-                self.closed
-                    .insert(path.clone(), p2p_sync_platform::clock::since_boot());
-            } else if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {
+            self.note_content(&path, kind);
+            if event.kind == EventKind::Modify(ModifyKind::Name(RenameMode::From)) {
                 self.evidence.moved(&path, now);
                 self.begin_move(&path);
             }
@@ -113,9 +110,22 @@ impl State {
         news
     }
 
+    /// Records what an event says about a file's content.
+    fn note_content(&mut self, path: &RelPath, kind: Kind) {
+        self.truncations
+            .note(path, kind, self.coalescer.open().contains(path));
+        if kind == Kind::Written {
+            self.evidence.written(path, SystemTime::now());
+        } else if kind == Kind::Closed {
+            self.closed
+                .insert(path.clone(), p2p_sync_platform::clock::since_boot());
+        }
+    }
+
     fn lost(&mut self, now: Instant) {
         // Among what was lost may be the end of a watched directory.
         self.watched.clear();
+        self.truncations = Default::default();
         self.coalescer.overflow(now);
     }
 }

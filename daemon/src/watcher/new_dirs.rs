@@ -3,6 +3,8 @@
 //! The kernel reported neither their creation nor their first writes, so they would be published half-written. Before a scan
 //! reports such a file, the open files of all visible processes are searched, and the missed events are replayed. One search
 //! covers all directories that are watched by then.
+//!
+//! The same search finds a new file whose first write has not ended: the kernel reports a write only afterwards.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -45,15 +47,16 @@ impl State {
             .after
             .as_ref()
             .is_some_and(|after| after.entry.node.content().is_some())
-            && path
-                .parent()
-                .is_some_and(|dir| dirs.unsearched.get(&dir).is_some())
-            && dirs.created_above(path).is_some()
+            && (self.coalescer.open().is_unwritten(path)
+                || path
+                    .parent()
+                    .is_some_and(|dir| dirs.unsearched.get(&dir).is_some())
+                    && dirs.created_above(path).is_some())
     }
 }
 
 impl FileWatcher {
-    /// Makes [`is_unfinished`](Self::is_unfinished) cover those of these changes that are in new directories. Blocks.
+    /// Makes [`is_unfinished`](Self::is_unfinished) cover those of these changes whose writes it has missed. Blocks.
     pub(crate) fn find_missed_writers(&self, changes: &[LocalChange]) {
         let mut state = self.shared.lock();
         if !changes.iter().any(|change| state.may_have_missed_writer(change)) {
@@ -62,14 +65,19 @@ impl FileWatcher {
         let watches = std::mem::take(&mut state.new_dirs.unsearched);
         drop(state);
         let began = clock::since_boot();
-        let mut missed: Vec<_> = process::open_for_writing(&self.root)
+        let open = process::open_for_writing(&self.root);
+        let open = open
             .iter()
-            .filter_map(|path| RelPath::parse(path.as_os_str().as_bytes()).ok())
-            .filter(|path| self.was_missed(path, &watches))
-            .collect();
+            .filter_map(|path| RelPath::parse(path.as_os_str().as_bytes()).ok());
+        let (mut missed, others): (Vec<_>, Vec<_>) = open.partition(|path| self.was_missed(path, &watches));
         // A database comes before its log, whose events end the wait.
         missed.sort();
         let (mut state, now) = (self.shared.lock(), Instant::now());
+        for path in others {
+            if state.coalescer.open().is_unwritten(&path) {
+                state.coalescer.found_open(&path, now);
+            }
+        }
         for path in missed {
             if state.closed.get(&path).is_none_or(|closed| *closed < began) {
                 state.coalescer.hint(path.clone(), Kind::NewFile, now);

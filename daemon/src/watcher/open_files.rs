@@ -113,6 +113,16 @@ impl OpenFiles {
         self.0.remove(path);
     }
 
+    pub(super) fn contains(&self, path: &RelPath) -> bool {
+        self.0.contains_key(path)
+    }
+
+    /// Returns whether a file was created, and neither written nor closed as far as the kernel has reported. It is a link, or its
+    /// first write has not ended.
+    pub(super) fn is_unwritten(&self, path: &RelPath) -> bool {
+        self.0.get(path).is_some_and(|open| open.written.is_none())
+    }
+
     pub(super) fn clear(&mut self) {
         self.0.clear();
     }

@@ -1,10 +1,10 @@
-//! Holds back new files that are still being written, so that a stalled copy is not synced half-finished.
+//! Holds back new and truncated files that are still being written, so that a stalled copy is not synced half-finished.
 //!
 //! The watcher tracks these files. The scanner still reads them, but the engine does not publish them.
 
 use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Callback, EngineInput, Input, LocalChange, ScrubInput};
+use p2p_sync_core::engine::{Callback, EngineInput, Input, LocalChange, ScrubInput, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, time_zone};
@@ -21,6 +21,10 @@ impl EventLoop {
                 .is_some_and(|after| after.entry.node.is_dir());
             if !is_dir {
                 now.retain(|path| !path.is_below(&change.path));
+            }
+            if let Some(after) = &change.after {
+                let recorded = || Some(self.services.view.installed(&change.path)?.entry.node.size());
+                (self.services.watcher).note_size(&change.path, after.entry.node.size(), recorded);
             }
             if change.after.is_some() && self.services.watcher.is_unfinished(&change.path) {
                 now.insert(change.path.clone());
