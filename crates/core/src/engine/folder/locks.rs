@@ -27,6 +27,8 @@ pub(in crate::engine) struct LockMove {
     /// When to take the next step.
     pub(in crate::engine) due: Option<BootInstant>,
     pub(in crate::engine) attempts: u32,
+    /// When to ask once more after the last attempt: until then, voters may hold a claim from before a crash.
+    pub(in crate::engine) last_try: Option<BootInstant>,
     pub(in crate::engine) is_acquired: bool,
     /// Whether the old path belongs to a directory that took the place of the moved one.
     pub(in crate::engine) is_reused: bool,
@@ -211,6 +213,7 @@ pub(in crate::engine) fn lock_move(
         to: to.ok()?,
         due: None,
         attempts: 0,
+        last_try: None,
         is_acquired: false,
         is_reused,
     })

@@ -99,7 +99,11 @@ pub(in crate::engine) struct LockMoves {
 
 impl LockMoves {
     pub(in crate::engine) fn deadline(&self) -> Option<BootInstant> {
-        self.moves.values().filter_map(|moving| moving.due).min()
+        let times = self
+            .moves
+            .values()
+            .flat_map(|moving| [moving.due, moving.last_try]);
+        times.flatten().min()
     }
 
     /// Returns the new paths that could not be locked, with the reason to report.

@@ -37,7 +37,7 @@ impl Holding {
             self.lock_moves
                 .moves
                 .values_mut()
-                .for_each(|moving| moving.due = None);
+                .for_each(|moving| (moving.due, moving.last_try) = (None, None));
             self.lock_moves.tried_at = (0, 0);
             return None;
         }
@@ -89,6 +89,7 @@ impl Holding {
         leaving: &[Dot],
         cx: &mut Context<'_>,
     ) -> ControlFlow<(), Option<Wish>> {
+        moving.last_try.take_if(|at| *at <= cx.now.boot);
         let covers = |other: &&LockReport| {
             other
                 .resources
@@ -124,6 +125,9 @@ impl Holding {
         }
         moving.attempts += 1;
         moving.due = moving.due.filter(|_| moving.attempts < MAX_ATTEMPTS);
+        if moving.attempts == MAX_ATTEMPTS {
+            moving.last_try = Some(cx.now.boot.after(timers::LEASE_LAPSE));
+        }
         let wish = Wish::new(NO_COMMAND, moving.to.clone(), lock.until_ms, lock.note.clone());
         ControlFlow::Continue(Some(wish))
     }
