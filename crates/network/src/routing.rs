@@ -91,6 +91,8 @@ struct Folder {
     members: BTreeSet<PeerId>,
     /// Peers whose connections were cut for a join.
     redial: BTreeSet<PeerId>,
+    /// Dialled peers whose latest connection has no selector.
+    relays: BTreeSet<PeerId>,
     /// `None` or closed while the folder is not running.
     inbox: Option<mpsc::Sender<Arrival>>,
 }
@@ -325,9 +327,17 @@ impl Slot {
         self.routing().table().is_paused(peer)
     }
 
-    /// Returns whether the peer is a member of this folder's group.
-    pub(super) fn lists(&self, peer: &PeerId) -> bool {
-        self.with(|folder| folder.members.contains(peer))
+    /// Records a dialled peer that takes no selector as a relay. Returns false if it is a member.
+    pub(super) fn admit_as_relay(&self, peer: PeerId) -> bool {
+        self.with(|folder| {
+            let is_stranger = !folder.members.contains(&peer);
+            folder.relays.extend(is_stranger.then_some(peer));
+            is_stranger
+        })
+    }
+
+    pub(super) fn is_relay(&self, peer: &PeerId) -> bool {
+        self.with(|folder| folder.relays.contains(peer))
     }
 
     pub(super) fn is_lobby(&self) -> bool {
@@ -392,6 +402,7 @@ impl Slot {
 
     /// Returns whether a connection that this folder dialled is usable.
     pub(super) fn keeps(&self, peer: PeerId, outcome: Outcome, cut: &Arc<Cut>) -> bool {
+        self.with(|folder| folder.relays.remove(&peer));
         let mut table = self.routing().table();
         if outcome != Outcome::Matched {
             table.remember(self.id(), peer, Kind::Dialled, cut);

@@ -120,7 +120,7 @@ impl Upgrader {
                     return Err(refused("The device is paused"));
                 } else if name == TLS_WITH_SELECTOR {
                     select(&mut socket, slot, (self.local, peer), &cut).await?;
-                } else if slot.lists(&peer) {
+                } else if !slot.admit_as_relay(peer) {
                     // Without a selector the peer could take this connection for that of another group.
                     return Err(refused(
                         "The device runs a release before 0.4.0, and needs an upgrade",

@@ -54,7 +54,8 @@ impl NetworkService {
     fn send_to(&mut self, peer: PeerId, id: RequestId, request: Request) -> bool {
         let behaviour = self.swarm.behaviour_mut();
         let (rpc, wire_id) = if request.is_join() {
-            if self.links.get(&peer).is_none() {
+            // A device without selectors would accept the join, but never be connected as a member.
+            if self.links.get(&peer).is_none() || self.slot.is_relay(&peer) {
                 return false;
             }
             self.links.busy(&peer, Instant::now());
