@@ -12,8 +12,8 @@ use crate::pages::pending::withheld;
 use crate::pages::settings::ignoring::{self, recorded, withdrawal};
 use crate::pages::settings::{self, lock_settings, recovery, storage, vault};
 use crate::paths::{
-    BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCK_LATER, LOCKS, MEMBERS,
-    NEW_LOCK, QUESTIONS, RELEASE, REVERTED, SETTINGS, WITHDRAW,
+    BACKLOG, EDIT_RULES, FETCH, FORGET, HEALTH, IGNORE_PATH, IGNORE_RULES, KEEP, LOCK_LATER, MEMBERS,
+    NEW_LOCK, RELEASE, REVERTED, SETTINGS, WITHDRAW,
 };
 use crate::sections::Call;
 use crate::state::Site;
@@ -35,18 +35,10 @@ pub(super) async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
             MEMBERS,
             members::removal(site, visitor, query).await?,
         ),
-        NEW_LOCK => (locks::NEW_TITLE, LOCKS, locks::form(site, visitor).await?),
-        LOCK_LATER => ("Lock later", LOCKS, later::dialog(visitor, query)),
-        "/locks/break" => (
-            "Break a lock",
-            LOCKS,
-            locks::breaking(site, visitor, query).await?,
-        ),
-        RELEASE => (
-            "Share",
-            QUESTIONS,
-            withheld::confirmation(site, visitor, query).await?,
-        ),
+        NEW_LOCK => (locks::NEW_TITLE, "/", locks::form(site, visitor).await?),
+        LOCK_LATER => ("Lock later", "/", later::dialog(visitor, query)),
+        "/locks/break" => ("Break a lock", "/", locks::breaking(site, visitor, query).await?),
+        RELEASE => ("Share", "/", withheld::confirmation(site, visitor, query).await?),
         HEALTH => ("Checks", HEALTH, doctor::view(site, visitor).await?),
         EDIT_RULES => return Ok(ignoring::editor::view(site, visitor, query).await?),
         REVERTED => (

@@ -96,7 +96,7 @@ async fn look(site: &Site, call: &Call) -> Result<Reply, Refusal> {
         log::EXPORT => return Ok(Reply::Raw(log::export::csv(site, query).await?)),
         nearby::LIVE => return Ok(Reply::Raw(page_of(&nearby::stage(site, visitor)))),
         nearby::PAIRING => (nearby::TITLE, "/", nearby::view(site, visitor)),
-        QUESTIONS => ("Changed files", QUESTIONS, mass_change::files(site, query).await?),
+        QUESTIONS => ("Changed files", "/", mass_change::files(site, query).await?),
         "/log" => ("Log", "/log", log::view(site, visitor, query).await?),
         _ => return admin::look(site, call).await,
     };

@@ -10,7 +10,7 @@ use p2p_sync_proto::words::escape;
 use super::{attention, manual};
 use crate::auth::{Server, Visitor};
 use crate::http::page_of;
-use crate::paths::{ADD, ADD_DEVICE, DASHBOARD, DEVICE, HEALTH, JOIN, LOCKS, MEMBERS, QUESTIONS, SETTINGS};
+use crate::paths::{ADD, ADD_DEVICE, DASHBOARD, DEVICE, HEALTH, JOIN, MEMBERS, SETTINGS};
 use crate::state::{List, Site};
 use crate::ui::{self, icon, plain};
 
@@ -23,7 +23,7 @@ pub(crate) const VIEWS: &[(&str, &str, &str)] = &[
 ];
 
 /// The places of the pages that are reached from Activity.
-const BELOW_ACTIVITY: [&str; 4] = [QUESTIONS, LOCKS, "/log", HEALTH];
+const BELOW_ACTIVITY: [&str; 2] = ["/log", HEALTH];
 
 /// The context of a page.
 #[derive(Debug)]
