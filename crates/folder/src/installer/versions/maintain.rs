@@ -12,7 +12,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::inventory::{Item, References};
 use super::policy::{DAY_MS, PathHistory, Rank, rank};
-use super::probe::Probes;
+use super::probe::{Fate, Probes};
 use super::recent::Summary;
 use super::{Kept, Purged, Retention, day_text, lock, millis};
 use crate::free_space::{Reserve, size_of};
@@ -149,6 +149,18 @@ impl Kept {
     /// Returns whether no program can write to a version any more. Where that is unknown, `quiet_ms` without a write decide.
     pub(super) fn is_settled(&self, probes: &mut Probes, item: &Item, age_ms: u64, quiet_ms: u64) -> bool {
         let name = &item.record.name;
+        self.is_final(item, || {
+            if age_ms > DAY_MS {
+                return !probes.is_known_open(name);
+            }
+            let is_open = probes.is_open(self, item.day, name, Fate::Kept);
+            is_open.map_or(age_ms > quiet_ms, |is_open| !is_open)
+        })
+    }
+
+    /// Returns whether a version is closed and still matches its record. `is_closed` is called for plain files only.
+    pub(super) fn is_final(&self, item: &Item, is_closed: impl FnOnce() -> bool) -> bool {
+        let name = &item.record.name;
         if item.is_packed || item.record.is_link() {
             return true;
         }
@@ -156,13 +168,7 @@ impl Kept {
         if item.offset.is_none() && self.is_pinned(item) {
             return false;
         }
-        let is_closed = if age_ms > DAY_MS {
-            !probes.is_known_open(name)
-        } else {
-            probes
-                .is_open(self, item.day, name)
-                .map_or(age_ms > quiet_ms, |is_open| !is_open)
-        };
+        let is_closed = is_closed();
         let stat = self
             .dir
             .get()

@@ -23,6 +23,15 @@ use crate::work_dir::make_dir;
 
 const PROBES: &str = "probes";
 
+/// What becomes of a probed version that is closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// It may stay, so it must survive a power failure during the probe.
+    Kept,
+    /// It is removed at once, so the probe needs no `fsync`.
+    Removed,
+}
+
 /// The probes of files that are still open.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
@@ -41,12 +50,12 @@ impl Probes {
     }
 
     /// Returns whether a plain version is open; `None` if that cannot be determined.
-    pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8]) -> Option<bool> {
+    pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8], fate: Fate) -> Option<bool> {
         if kept.dir.get().kernel().is_none() || !traits(kept.dir.get().kind()).tracks_open_files {
             return None;
         }
         if !self.is_known_open(name)
-            && let Err(error) = self.start(kept, &day_text(day), name)
+            && let Err(error) = self.start(kept, &day_text(day), name, fate)
         {
             tracing::debug!(%error, "Cannot check whether an old version is open");
             return None;
@@ -87,14 +96,14 @@ impl Probes {
             .unwrap_or_default()
     }
 
-    fn start(&mut self, kept: &Kept, day: &str, name: &[u8]) -> io::Result<()> {
+    fn start(&mut self, kept: &Kept, day: &str, name: &[u8], fate: Fate) -> io::Result<()> {
         let home = kept.dir.get().open_dir(day)?;
         let own_descriptor = home.open(name, OFlags::PATH)?;
         let probes = make_dir(&kept.dir.get(), PROBES.as_bytes())?;
         probes.make_dir(name, Mode::RWXU)?;
         let marker = probes.open_dir(name)?;
         let watch = self.relink(kept, &marker, day, name);
-        put_back(kept, &marker, name)?;
+        put_back(kept, &marker, name, fate)?;
         let watch = watch.inspect_err(|_| {
             let _ = probes.remove_dir(name);
         })?;
@@ -126,13 +135,15 @@ impl Probes {
 }
 
 /// Empties the directory of a probe, leaving the file at its place.
-fn put_back(kept: &Kept, marker: &Handle, name: &[u8]) -> io::Result<()> {
+fn put_back(kept: &Kept, marker: &Handle, name: &[u8], fate: Fate) -> io::Result<()> {
     for day in marker.names()? {
         let (home, dir) = (make_dir(&kept.dir.get(), &day)?, marker.open_dir(&day)?);
         if lstat_at(&home, name)?.is_none() {
             if_present(dir.rename(name, &home, name))?;
         }
-        home.sync_if_it_can()?;
+        if fate == Fate::Kept {
+            home.sync_if_it_can()?;
+        }
         if_present(dir.remove(name))?;
         drop(dir);
         marker.remove_dir(&day)?;
@@ -147,7 +158,7 @@ impl Kept {
             return Ok(());
         };
         for name in probes.names()? {
-            put_back(self, &probes.open_dir(&name)?, &name)?;
+            put_back(self, &probes.open_dir(&name)?, &name, Fate::Kept)?;
             let is_in = |day| {
                 self.dir
                     .get()

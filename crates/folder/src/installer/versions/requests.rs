@@ -10,6 +10,7 @@ use p2p_sync_core::rel_path::RelPath;
 use super::inventory::{Item, if_present};
 use super::maintain::URGENT_QUIET_MS;
 use super::policy::{PathHistory, Rank, rank};
+use super::probe::Fate;
 use super::saves::content_at;
 use super::{Kept, KeptFile, Purged, SizeLimit, millis, place};
 use crate::installer::Installer;
@@ -144,7 +145,12 @@ impl Kept {
             ))
         };
         // Where open files cannot be detected, the caller's pause must suffice.
-        let is_closed = |item: &&Item| self.is_settled(&mut maintainer.probes, item, 1, 0);
+        let is_closed = |item: &&Item| {
+            let (day, name) = (item.day, &item.record.name);
+            self.is_final(item, || {
+                maintainer.probes.is_open(self, day, name, Fate::Removed) != Some(true)
+            })
+        };
         let doomed: Vec<&Item> = items.iter().filter(is_listed).filter(is_closed).collect();
         self.remove_with_chunks(&doomed)?;
         let mut removed = Purged::default();
