@@ -29,17 +29,23 @@ struct Sizes {
     measured: Option<u64>,
     /// In the last report, which may not be published.
     reported: Option<u64>,
+    /// A database shrinks without being rewritten, also after its journal is gone.
+    is_database: bool,
 }
 
 impl Truncations {
     /// Notes an event. `is_tracked` says that the file already counts as new.
     pub(super) fn note(&mut self, path: &RelPath, kind: Kind, is_tracked: bool) {
         if let Some((_, database)) = Sidecar::by_name(path) {
-            // A database shrinks within a transaction.
-            self.sizes.remove(&database);
+            let sizes = Sizes {
+                is_database: true,
+                ..Sizes::default()
+            };
+            self.sizes.insert(database, sizes);
         } else if kind == Kind::Written {
-            let is_measured = self.sizes.get(path).is_some_and(|sizes| sizes.measured.is_some());
-            self.unmeasured = (!is_tracked && !is_measured).then(|| path.clone());
+            let is_due =
+                (self.sizes.get(path)).is_none_or(|sizes| sizes.measured.is_none() && !sizes.is_database);
+            self.unmeasured = (!is_tracked && is_due).then(|| path.clone());
         } else if kind != Kind::Touched {
             self.sizes.remove(path);
         }
@@ -54,9 +60,9 @@ impl Shared {
         };
         if let Ok(found) = root.join(OsStr::from_bytes(path.as_bytes())).symlink_metadata() {
             let sizes = &mut self.lock().truncations.sizes;
-            let reported = sizes.remove(&path).and_then(|sizes| sizes.reported);
-            let measured = Some(found.len());
-            sizes.insert(path, Sizes { measured, reported });
+            let mut entry = sizes.remove(&path).unwrap_or_default();
+            entry.measured = Some(found.len());
+            sizes.insert(path, entry);
         }
     }
 }
@@ -69,17 +75,31 @@ impl FileWatcher {
         };
         let before = sizes.reported.or_else(recorded).unwrap_or_default();
         let mut state = self.shared.lock();
-        if state.truncations.sizes.remove(path).is_none() {
+        let Some(mut entry) = state.truncations.sizes.remove(path) else {
             return;
-        }
-        let (measured, reported) = (None, Some(size));
-        state
-            .truncations
-            .sizes
-            .insert(path.clone(), Sizes { measured, reported });
+        };
+        (entry.measured, entry.reported) = (None, Some(size));
+        state.truncations.sizes.insert(path.clone(), entry);
         if sizes.measured.is_some_and(|measured| measured < before.max(1)) {
             state.coalescer.found_open(path, Instant::now());
             self.shared.changed.notify_one();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_database_is_not_measured_until_it_is_closed() {
+        let path = |name: &str| RelPath::parse(name.as_bytes()).unwrap();
+        let mut truncations = Truncations::default();
+        truncations.note(&path("db-journal"), Kind::Gone, false);
+        truncations.note(&path("db"), Kind::Written, false);
+        assert_eq!(truncations.unmeasured, None);
+        truncations.note(&path("db"), Kind::Closed, false);
+        truncations.note(&path("db"), Kind::Written, false);
+        assert_eq!(truncations.unmeasured, Some(path("db")));
     }
 }
