@@ -136,6 +136,12 @@ impl History {
             request.changed.extend(survey.changed);
             request.dirs.push(dir);
         }
+        // A database in use remains an obstacle to the exclusion.
+        for path in &request.changed {
+            if self.installer.database_obstacle(path).is_some() {
+                request.open.remove(path);
+            }
+        }
         Ok(request)
     }
 
