@@ -1,7 +1,7 @@
 //! The control service: the gRPC API `p2psync.v1` on a Unix socket, the same API in process for the web UI, and the metrics endpoint.
 //!
-//! The service is stateless. Queries are answered from the published [`StatusSnapshot`]. Actions become a
-//! [`ControlCommand`] with a oneshot reply, which the event loop passes to the engine, the network or the
+//! The service is stateless. Queries are answered from the published `StatusSnapshot`. Actions become a
+//! `ControlCommand` with a oneshot reply, which the event loop passes to the engine, the network or the
 //! journal. Events are streamed from the notification channel to subscribers. A crash loses only the
 //! calls in progress.
 //!
