@@ -192,6 +192,10 @@ fn to_proto((path, outcome): (RelPath, RestoreOutcome)) -> v1::RestoredFile {
             reason = format!("moved to {to}");
             UndoOutcome::Superseded
         }
+        RestoreOutcome::Ignored => {
+            "ignored on this device; undo it on another one".clone_into(&mut reason);
+            UndoOutcome::Superseded
+        }
         RestoreOutcome::Unrelated => UndoOutcome::Unrelated,
         RestoreOutcome::Failed(failure) => {
             reason = failure.to_string();

@@ -529,3 +529,20 @@ fn a_held_file_that_a_receiver_renamed_is_reported_as_moved() {
     peers.pass(5_000);
     assert_eq!(preview(&peers, 2)[149].1, RestoreOutcome::Moved(to));
 }
+
+#[test]
+fn an_ignored_file_is_skipped_and_stays_pending() {
+    let mut peers = group(&files("d", 150, 1));
+    change(&mut peers, &files("d", 150, 2));
+    peers.tell(1, Input::IgnoreRules(p2p_sync_sim::device::rules(&["f00149"])));
+    peers.pass(5_000);
+    assert_eq!(preview(&peers, 1)[149].1, RestoreOutcome::Ignored);
+    let id = peers.command(1, restore_command(&peers));
+    peers.pass(60_000);
+    let report = peers.devices[1].engine.take_restore_report(id).expect("a report");
+    assert_eq!(report[149].1, RestoreOutcome::Ignored);
+    assert_eq!(counts(&peers), [1; 3]);
+    answer(&mut peers, 2, true);
+    assert_everywhere(&peers, &files("d", 149, 1));
+    assert_eq!(counts(&peers), [0; 3]);
+}

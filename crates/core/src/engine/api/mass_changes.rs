@@ -69,6 +69,11 @@ impl MassInput {
     }
 }
 
+fn preview_held(engine: &SyncEngine, device: DeviceId, view: &dyn StateView) -> RestorePreview {
+    let folder = &engine.parts.folder;
+    (folder.mass).preview_held(device, &folder.ignoring, &engine.parts.global, engine.store(view))
+}
+
 impl SyncEngine {
     /// Returns the mass changes that await an answer, and then the applied ones of the last week, newest first.
     #[must_use]
@@ -132,7 +137,12 @@ impl SyncEngine {
             &self.parts.global,
             self.store(view),
         )?;
-        Ok(losses.preview(change.0, &self.parts.global, self.store(view)))
+        Ok(losses.preview(
+            change.0,
+            &self.parts.folder.ignoring,
+            &self.parts.global,
+            self.store(view),
+        ))
     }
 
     /// Returns the expected result of restoring a device's mass change, provided that all contents can be fetched.
@@ -148,12 +158,7 @@ impl SyncEngine {
             .folder
             .mass
             .check_pending(*device, &self.parts.global)?;
-        Ok(self
-            .parts
-            .folder
-            .mass
-            .preview_held(*device, &self.parts.global, self.store(view))
-            .0)
+        Ok(preview_held(self, *device, view).0)
     }
 
     /// Returns the content and size of each non-empty file that a restore needs: for the mass change of a device, or else for the
@@ -165,12 +170,7 @@ impl SyncEngine {
         view: &dyn StateView,
     ) -> BTreeMap<RelPath, (ContentHash, u64)> {
         if let Some(device) = device {
-            return self
-                .parts
-                .folder
-                .mass
-                .preview_held(device, &self.parts.global, self.store(view))
-                .1;
+            return preview_held(self, device, view).1;
         }
         let held = self.held_deletions().iter();
         held.filter_map(|path| needed_content(path, &self.parts.global.want(path, self.store(view))?.entry))

@@ -53,6 +53,7 @@ impl Folder {
             pace: &self.pace,
             unpublished: &self.unpublished,
             dir_moves: &self.dir_moves,
+            ignoring: &self.ignoring,
             work: &mut self.work,
         };
         (&mut self.mass, deps)

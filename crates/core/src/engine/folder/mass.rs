@@ -28,6 +28,7 @@ use self::refetch::Refetch;
 use self::restore::Restoring;
 use self::tracker::{OPEN, Tracker, decode_rows, encode_rows, rows};
 use self::window::WINDOW_MS;
+use super::ignoring::Ignoring;
 use super::own_events::{SourceCheck, UNDO};
 use super::pace::Pace;
 use super::run_state::RunState;
@@ -72,6 +73,7 @@ pub(in crate::engine) struct MassDeps<'a> {
     pub(super) pace: &'a Pace,
     pub(super) unpublished: &'a Unpublished,
     pub(super) dir_moves: &'a DirMoves,
+    pub(super) ignoring: &'a Ignoring,
     pub(super) work: &'a mut Work,
 }
 

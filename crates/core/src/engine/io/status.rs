@@ -230,6 +230,8 @@ pub enum RestoreOutcome {
     Moved(RelPath),
     /// The device changed the file at about the same time, but not as part of the mass change.
     Unrelated,
+    /// This device ignores or withholds the file, so it would not serve a version that it published.
+    Ignored,
     /// The file cannot come back.
     Failed(RestoreFailure),
     /// No member has the previous content, so the file gets the newest earlier one.

@@ -8,6 +8,7 @@ use super::burst::reverts::MAX_UNLISTED;
 use super::change::{LossKind, content_of};
 use super::losses::Losses;
 use crate::engine::context::Store;
+use crate::engine::folder::ignoring::Ignoring;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandId, DELETE_GUARD, MassChange, MassCounts, RestoreOutcome, RestoreReport};
 use crate::ids::{ContentHash, DeviceId, ShortId};
@@ -151,10 +152,11 @@ impl MassChanges {
     pub(in crate::engine) fn preview_held(
         &self,
         device: DeviceId,
+        ignoring: &Ignoring,
         global: &GlobalState,
         store: Store<'_>,
     ) -> RestorePreview {
-        self.held.preview(device, global, store)
+        self.held.preview(device, ignoring, global, store)
     }
 }
 
@@ -163,17 +165,23 @@ impl Losses {
     pub(in crate::engine) fn preview(
         &self,
         device: DeviceId,
+        ignoring: &Ignoring,
         global: &GlobalState,
         store: Store<'_>,
     ) -> RestorePreview {
         let (mut report, mut contents) = (self.left_alone(device, global, store), BTreeMap::new());
         for (log, path, _) in self.pending_of(device, global) {
-            if let Some(change) = self.current(log, path, store) {
-                contents.extend(needed_content(path, &change.before));
-                match global.restore_obstacle(&change.inverse(path, store), store) {
-                    Some(failure) => report.push((path.clone(), RestoreOutcome::Failed(failure))),
-                    None => change.report_restored(path, &mut report),
-                }
+            let Some(change) = self.current(log, path, store) else {
+                continue;
+            };
+            if ignoring.is_ignored(path, None, None) {
+                report.push((path.clone(), RestoreOutcome::Ignored));
+                continue;
+            }
+            contents.extend(needed_content(path, &change.before));
+            match global.restore_obstacle(&change.inverse(path, store), store) {
+                Some(failure) => report.push((path.clone(), RestoreOutcome::Failed(failure))),
+                None => change.report_restored(path, &mut report),
             }
         }
         report.sort_by(|a, b| a.0.cmp(&b.0));

@@ -106,7 +106,7 @@ impl MassChanges {
             members.all(|(device, ..)| *device == global.replica.me || peers.is_connected(device));
         for target in std::mem::take(&mut run.batch) {
             // Events may have arrived during the fetch.
-            let Some(put) = self.prepare_put(&target, run, peers, global, cx) else {
+            let Some(put) = self.prepare_put(&target, run, peers, deps, global, cx) else {
                 continue;
             };
             let ((log, path), store) = (target, cx.store());
@@ -182,6 +182,7 @@ impl MassChanges {
         target: &RestoreFile,
         run: &mut Restoring,
         peers: &impl Connections,
+        deps: &MassDeps<'_>,
         global: &GlobalState,
         cx: &Context<'_>,
     ) -> Option<Put> {
@@ -191,6 +192,10 @@ impl MassChanges {
             run.report.push((path.clone(), RestoreOutcome::Superseded));
             return None;
         };
+        if deps.ignoring.is_ignored(path, None, None) {
+            run.report.push((path.clone(), RestoreOutcome::Ignored));
+            return None;
+        }
         let Some(put) = change.available_inverse(path, &run.gone, store) else {
             run.fail(path.clone(), RestoreFailure::NoSource);
             return None;
@@ -227,7 +232,7 @@ impl MassChanges {
             && bytes < BATCH_BYTES
             && let Some(target) = run.queue.pop_first()
         {
-            let Some(put) = self.prepare_put(&target, run, peers, global, cx) else {
+            let Some(put) = self.prepare_put(&target, run, peers, deps, global, cx) else {
                 continue;
             };
             run.batch.push(target);
