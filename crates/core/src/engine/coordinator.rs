@@ -93,10 +93,11 @@ impl Parts {
             self.leaving.connected(cx.now.boot);
         }
         match input {
-            Input::IgnoreRules(rules) => self
-                .folder
-                .ignoring
-                .replace_rules(rules, &mut self.folder.work, cx),
+            Input::IgnoreRules(rules) => {
+                (self.folder.ignoring).replace_rules(rules, &mut self.folder.work, cx);
+                // Members may be waiting for a file that this device has not served so far.
+                self.peers.announce_again();
+            }
             Input::Start { installs } => {
                 self.start(installs, cx);
                 self.replay(cx);

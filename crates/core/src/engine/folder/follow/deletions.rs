@@ -217,7 +217,7 @@ pub(in crate::engine::folder) fn withdraw_carried(
         let mut base = there.heads_with(Some(&have.entry.node));
         base.retain(|dot| (dot.device, dot.seq) == (carry.device, carry.seq));
         let has_arrived = |name: &RelPath| {
-            deps.work.is_busy(name)
+            deps.work.installs().may_bring(name, &have.entry.node)
                 || store
                     .installed(name)
                     .is_some_and(|row| row.entry.node == have.entry.node)

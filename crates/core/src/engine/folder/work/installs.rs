@@ -13,7 +13,7 @@ use crate::engine::replica::versions::Want;
 use crate::ledger::DirMove;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-use crate::tree::Fingerprint;
+use crate::tree::{Fingerprint, Node};
 
 /// The number of installs whose end is remembered individually: those of the last groups. Reports older than these are checked
 /// again for every path.
@@ -215,6 +215,14 @@ impl Installs {
 
     pub(super) fn is_busy(&self, path: &RelPath) -> bool {
         self.busy.contains(path) || covers(&self.renaming, path)
+    }
+
+    /// Returns whether the group in progress may put this node at a path.
+    pub(in crate::engine::folder) fn may_bring(&self, path: &RelPath, node: &Node) -> bool {
+        let brings_another = |job: &Installing| {
+            job.path == *path && job.want.as_ref().is_some_and(|want| want.entry.node != *node)
+        };
+        self.is_busy(path) && !self.running.iter().any(brings_another)
     }
 
     /// Returns whether an install is in progress below a directory.
