@@ -4,6 +4,7 @@ mod edits;
 mod modes;
 mod moved;
 mod rights;
+mod unaccepted;
 mod unread;
 
 use std::fs;

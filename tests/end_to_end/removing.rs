@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, PATIENCE, fill_file, settle, wait_until};
 use serde_json::Value;
 
+use crate::folders::until;
 use crate::roles::{
     expect, group, has, lacks, member, settle_all, ticket, wait_file, wait_gone, wait_role, wait_state,
 };
@@ -145,6 +146,15 @@ fn what_a_stolen_editor_did_is_undone_on_all_other_devices_and_stays_in_its_own_
     nobody_misbehaved(&[&devices[0], &devices[2]])
 }
 
+/// Checks that a device holds a removed device's file, and drops all held files.
+fn drop_held(device: &Device, name: &str, text: &str) -> Result<()> {
+    let is_asking = || Ok(device.ctl_ok(["status"])?.contains("quarantine accept"));
+    until("the question about held files", is_asking)?;
+    has(device, name, text)?;
+    device.ctl_ok(["quarantine", "drop", &device.folder().to_string_lossy(), "--yes"])?;
+    Ok(())
+}
+
 #[test]
 fn a_device_that_is_removed_while_it_is_cut_off_keeps_its_edits_and_the_others_agree() -> Result<()> {
     let mut devices = group(&[("ben", "editor"), ("cleo", "editor")])?;
@@ -183,6 +193,7 @@ fn a_device_that_is_removed_while_it_is_cut_off_keeps_its_edits_and_the_others_a
         &others,
         &[("anna", Some("owner")), ("ben", None), ("cleo", Some("editor"))],
     )?;
+    drop_held(&devices[2], "shared", "of ben")?;
     let tree = settle(&others)?;
     ensure!(
         tree.conflict_copies().is_empty() && tree.file_count() == 3,
@@ -277,6 +288,7 @@ fn owners_that_remove_each_other_at_once_end_as_the_senior_one_said_on_all_devic
             ("eve", Some("editor")),
         ],
     )?;
+    drop_held(&devices[4], "alone", "of ben")?;
     let tree = settle(&members)?;
     ensure!(tree.file_count() == 0, "{tree:?}");
     has(&devices[1], "alone", "of ben")?;
@@ -390,6 +402,7 @@ fn what_others_had_of_a_removed_device_and_nobody_takes_is_no_fault_of_the_ledge
     devices[2].start()?;
     devices[2].connect(&devices[0])?;
     wait_file(&mut devices[0], "of cleo", "after that")?;
+    drop_held(&devices[2], "of ben", "unheard by anna")?;
     settle(&[&devices[0], &devices[2]])?;
     for index in [0, 2] {
         let verified = devices[index].ctl_ok(["ledger", "verify", "--full"])?;

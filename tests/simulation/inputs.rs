@@ -15,12 +15,13 @@ use p2p_sync_sim::world::{Moment, Observer, World};
 
 /// Only scripted scenarios and tests with real daemons can cover these. Prefer generating a new input to listing it.
 /// Like the daemon, the simulator sends `ScrubInput::Changes` in place of `Input::LocalChanges`. Longer searches do
-/// produce `MergeInput::Cancel`.
+/// produce `FolderInput::DecideHeld` and `MergeInput::Cancel`.
 const NEVER_PRODUCED: &str = "
     Command::Leave Command::Pair Command::ResolveJoin Command::Why
     CopiesInput::Cancel CopiesInput::CheckSaves CopiesInput::Compare
     EngineInput::Reconfigure EngineInput::Summary EngineInput::UtcOffset
-    FolderInput::FetchFirst FolderInput::Override FolderInput::PauseUntil FolderInput::ReplyWhenDurable FolderInput::Withdraw
+    FolderInput::DecideHeld FolderInput::FetchFirst FolderInput::Override FolderInput::PauseUntil
+    FolderInput::ReplyWhenDurable FolderInput::Withdraw
     Input::LocalChanges Input::Parts Input::ScanFailed
     MassInput::MovedOut MassInput::Restore MassInput::RestoreDeletions MassInput::Tracked
     MemberInput::AutomateVoters MemberInput::CancelLeave MemberInput::Refused MemberInput::RenewRecovery MemberInput::ResetLedger

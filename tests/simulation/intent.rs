@@ -39,7 +39,7 @@ fn after_an_edit(role: Role) -> (World, RelPath) {
     plan.devices[2].role = Role::Viewer;
     plan.automatic_locks = true;
     let world = invariants::run(plan, Sink::Drop).expect("a correct run");
-    let save = world.users.saves.outstanding().find(|save| save.device == 1);
+    let save = world.users.outstanding().find(|save| save.device == 1);
     let path = save.expect("the edit").paths[0].clone();
     (world, path)
 }
@@ -84,16 +84,12 @@ fn a_deletion_that_no_user_made_is_caught_although_all_devices_agree() {
 }
 
 #[test]
-fn a_refused_save_must_be_kept_as_an_old_version() {
+fn a_refused_save_must_stay_in_the_folder() {
     let (world, _) = after_an_edit(Role::Viewer);
-    let disk = &world.devices[1].disk;
-    for (path, inode) in disk.aside() {
-        if matches!(inode.kind, Kind::File(_)) {
-            disk.remove_all(&path);
-        }
-    }
+    let copy = RelPath::parse("d/x (local copy)").unwrap();
+    world.devices[1].disk.remove_all(&copy);
     let reason = check(&world).unwrap_err();
-    assert!(reason.contains("is lost"), "{reason}");
+    assert!(reason.contains("only as an old version"), "{reason}");
 }
 
 /// Runs a plan, deletes device 1's save of `d/x` without its user, and returns what the intent check says.

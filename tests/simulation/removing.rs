@@ -8,6 +8,7 @@ use p2p_sync_core::engine::{
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
+use crate::losing::{files, played};
 use crate::test_group::{File, TestGroup};
 
 fn path(text: &str) -> RelPath {
@@ -129,12 +130,13 @@ fn what_a_peer_had_received_beyond_the_cut_is_taken_back() {
     let mut peers = TestGroup::three(Role::Editor, Role::Editor);
     peers.report(0, &[(path("a"), file(1))]);
     peers.pass(10_000);
+    let cut = peers.devices[1].engine.own_seq();
     peers.disconnect(0, 1);
     peers.disconnect(0, 2);
     peers.report(1, &[(path("a"), file(2)), (path("b"), file(3))]);
     peers.pass(10_000);
     assert_eq!(peers.winner(2, "a"), content(2));
-    peers.remove(0, 1, None).expect("removed");
+    peers.remove(0, 1, Some(Cut::Number(cut))).expect("removed");
     peers.connect(0, 2);
     peers.pass(120_000);
     for index in [0, 2] {
@@ -148,6 +150,26 @@ fn what_a_peer_had_received_beyond_the_cut_is_taken_back() {
         content(1)
     );
     assert!(!installed.contains_key(&path("b")));
+}
+
+#[test]
+fn later_work_of_a_device_that_was_removed_without_a_cut_is_held_until_a_user_decides() {
+    let (old, new) = (["d/a=old", "d/gone=old"], ["d/a=new", "d/gone=old", "d/s/b=new"]);
+    for (accept, expected) in [(true, &new[..]), (false, &old[..])] {
+        let mut world = played(
+            3,
+            "0 write d/a old; 0 write d/gone old; rest; 0 offline; 1 write d/a new; 1 write d/s/b new; 1 rm d/gone; rest; \
+             0 remove 1; 0 online; rest; 2 stop; 2 start",
+        );
+        assert_eq!(files(&world, 0), old);
+        assert_eq!(files(&world, 2), new);
+        assert_eq!(world.decide_held(2, None, accept).expect("decided").len(), 3);
+        world.play("rest").expect("no fault");
+        for device in [0, 2] {
+            assert_eq!(files(&world, device), expected);
+            assert_eq!(world.devices[device].status().state, FolderState::InSync);
+        }
+    }
 }
 
 #[test]

@@ -42,6 +42,9 @@ Examples:
         after_help = "Removed devices stop syncing but keep their local files. A person's name
 selects all of their devices; write person:NAME if a device has the same name.
 
+Changes that this device has not received are rejected. Without a cut, a member
+that has them keeps those files until `syncctl quarantine accept` or `drop`.
+
 To also revert a device's earlier changes, pass --cut-event the first EVENT to
 revert, from `syncctl log --all`. If two machines shared one key
 (DEVICE_FORKED), that reverts only one machine's changes. --cut takes the middle

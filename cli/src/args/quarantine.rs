@@ -24,7 +24,11 @@ Examples:
 is kept as an old version. This device needs write access to PATH. To inspect a
 version first, run `syncctl restore PATH --version V -o FILE`.
 
+Files of a removed device that are held in the folder are published as they are.
+A directory stands for all held files in it.
+
 Examples:
+  syncctl quarantine accept .
   syncctl quarantine accept docs/plan.odt
   syncctl quarantine accept docs/plan.odt --version 3f2a0b0c-17-0"
     )]
@@ -40,6 +44,9 @@ Examples:
         after_help = "Drops all quarantined versions of PATH unless --version is given. The ledger
 still records the change, and other devices keep their copies until they are
 dropped there or expire.
+
+Files of a removed device that are held in the folder are replaced with the
+group's versions. A directory stands for all held files in it.
 
 Examples:
   syncctl quarantine drop docs/plan.odt

@@ -228,7 +228,12 @@ fn question(devices: &[v1::Device], wanted: &v1::RemoveMemberRequest, place: &st
         names.push_str(", and members admitted only by them,");
     }
     let undone = match (wanted.cut, wanted.cut_event.as_str()) {
-        (None, "") => "Synced changes are kept".to_owned(),
+        (None, "") => {
+            return format!(
+                "Remove {names} from {place}? Changes that have reached this device are kept. A member that has later \
+                 ones keeps those files, and asks whether to accept them; unsynced changes will be rejected."
+            );
+        }
         (Some(cut), _) => format!("Changes starting at number {cut} will be reverted on all devices"),
         (None, event) => {
             let event = escape(event.as_bytes());

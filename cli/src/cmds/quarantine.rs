@@ -1,6 +1,7 @@
 //! `syncctl quarantine`.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
@@ -99,6 +100,7 @@ pub(crate) async fn accept(
         path: JsonPath,
         version: Option<VersionJson>,
         unchanged: bool,
+        held: u64,
     }
     let again = place::again(&path);
     let path = place::of(session, &path).await?;
@@ -106,27 +108,25 @@ pub(crate) async fn accept(
         path: path.clone(),
         version,
     };
+    let limit = session.global.timeout;
     let accept = async {
         let mut service = Quarantine::new(session.channel().await?);
         Ok::<_, Failure>(service.accept_quarantined(request).await?.into_inner())
     };
-    // Bytes that another device has take as long as they take.
-    let done = match session.global.timeout {
-        Some(limit) => tokio::time::timeout(limit, accept)
-            .await
-            .unwrap_or_else(|_| Err(crate::time_is_up(limit))),
-        None => accept.await,
-    };
-    let done = done.map_err(advise)?;
+    let done = patiently(limit, accept).await?;
     let json = Json {
         schema: "p2psync.quarantine-accept/1",
         path: JsonPath::new(&path),
         version: done.version.as_ref().map(VersionJson::of),
         unchanged: done.unchanged,
+        held: done.held,
     };
     session.out.answer(&json, || {
         let version = done.version.clone().unwrap_or_default();
         let path = escape(&path);
+        if done.held > 1 || done.version.is_none() {
+            return format!("Accepted {}", counted(done.held, "entry", "entries"));
+        }
         if done.unchanged {
             return format!("{path} is already at version {}", version.id);
         }
@@ -156,9 +156,13 @@ pub(crate) async fn drop(
         bytes: u64,
     }
     let path = place::of(session, &path).await?;
+    let name = match path.is_empty() {
+        true => "the held files".to_owned(),
+        false => escape(&path),
+    };
     let what = version.as_ref().map_or_else(
-        || format!("all quarantined versions of {}", escape(&path)),
-        |id| format!("version {} of {}", escape(id.as_bytes()), escape(&path)),
+        || format!("all quarantined versions of {name}"),
+        |id| format!("version {} of {name}", escape(id.as_bytes())),
     );
     confirm(
         session,
@@ -169,8 +173,12 @@ pub(crate) async fn drop(
         path: path.clone(),
         version,
     };
-    let call = async |channel: Channel| Quarantine::new(channel).drop_quarantined(request).await;
-    let done = session.call_on(CALL_TIMEOUT, call).await.map_err(advise)?;
+    let limit = session.global.timeout;
+    let call = async {
+        let mut service = Quarantine::new(session.channel().await?).max_decoding_message_size(MAX_RESPONSE);
+        Ok(service.drop_quarantined(request).await?.into_inner())
+    };
+    let done = patiently(limit, call).await?;
     let json = Json {
         schema: "p2psync.quarantine-drop/1",
         path: JsonPath::new(&path),
@@ -180,13 +188,26 @@ pub(crate) async fn drop(
     };
     session.out.answer(&json, || {
         format!(
-            "Dropped {} of {}; deleted {} ({})",
+            "Dropped {} of {name}; deleted {} ({})",
             counted(done.versions.len() as u64, "version", "versions"),
-            escape(&path),
             counted(done.files, "file", "files"),
             size(done.bytes)
         )
     })
+}
+
+/// Awaits a decision for as long as the user allows: it may need bytes from another device, or concern many files.
+async fn patiently<T>(
+    limit: Option<Duration>,
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let done = match limit {
+        Some(limit) => {
+            (tokio::time::timeout(limit, call).await).unwrap_or_else(|_| Err(crate::time_is_up(limit)))
+        }
+        None => call.await,
+    };
+    done.map_err(advise)
 }
 
 fn advise(failure: Failure) -> Failure {

@@ -36,6 +36,7 @@ impl QuarantineService for Fake {
             _ => Ok(Response::new(v1::AcceptQuarantinedResponse {
                 version: Some(sample_version()),
                 unchanged: request.version.is_some(),
+                held: 0,
             })),
         }
     }

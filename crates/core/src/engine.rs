@@ -45,8 +45,8 @@ pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use api::rewinding::Unsettled;
 pub use api::{
     callback::Callback, copies::CopiesInput, driving::EngineInput, driving::EngineOutput,
-    folder::FolderInput, mass_changes::MassInput, members::MemberInput, merges::MergeInput,
-    purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput, vault::VaultInput,
+    folder::FolderInput, folder::held_entries, mass_changes::MassInput, members::MemberInput,
+    merges::MergeInput, purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput, vault::VaultInput,
 };
 pub use folder::follow::hidden::HiddenEdit;
 pub use folder::join_progress::removed::RemovedCopies;
@@ -57,6 +57,7 @@ pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::publish::withdrawing::WithdrawalReport;
 pub use folder::selection::SelectionError;
 pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
+pub use folder::unaccepted::QUARANTINE_HELD;
 pub use folder::unpublished::gap::GAP;
 pub use folder::work::fetching::FetchChanges;
 pub use folder::work::urgent::Remaining;

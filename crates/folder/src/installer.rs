@@ -25,6 +25,7 @@ mod finish_retry;
 mod incoming;
 mod leftovers;
 mod letting_go;
+mod local_copies;
 mod meta;
 mod mode_copies;
 mod names;
@@ -317,7 +318,7 @@ impl Installer {
             } else if group.first().is_some_and(is_flush) {
                 batch.results.extend(self.flush_fetched(group));
             } else {
-                self.install_group(group, IntentAction::Put, context, &mut batch);
+                local_copies::WithCopies(self).install_group(group, context, &mut batch);
             }
         }
         batch

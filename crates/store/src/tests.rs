@@ -510,7 +510,7 @@ fn what_a_user_decided_about_is_listed_no_more_until_it_is_judged_anew() {
     assert_eq!(view.unsettled(None, 2), said[..2]);
     assert_eq!(view.unsettled(Some(&said[1]), 9), said[2..]);
 
-    writer.settle(path("a"), vec![dot(1), dot(9)]).unwrap();
+    writer.settle(vec![(path("a"), vec![dot(1), dot(9)])]).unwrap();
     assert_eq!(view.unsettled(None, 9), said[1..]);
     assert_eq!(view.unsettled_of(&path("a")), [dot(2)]);
     assert_eq!(view.mentions(&path("a")), [dot(1), dot(2)], "it is still said");
@@ -529,7 +529,7 @@ fn what_a_user_decided_about_is_listed_no_more_until_it_is_judged_anew() {
     assert_eq!(view.unsettled(None, 9), said);
 
     writer.close();
-    let refused = writer.settle(path("a"), vec![dot(1)]);
+    let refused = writer.settle(vec![(path("a"), vec![dot(1)])]);
     assert!(matches!(refused, Err(StoreError::Refused)), "{refused:?}");
 }
 

@@ -57,11 +57,10 @@ enum Message {
     Close,
 }
 
-/// Items of a path that the user decided about.
+/// Items of paths that the user decided about.
 #[derive(Debug)]
 struct Settled {
-    path: RelPath,
-    dots: Vec<Dot>,
+    items: Vec<(RelPath, Vec<Dot>)>,
     /// Notified when it is durable.
     done: SyncSender<()>,
 }
@@ -144,19 +143,19 @@ impl StoreWriter {
             .map_err(|_| StoreError::Refused)
     }
 
-    /// Notes that the user decided about these items of a path, none of which counts ([`StateView::mentions`]). Blocks
+    /// Notes that the user decided about these items of paths, none of which counts ([`StateView::mentions`]). Blocks
     /// until that is durable.
     ///
     /// [`StateView::mentions`]: p2p_sync_core::engine::StateView::mentions
     ///
     /// # Errors
     /// [`StoreError::Refused`] after a failed transaction, this one included, or [`close`](Self::close).
-    pub fn settle(&self, path: RelPath, dots: Vec<Dot>) -> Result<(), StoreError> {
+    pub fn settle(&self, items: Vec<(RelPath, Vec<Dot>)>) -> Result<(), StoreError> {
         if self.shared.refusing.load(Ordering::Acquire) {
             return Err(StoreError::Refused);
         }
         let (done, is_done) = sync_channel(1);
-        let settled = Settled { path, dots, done };
+        let settled = Settled { items, done };
         self.queue
             .send(Message::Settle(settled))
             .map_err(|_| StoreError::Refused)?;
@@ -337,7 +336,7 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Writer<F> {
                 group.batches.push(batch);
             }
             Message::Settle(settled) => {
-                group.writes += settled.dots.len();
+                group.writes += settled.items.len();
                 group.settled.push(settled);
             }
             Message::Lazy => {
@@ -365,8 +364,8 @@ impl<F: FnMut(Result<BatchNo, StoreError>)> Writer<F> {
             self.lock.statements.fetch_add(1, Ordering::Relaxed);
             apply(&transaction, one)?;
         }
-        for settled in &group.settled {
-            settle(&transaction, &settled.path, &settled.dots).map_err(write)?;
+        for (path, dots) in group.settled.iter().flat_map(|settled| &settled.items) {
+            settle(&transaction, path, dots).map_err(write)?;
         }
         commit_lazy(&transaction, &locked(&self.shared.lazy).writing).map_err(write)?;
         transaction.commit().map_err(write)?;

@@ -11,7 +11,7 @@ use super::client::LoopClient;
 use super::history;
 use super::status::{bad_argument, from_error};
 use crate::sync::api::history::{QuarantinePlace, Quarantined};
-use crate::sync::api::{ControlCommand, ControlError, QuarantineCommand, StatusSnapshot};
+use crate::sync::api::{ControlCommand, ControlError, QuarantineCommand, ReplyTo, StatusSnapshot};
 
 /// Versions in one answer by default.
 const DEFAULT_PAGE: usize = 100;
@@ -20,6 +20,18 @@ const DEFAULT_PAGE: usize = 100;
 const MAX_PAGE: usize = 1_000;
 
 pub(super) struct QuarantineRpcs(pub(super) LoopClient);
+
+impl QuarantineRpcs {
+    /// Runs a command without a time limit: it may need bytes from another device, or concern many files.
+    async fn decide<T>(&self, command: impl FnOnce(ReplyTo<T>) -> QuarantineCommand) -> Result<T, Status> {
+        let (reply, answer) = oneshot::channel();
+        self.0
+            .hand_over(ControlCommand::Quarantine(command(reply)))
+            .await?;
+        let answer = answer.await.map_err(|_| from_error(&ControlError::Stopping))?;
+        answer.map_err(|e| from_error(&e))
+    }
+}
 
 #[tonic::async_trait]
 impl QuarantineService for QuarantineRpcs {
@@ -51,16 +63,14 @@ impl QuarantineService for QuarantineRpcs {
         request: Request<v1::AcceptQuarantinedRequest>,
     ) -> Result<Response<v1::AcceptQuarantinedResponse>, Status> {
         let v1::AcceptQuarantinedRequest { path, version } = request.into_inner();
-        let path = history::path(path)?;
-        // Bytes that another device has may take longer than a command may.
-        let (reply, answer) = oneshot::channel();
-        let command = QuarantineCommand::Accept { path, version, reply };
-        self.0.hand_over(ControlCommand::Quarantine(command)).await?;
-        let answer = answer.await.map_err(|_| from_error(&ControlError::Stopping))?;
-        let accepted = answer.map_err(|e| from_error(&e))?;
+        let path = within(path)?;
+        let accepted = self
+            .decide(|reply| QuarantineCommand::Accept { path, version, reply })
+            .await?;
         let names = self.0.status().clone();
         Ok(Response::new(v1::AcceptQuarantinedResponse {
-            version: Some(history::version(accepted.version, &names)),
+            version: accepted.version.map(|it| history::version(it, &names)),
+            held: accepted.held,
             unchanged: accepted.unchanged,
         }))
     }
@@ -70,9 +80,10 @@ impl QuarantineService for QuarantineRpcs {
         request: Request<v1::DropQuarantinedRequest>,
     ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
         let v1::DropQuarantinedRequest { path, version } = request.into_inner();
-        let path = history::path(path)?;
-        let command = |reply| ControlCommand::Quarantine(QuarantineCommand::Drop { path, version, reply });
-        let dropped = self.0.ask(command).await?;
+        let path = within(path)?;
+        let dropped = self
+            .decide(|reply| QuarantineCommand::Drop { path, version, reply })
+            .await?;
         let names = self.0.status().clone();
         let versions = dropped.versions.into_iter().map(|v| history::version(v, &names));
         Ok(Response::new(v1::DropQuarantinedResponse {
@@ -81,6 +92,11 @@ impl QuarantineService for QuarantineRpcs {
             bytes: dropped.bytes,
         }))
     }
+}
+
+/// Reads the path of a decision; an empty one is the whole folder.
+fn within(path: Vec<u8>) -> Result<Option<RelPath>, Status> {
+    (!path.is_empty()).then(|| history::path(path)).transpose()
 }
 
 fn quarantined(item: Quarantined, names: &StatusSnapshot) -> v1::Quarantined {

@@ -58,6 +58,7 @@ pub(crate) use self::ancestors::AncestorCache;
 use self::choice::SelectionAsk;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
+pub(crate) use self::quarantine::HeldDecision;
 pub(crate) use self::sizes::installed_size;
 use crate::sync::api::history::{AtHand, Content, HistoryPage, PathVersion, Pick, VersionPart};
 use crate::sync::api::rewind::RewindAsk;
@@ -110,6 +111,8 @@ pub(crate) enum Ask {
         jobs: Vec<InstallJob>,
         reply: oneshot::Sender<Result<Vec<RestoreOutcome>, String>>,
     },
+    /// Decide about the held entries of removed devices, and return their paths.
+    DecideHeld(HeldDecision, ReplyTo<Vec<RelPath>>),
     /// Have these paths looked at.
     Rescan(Vec<RelPath>),
     /// Act on selective sync or the ignore rules.

@@ -207,8 +207,8 @@ codes! {
     LEAVE_UNFINISHED: PROBLEM.button("/leave-group", "Finish"),
     /// A member's events exceed the quota. Check `syncctl log --device NAME`, and remove it if necessary.
     LEDGER_QUOTA: PROBLEM,
-    /// This device's role or receive-only mode forbids publishing the listed files. Move them out, ignore them, or change the
-    /// role or mode.
+    /// This device's role or receive-only mode forbids publishing the listed files; a `(local copy)` is an edit that was
+    /// reverted. Move them out, ignore them, or change the role or mode.
     LOCAL_ONLY: PROBLEM.button("/files", "Show files"),
     LOCKS_BLOCKED: PROBLEM.button("/settings#tab-locking", "Lock settings"),
     /// [Too few lock voters](#a-file-cannot-be-locked) are online.
@@ -241,6 +241,9 @@ codes! {
     PORT_UNAVAILABLE: PROBLEM.button("/this-device", "Device settings"),
     /// [Approve or reject a purge](versions.md#purging-a-file) on this device.
     PURGES_HELD: PROBLEM.notify(),
+    /// A [removed device](members.md#removing-a-device) changed files after the last change that its remover had. They stay
+    /// here until you run `syncctl quarantine accept PATH` or `syncctl quarantine drop PATH`.
+    QUARANTINE_HELD: BLOCKING.notify(),
     RECOVERY_MISSING: RECOMMENDATION.button("/recovery/new", "Create one"),
     RECOVERY_ORPHANED: PROBLEM,
     /// Losing this device would leave no owner. Add one, and back up the [recovery phrase](members.md#recovery-phrase).

@@ -75,7 +75,7 @@ impl Hand<'_> {
             // The install has just taken the old file away. What comes to the empty path counts as put in its place.
             for inode in self.disk.taken_away() {
                 if let Kind::File(bytes) = &inode.kind {
-                    self.users.give_up(self.device, bytes);
+                    self.users.give_up(self.device, path, bytes);
                 }
             }
         }
@@ -90,7 +90,7 @@ impl Hand<'_> {
             return None;
         };
         let bytes = [&old, &b" + "[..], more].concat();
-        self.users.give_up(self.device, &old);
+        self.users.give_up(self.device, path, &old);
         self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if path.is_own() {
             self.users.unsynced.insert(ContentHash::of(&bytes));
@@ -107,7 +107,7 @@ impl Hand<'_> {
             return None;
         }
         let half = whole[..whole.len() / 2].to_vec();
-        self.users.give_up(self.device, &half);
+        self.users.give_up(self.device, path, &half);
         self.disk.create(path, Kind::File(half), FILE_MODE, self.now_ns);
         let ino = self.disk.lstat(path)?.ino;
         let what = format!("begin to copy {path}");
@@ -125,7 +125,7 @@ impl Hand<'_> {
         if !whole.starts_with(&half) {
             return None;
         }
-        self.users.give_up(self.device, &half);
+        self.users.give_up(self.device, &path, &half);
         self.users.remember(&whole, self.device, path.clone());
         self.disk.write_open(ino, whole, self.now_ns);
         done(format!("end the copy of {path}"), vec![path])
@@ -159,6 +159,7 @@ impl Hand<'_> {
             let path = RelPath::parse([top.as_bytes(), &rest].concat()).ok()?;
             if let Kind::File(bytes) = &inode.kind {
                 self.users.remember(bytes, self.device, path.clone());
+                self.users.copied.insert(ContentHash::of(bytes));
             }
             let date = if keeps_dates || inode.is_dir() {
                 inode.mtime_ns
@@ -209,7 +210,7 @@ impl Hand<'_> {
         let old = self.bytes(path);
         self.users.remember(&bytes, self.device, self.disk.spelled(path));
         if let Some(old) = old.as_ref().filter(|old| **old != bytes) {
-            self.users.give_up(self.device, old);
+            self.users.give_up(self.device, path, old);
         }
         match (mode, old) {
             (None, Some(_)) => self.disk.write(path, bytes, self.now_ns),
@@ -275,7 +276,7 @@ impl Hand<'_> {
         gone.push(path.clone());
         for path in &gone {
             if let Some(bytes) = self.bytes(path) {
-                self.users.give_up(self.device, &bytes);
+                self.users.give_up(self.device, path, &bytes);
             }
         }
         self.disk.remove_all(path);
@@ -341,7 +342,7 @@ pub fn is_copy(path: &RelPath) -> bool {
 }
 
 /// Returns the name of the file of which this is a conflict copy; else the path itself.
-fn shown_name(path: &RelPath) -> RelPath {
+pub(crate) fn shown_name(path: &RelPath) -> RelPath {
     let bytes = path.as_bytes();
     let at = bytes.windows(COPY_MARK.len()).position(|part| part == COPY_MARK);
     let Some((before, mark)) = at.and_then(|at| bytes.split_at_checked(at)) else {

@@ -415,10 +415,9 @@ impl Device {
         }
     }
 
-    /// Says whether the other machine with this key has a content anywhere.
-    #[must_use]
-    pub fn twin_keeps(&self, content: &ContentHash) -> bool {
-        self.twin.as_ref().is_some_and(|twin| twin.disk.keeps(content))
+    /// Returns this device's disk, and that of the other machine with its key.
+    pub fn disks(&self) -> impl Iterator<Item = &Disk> {
+        std::iter::once(&self.disk).chain(self.twin.as_ref().map(|twin| &twin.disk))
     }
 
     /// Says whether the other machine with this key has an event.

@@ -13,8 +13,6 @@ pub struct Save {
     pub paths: Vec<RelPath>,
     /// The saved bytes.
     pub bytes: Vec<u8>,
-    /// Its position among all saves.
-    number: usize,
     /// The complete lines that no earlier save had.
     new_lines: Vec<Vec<u8>>,
 }
@@ -37,31 +35,17 @@ pub struct Saves {
     /// The saves after which the same user saved at the same path.
     earlier: Vec<Save>,
     known_lines: BTreeSet<Vec<u8>>,
-    /// Files that a user overwrote or deleted while having them in the folder.
-    replaced: BTreeSet<Vec<u8>>,
 }
 
 impl Saves {
-    /// Returns the saves that no user has knowingly replaced.
-    pub fn outstanding(&self) -> impl Iterator<Item = &Save> {
-        let is_replaced = |save: &Save| self.replaced.iter().any(|file| save.is_contained_in(file));
-        self.all().filter(move |save| !is_replaced(save))
-    }
-
     pub(crate) fn all(&self) -> impl Iterator<Item = &Save> {
         self.last.values().chain(&self.earlier)
-    }
-
-    /// Returns whether a save's user has later saved another file at a path.
-    pub(crate) fn is_reused(&self, save: &Save, path: &RelPath) -> bool {
-        (self.all()).any(|it| it.device == save.device && it.number > save.number && it.paths.contains(path))
     }
 
     pub(super) fn saved(&mut self, device: usize, path: RelPath, bytes: &[u8]) {
         let all = lines(bytes).map(<[u8]>::to_vec);
         let save = Save {
             device,
-            number: self.last.len() + self.earlier.len(),
             paths: vec![path.clone()],
             bytes: bytes.to_vec(),
             new_lines: all.filter(|line| self.known_lines.insert(line.clone())).collect(),
@@ -86,10 +70,6 @@ impl Saves {
             save.paths.push(to.clone());
             self.earlier.extend(self.last.insert((device, to.clone()), save));
         }
-    }
-
-    pub(super) fn replaced(&mut self, bytes: &[u8]) {
-        self.replaced.insert(bytes.to_vec());
     }
 }
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
-use super::saves::Saves;
+use super::actions::shown_name;
+use super::saves::{Save, Saves};
 
 /// All users' memory: what was written, and what somebody replaced or deleted having it before his eyes.
 #[derive(Debug, Default)]
@@ -19,9 +20,21 @@ pub struct Users {
     pub given_up: BTreeSet<ContentHash>,
     /// The same, with the device on which that happened.
     pub(crate) given_up_on: BTreeSet<(usize, ContentHash)>,
-    /// The contents that a device had at a path while its role did not cover that.
-    pub(crate) forbidden: BTreeSet<(usize, ContentHash)>,
-    /// The contents of a folder at the moment at which an old copy of its database was put back.
+    /// Files that a user overwrote or deleted, each with its path; a conflict copy's is that of its file.
+    replaced: BTreeSet<(Vec<u8>, RelPath)>,
+    /// Contents that a user copied or moved from elsewhere, so that their saves may be one file.
+    pub(crate) copied: BTreeSet<ContentHash>,
+    /// The contents that each device has published.
+    pub(crate) published: BTreeSet<(usize, ContentHash)>,
+    /// Whether a power cut has lost writes of users. Only their contents are known, not their paths.
+    pub(crate) has_lost_writes: bool,
+    /// The contents of local copies that a later copy of the same path was about to replace.
+    pub(crate) earlier_copies: BTreeSet<ContentHash>,
+    /// The contents of a removed device's files that a user dropped.
+    pub(crate) dropped: BTreeSet<ContentHash>,
+    /// The empty files, and those in git directories, that a device had while its role did not cover them.
+    pub(crate) forbidden_without_copy: BTreeSet<(usize, ContentHash)>,
+    /// The contents at the paths where a folder differed from an old copy of its database, when that was put back.
     pub(crate) in_restored_folder: BTreeSet<ContentHash>,
     /// Contents that went into a merge; the intent check looks for their lines.
     pub merged: BTreeSet<ContentHash>,
@@ -44,13 +57,45 @@ impl Users {
         self.written.push(bytes.to_vec());
     }
 
-    pub(super) fn give_up(&mut self, device: usize, bytes: &[u8]) {
+    pub(super) fn give_up(&mut self, device: usize, path: &RelPath, bytes: &[u8]) {
         // A user who replaces a rotten file replaces the version that it was.
         for bytes in std::iter::once(bytes).chain(self.rotten.get(bytes).map(Vec::as_slice)) {
-            self.saves.replaced(bytes);
+            self.replaced.insert((bytes.to_vec(), shown_name(path)));
             self.given_up.insert(ContentHash::of(bytes));
             self.given_up_on.insert((device, ContentHash::of(bytes)));
         }
+    }
+
+    /// Returns the saves that no user has knowingly replaced.
+    pub fn outstanding(&self) -> impl Iterator<Item = &Save> {
+        self.saves.all().filter(|save| {
+            let mut replaced = self.replaced.iter();
+            !replaced.any(|(file, path)| save.is_contained_in(file) && !self.is_other_file(save, path))
+        })
+    }
+
+    /// Returns whether a path belongs to another save of the same bytes, and no rename connects it with this one.
+    fn is_other_file(&self, save: &Save, path: &RelPath) -> bool {
+        let mut names: BTreeSet<RelPath> = save
+            .paths
+            .iter()
+            .flat_map(|it| [it.clone(), shown_name(it)])
+            .collect();
+        let files = self.renames.iter().map(|(_, _, from, to)| (from, to));
+        let moves: Vec<_> = files
+            .chain(self.saves.dir_renames.iter().map(|(from, to)| (from, to)))
+            .collect();
+        // An undo takes a rename back.
+        for (from, to) in moves.iter().chain(moves.iter().rev()) {
+            let moved = names
+                .iter()
+                .flat_map(|name| [name.rebased(from, to), name.rebased(to, from)]);
+            names.extend(moved.flatten().collect::<Vec<_>>());
+        }
+        let is_copied = self.copied.contains(&ContentHash::of(&save.bytes));
+        !is_copied
+            && !names.contains(path)
+            && (self.saves.all()).any(|it| it.bytes == save.bytes && it.paths.contains(path))
     }
 
     /// Says whether two users renamed a file at a time, each to the name that the other took from it, be it in several steps:

@@ -309,7 +309,8 @@ impl World {
             self.scrub_everything()?;
         }
         self.include_everything()?;
-        self.run_to_rest()
+        self.run_to_rest()?;
+        self.decide_all_held()
     }
 
     fn run_to_rest(&mut self) -> Result<(), String> {

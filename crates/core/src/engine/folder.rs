@@ -35,6 +35,7 @@ pub(super) mod run_state;
 mod scans;
 pub(super) mod scrub;
 pub(super) mod selection;
+pub(super) mod unaccepted;
 pub(super) mod unpublished;
 mod unsent;
 mod vanished;
@@ -56,6 +57,7 @@ use self::renames::Renames;
 use self::run_state::RunState;
 use self::scrub::Scrub;
 use self::selection::Selection;
+use self::unaccepted::UnacceptedFiles;
 use self::unpublished::Unpublished;
 use self::unsent::Unsent;
 use self::vanished::Vanished;
@@ -77,6 +79,7 @@ pub(super) struct Folder {
     pub(super) dir_moves: DirMoves,
     vanished: Vanished,
     pub(super) local_only: LocalOnly,
+    pub(super) unaccepted: UnacceptedFiles,
     pub(super) join: JoinProgress,
     pub(super) mass: MassChanges,
     pub(super) work: Work,
@@ -144,6 +147,7 @@ impl Folder {
             awaits_scan: false,
             rejected: 0,
             reverted_edits: Vec::new(),
+            unaccepted: UnacceptedFiles::default(),
             utc_offset: 0,
         }
     }

@@ -9,7 +9,7 @@ mod lock_queries;
 pub(super) mod locks;
 mod orphans;
 mod read_only;
-mod rejected;
+pub(super) mod rejected;
 mod replaced;
 mod versions;
 

@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub use self::command::{Command, JoinChoice, Reply};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
 pub use self::error::{CommandError, RefusedBy};
-pub use self::install_context::InstallContext;
+pub use self::install_context::{InstallContext, LocalCopy};
 pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
 pub use self::members::{
     Cut, InviteReport, LeaveError, LeaveReport, MemberReport, MembersCommand, MembersReply, Membership,

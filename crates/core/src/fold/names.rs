@@ -60,11 +60,24 @@ pub fn resolve(state: &PathState, below: bool) -> Resolution<'_> {
 /// Returns the name of the conflict copy of `path` for version `dot`; with `suffix` (hexadecimal digits of the event's id) if the
 /// plain name is taken.
 fn copy_name(path: &RelPath, dot: Dot, suffix: Option<&str>) -> RelPath {
+    placed(path, &marked(path, &mark(dot, suffix))).unwrap_or_else(|| path.clone())
+}
+
+/// Returns a name for the copy of a file that this device may not publish, `plan (local copy).odt`; `None` if the path would be
+/// too long. Further numbers are for a name that the group uses.
+pub(crate) fn local_copy_name(path: &RelPath, number: u32) -> Option<RelPath> {
+    match number {
+        1 => path.with_file_name(&marked(path, " (local copy)")),
+        _ => path.with_file_name(&marked(path, &format!(" (local copy {number})"))),
+    }
+    .ok()
+}
+
+/// Returns the file name of a path with a mark before its extension, shortened to fit.
+fn marked(path: &RelPath, mark: &str) -> Vec<u8> {
     let (stem, extension) = split_extension(path.file_name());
-    let mark = mark(dot, suffix);
     let room = RelPath::MAX_COMPONENT - mark.len() - extension.len();
-    let name = [cut(stem, room), mark.as_bytes(), extension].concat();
-    placed(path, &name).unwrap_or_else(|| path.clone())
+    [cut(stem, room), mark.as_bytes(), extension].concat()
 }
 
 /// Returns the path of a copy with this file name; `None` if it is too long.

@@ -12,6 +12,7 @@ pub(crate) mod purge;
 mod restore;
 mod rewind;
 mod saved_by;
+mod uncut;
 pub(crate) mod withdrawal;
 
 pub(crate) use self::capabilities::Capabilities;
@@ -20,6 +21,7 @@ pub use self::dir_move::DirMove;
 pub use self::restore::Restore;
 pub(crate) use self::rewind::Rewind;
 pub(crate) use self::saved_by::SavedBy;
+pub(crate) use self::uncut::Uncut;
 use super::{Item, VerifiedEvent};
 use crate::encoding::{self, Decoder, Encoder, ShapeError, array_of, infallible};
 

@@ -166,7 +166,9 @@ impl Installer {
             }) {
                 Ok(()) => {}
                 Err(Errno::EXIST) => return Err(CHANGED),
-                Err(Errno::NOENT | Errno::INVAL | Errno::ILSEQ) if self.has_slot(&slot) => {
+                Err(Errno::NOENT | Errno::INVAL | Errno::ILSEQ)
+                    if matches!(lstat_at(&self.own.tmp.get(), slot.as_bytes()), Ok(Some(_))) =>
+                {
                     let why = io::Error::other(names::INVALID);
                     return Err(Stop::Io("move the file into place", why));
                 }
@@ -182,10 +184,6 @@ impl Installer {
             ))));
         };
         self.swap_in(intent, &spot, &old, session)
-    }
-
-    fn has_slot(&self, slot: &str) -> bool {
-        matches!(lstat_at(&self.own.tmp.get(), slot.as_bytes()), Ok(Some(_)))
     }
 
     /// Exchanges the slot with the entry at the path, and checks the entry that was replaced.

@@ -4,6 +4,7 @@
 use std::io;
 
 use p2p_sync_core::engine::{InstallContext, InstallJob, InstallOutcome};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
 use p2p_sync_platform::fs::access;
 use p2p_sync_platform::users::user_id;
@@ -53,24 +54,39 @@ impl Installer {
             );
             return Err(InstallOutcome::Failed(why));
         }
+        let failed = |error| {
+            InstallOutcome::Failed(format!("Cannot copy the file to change its permissions: {error}"))
+        };
+        self.stage_copy(slot, (&job.path, old), entry, failed).map(Some)
+    }
+
+    /// Stages a copy of a file of the folder, if it has the expected fingerprint, with the mode and date of an entry.
+    pub(super) fn stage_copy(
+        &self,
+        slot: &str,
+        (path, expect): (&RelPath, Fingerprint),
+        entry: &Entry,
+        failed: impl FnOnce(io::Error) -> InstallOutcome,
+    ) -> Result<Fingerprint, InstallOutcome> {
         let tmp = &self.own.tmp.get();
         let copy = || -> io::Result<Option<Fingerprint>> {
+            let file = self.root.open_file(path)?;
             let has_room = |data| tmp.kernel().map_or(Ok(()), |fd| self.reserve.check(fd, data));
             let copy = slots::copy(tmp, &file, slot, has_room)?;
             self.prepare_file(
                 &copy,
-                Some(&job.path),
+                Some(path),
                 meta::file_mode(self.modes, entry.mode),
                 entry.mtime_ns,
             )?;
-            Ok((file.stat()?.fingerprint() == old).then_some(copy.stat()?.fingerprint()))
+            let is_same = meta::is_expected(Some(&expect), Some(&file.stat()?.fingerprint()));
+            Ok(is_same.then_some(copy.stat()?.fingerprint()))
         };
         let outcome = match copy() {
-            Ok(Some(staged)) => return Ok(Some(staged)),
+            Ok(Some(staged)) => return Ok(staged),
             Ok(None) => InstallOutcome::Changed,
-            Err(error) => {
-                InstallOutcome::Failed(format!("Cannot copy the file to change its permissions: {error}"))
-            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => InstallOutcome::Changed,
+            Err(error) => failed(error),
         };
         // The cleanup at the next start removes what remains.
         let _ = stage::remove_tmp(tmp, slot.as_bytes());

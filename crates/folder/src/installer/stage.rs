@@ -158,6 +158,13 @@ impl Installer {
     ) -> Result<Option<Fingerprint>, InstallOutcome> {
         let replaces_file = job.expect.is_some_and(|old| !is_dir_fingerprint(&old));
         let old = if replaces_file { Some(&job.path) } else { origin };
+        if let Some(copy) = context.local_copies.get(&job.path) {
+            let failed =
+                |error| InstallOutcome::Failed(format!("Cannot keep a copy of the local file: {error}"));
+            return self
+                .stage_copy(slot, (&copy.of, copy.fingerprint), entry, failed)
+                .map(Some);
+        }
         let made = match &entry.node {
             Node::File { content, size } => {
                 let mode = meta::with_lock(

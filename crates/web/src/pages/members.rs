@@ -20,6 +20,9 @@ use crate::sections::sharing::{self, ROLES};
 use crate::state::{Now, Site, empty, group};
 use crate::ui::{self, Mood};
 
+/// What a removal does to the changes that have not reached this device.
+const LATER_CHANGES: &str = "A device that has later changes from it keeps those files, and asks whether to accept them; any others are rejected.";
+
 /// The part that the script refreshes.
 pub(crate) const LIVE: &str = "/members/now";
 
@@ -226,7 +229,7 @@ pub(crate) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
         ul.effects {
             li { (name) " (" (short(&device.id)) ") stops receiving updates. It keeps the files that it already has." }
             li {
-                "Its changes that have reached this device are kept; any others are rejected."
+                "Its changes that have reached this device are kept. " (LATER_CHANGES)
                 @if !member.connected { " " strong { "It is offline, and may have changes that have not synced." } }
             }
             @if held > 0 { li { "Its " (counted(held as u64, "lock ends", "locks end")) "." } }

@@ -50,6 +50,7 @@ const TAG_CIRCUMSTANCES: u64 = 33;
 const TAG_WITHDRAWAL: u64 = 35;
 const TAG_CANCELLATION: u64 = 36;
 const TAG_LOSS: u64 = 37;
+const TAG_UNCUT: u64 = 40;
 
 /// Returns the items to show, and how many there would be without a limit.
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
@@ -65,7 +66,7 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
             item,
             Item::Byline(_)
                 | Item::Unknown {
-                    tag: TAG_MERGE | TAG_CIRCUMSTANCES
+                    tag: TAG_MERGE | TAG_CIRCUMSTANCES | TAG_UNCUT
                 }
         )
     });

@@ -318,8 +318,8 @@ pub(crate) enum QuarantineCommand {
     },
     /// Put one at its path as an edit of this device's.
     Accept {
-        /// The path.
-        path: RelPath,
+        /// The path; `None`: all held entries.
+        path: Option<RelPath>,
         /// The version's id or the beginning of it; `None`: the newest.
         version: Option<String>,
         /// The version. A closed receiver cancels it.
@@ -327,8 +327,8 @@ pub(crate) enum QuarantineCommand {
     },
     /// Forget the bytes of one, or of all of a path.
     Drop {
-        /// The path.
-        path: RelPath,
+        /// The path; `None`: all held entries.
+        path: Option<RelPath>,
         /// The version's id or the beginning of it; `None`: all.
         version: Option<String>,
         /// The dropped versions.

@@ -177,8 +177,10 @@ pub(crate) struct Quarantined {
 /// A version that stands at its path again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Accepted {
-    /// The version that was published again.
-    pub version: PathVersion,
+    /// The version that was published again; `None` if only entries below the path were.
+    pub version: Option<PathVersion>,
+    /// The number of held entries that were published.
+    pub held: u64,
     /// Whether it stood there anyway.
     pub unchanged: bool,
 }

@@ -1,11 +1,11 @@
 //! Handles requests from the tasks that read and restore versions.
 
-use p2p_sync_core::engine::{Command, CommandError, FolderState, PurgeInput, StateView as _};
+use p2p_sync_core::engine::{Command, CommandError, FolderInput, FolderState, PurgeInput, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand, other_members};
-use crate::sync::history::Ask;
+use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand, ReplyTo, other_members};
+use crate::sync::history::{Ask, HeldDecision};
 use crate::sync::tasks::install::DiskCommand;
 
 impl EventLoop {
@@ -50,6 +50,7 @@ impl EventLoop {
             Ask::Drop(content) => self.drop_content(vec![content]),
             Ask::Restore { jobs, reply } => self.services.to_disk(DiskCommand::Restore { jobs, reply }),
             Ask::Change { jobs, reply } => self.services.to_disk(DiskCommand::Change { jobs, reply }),
+            Ask::DecideHeld(decision, reply) => return self.decide_held(&decision, reply),
             Ask::Rescan(paths) => self.services.rescan(paths),
             Ask::Selection(ask) => return self.selection_asked(ask),
             Ask::Roles { events, reply } => {
@@ -75,6 +76,21 @@ impl EventLoop {
             Ask::Cause { path, reply } => return self.submit(Command::Why { path }, Waiting::Cause(reply)),
         }
         Ok(())
+    }
+
+    fn decide_held(
+        &mut self,
+        decision: &HeldDecision,
+        reply: ReplyTo<Vec<RelPath>>,
+    ) -> Result<(), LoopError> {
+        self.report_when_durable(reply, |this, id, result| {
+            this.input(FolderInput::DecideHeld {
+                id,
+                within: decision.within.as_ref(),
+                accept: decision.accept,
+                result,
+            })
+        })
     }
 
     /// Returns why versions cannot be restored on this device; `None` if they can.
@@ -109,11 +125,14 @@ impl EventLoop {
         let history = &self.services.history;
         match command {
             QuarantineCommand::List { after, limit, reply } => history.quarantined(after, limit, reply),
-            QuarantineCommand::Accept { path, version, reply } => match self.may_not_accept(&path) {
-                // The caller may have gone.
-                Some(error) => drop(reply.send(Err(error))),
-                None => history.accept(path, version, reply),
-            },
+            QuarantineCommand::Accept { path, version, reply } => {
+                match (path.as_ref()).map_or_else(|| self.may_not_restore(), |path| self.may_not_accept(path))
+                {
+                    // The caller may have gone.
+                    Some(error) => drop(reply.send(Err(error))),
+                    None => history.accept(path, version, reply),
+                }
+            }
             QuarantineCommand::Drop { path, version, reply } => {
                 history.drop_quarantined(path, version, reply);
             }

@@ -4,21 +4,26 @@
 //! reverted a write kept its bytes as an old version, which expires like any other. Accepting a write
 //! restores it. The user's decision is stored with the mention, so a re-evaluated mention is listed again.
 //!
+//! The writes of a device that was removed without a cut are not reverted where they are installed. The engine holds those
+//! entries, and publishes or releases them itself. Such a decision applies to all held entries below its path.
+//!
 //! A crash may lose the decision after the bytes were deleted or published; repeating the command fixes that.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use p2p_sync_core::engine::StateView as _;
+use p2p_sync_core::engine::{Cause, QUARANTINE_HELD, StateView as _};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
+use tokio::sync::oneshot;
 
 use super::browsing::answer;
 use super::events::Events;
-use super::{History, lookup, settling};
+use super::{Ask, History, lookup, settling};
 use crate::sync::api::history::{
     Accepted, Dropped, PathVersion, QuarantinePage, QuarantinePlace, Quarantined, RestoreStep,
 };
@@ -29,6 +34,37 @@ use p2p_sync_daemon_store::StoreView;
 const ROWS: usize = 256;
 /// Mentions read for one page; after that the page ends with what was found.
 const MAX_LOOKED_AT: usize = 10_000;
+
+/// A user's decision about the held entries at and below a path; `None`: all.
+#[derive(Debug)]
+pub(crate) struct HeldDecision {
+    pub(crate) within: Option<RelPath>,
+    pub(crate) accept: bool,
+}
+
+impl HeldDecision {
+    /// Passes the decision to the engine, unless another version than the held one is wanted; returns the paths that it concerns.
+    async fn apply(
+        self,
+        history: &Arc<History>,
+        wanted: Option<String>,
+    ) -> Result<Vec<RelPath>, ControlError> {
+        if let Some(id) = wanted {
+            let path = self.within.clone().ok_or_else(no_path)?;
+            let is_installed = move |view: &StoreView| {
+                let versions = of_path(view, &path);
+                let version = &versions[by_id(&versions, &path, &id)?..][..1];
+                Ok(stand(view, &settling::places(view, &path, version), version))
+            };
+            if !history.blocking(move |this| this.read(is_installed)).await? {
+                return Ok(Vec::new());
+            }
+        }
+        let (reply, answer) = oneshot::channel();
+        history.ask(Ask::DecideHeld(self, reply))?;
+        answer.await.map_err(|_| ControlError::Stopping)?
+    }
+}
 
 impl History {
     /// Answers what is in quarantine.
@@ -49,16 +85,34 @@ impl History {
     }
 
     /// Restores a version in quarantine, and lists it no more.
-    pub(crate) fn accept(self: &Arc<Self>, path: RelPath, wanted: Option<String>, reply: ReplyTo<Accepted>) {
+    pub(crate) fn accept(
+        self: &Arc<Self>,
+        path: Option<RelPath>,
+        wanted: Option<String>,
+        reply: ReplyTo<Accepted>,
+    ) {
         let this = Arc::clone(self);
         tokio::spawn(async move { answer(reply, this.run_accept(path, wanted)).await });
     }
 
     async fn run_accept(
         self: &Arc<Self>,
-        path: RelPath,
+        path: Option<RelPath>,
         wanted: Option<String>,
     ) -> Result<Accepted, ControlError> {
+        let decision = HeldDecision {
+            within: path.clone(),
+            accept: true,
+        };
+        let held = decision.apply(self, wanted.clone()).await?;
+        if !held.is_empty() {
+            let read =
+                move |this: &Self| this.read(|view| Ok(accepted(view, &this.old_versions, path, held)));
+            let (accepted, settled) = self.blocking(read).await?;
+            self.settle(settled).await?;
+            return Ok(accepted);
+        }
+        let path = path.ok_or_else(no_path)?;
         self.undone(&path).await?;
         let _permit = self
             .restoring
@@ -90,8 +144,12 @@ impl History {
                 ControlError::Read(problem.reason)
             });
         }
-        self.settle(path, settled).await?;
-        Ok(Accepted { version, unchanged })
+        self.settle(vec![(path, settled)]).await?;
+        Ok(Accepted {
+            version: Some(version),
+            unchanged,
+            held: 0,
+        })
     }
 
     /// Waits until the folder has none of the bytes in quarantine of a path any more: what is accepted or dropped before
@@ -110,7 +168,10 @@ impl History {
         if versions.is_empty() {
             return Err(nothing(path));
         }
-        if self.settled(places.clone()).await? {
+        let cause = self.cause(path.clone()).await?;
+        let is_held =
+            matches!(cause, Cause::Parked { reason: Some(reason), .. } if reason == QUARANTINE_HELD);
+        if is_held || self.settled(places.clone()).await? {
             return Ok(());
         }
         let stands = move |this: &Self| this.read(|view| Ok(stand(view, &places, &versions)));
@@ -120,9 +181,9 @@ impl History {
         Ok(())
     }
 
-    async fn settle(self: &Arc<Self>, path: RelPath, dots: Vec<Dot>) -> Result<(), ControlError> {
+    async fn settle(self: &Arc<Self>, items: Vec<(RelPath, Vec<Dot>)>) -> Result<(), ControlError> {
         self.blocking(move |this| {
-            let settled = this.writer.settle(path, dots);
+            let settled = this.writer.settle(items);
             settled.map_err(|error| ControlError::Failed(error_chain(&error)))
         })
         .await
@@ -131,7 +192,7 @@ impl History {
     /// Forgets the bytes of versions in quarantine, and lists them no more.
     pub(crate) fn drop_quarantined(
         self: &Arc<Self>,
-        path: RelPath,
+        path: Option<RelPath>,
         wanted: Option<String>,
         reply: ReplyTo<Dropped>,
     ) {
@@ -144,20 +205,65 @@ impl History {
 
     async fn run_drop(
         self: &Arc<Self>,
-        path: RelPath,
+        path: Option<RelPath>,
         wanted: Option<String>,
     ) -> Result<Dropped, ControlError> {
-        self.undone(&path).await?;
-        let (dropped, dots) = {
-            let path = path.clone();
-            self.blocking(move |this| {
-                this.read(|view| forget(view, &this.old_versions, &path, wanted.as_deref()))
-            })
-            .await?
+        let decision = HeldDecision {
+            within: path.clone(),
+            accept: false,
         };
-        self.settle(path, dots).await?;
+        let mut paths = decision.apply(self, wanted.clone()).await?;
+        if paths.is_empty() {
+            paths.push(path.ok_or_else(no_path)?);
+            self.undone(&paths[0]).await?;
+        } else {
+            // A file that is replaced only later becomes an ordinary old version.
+            self.settled(paths.iter().cloned().collect()).await?;
+        }
+        let read =
+            move |this: &Self| this.read(|view| forget(view, &this.old_versions, paths, wanted.as_deref()));
+        let (dropped, settled) = self.blocking(read).await?;
+        self.settle(settled).await?;
         Ok(dropped)
     }
+}
+
+/// The versions that a user has decided about, by path.
+type Settled = Vec<(RelPath, Vec<Dot>)>;
+
+/// Describes the held entries that the engine has just published; `named` is the path that the user gave.
+fn accepted(
+    view: &StoreView,
+    old_versions: &Kept,
+    named: Option<RelPath>,
+    held: Vec<RelPath>,
+) -> (Accepted, Settled) {
+    let count = held.len() as u64;
+    let replaced = |path: RelPath| {
+        let heads = view.path_state(&path).unwrap_or_default().heads;
+        let dots = heads.iter().flat_map(|head| lineage(view, &path, head)).collect();
+        (path, dots)
+    };
+    let settled: Settled = held.into_iter().map(replaced).collect();
+    let version = || {
+        let (_, dots) = settled.iter().find(|(path, _)| Some(path) == named.as_ref())?;
+        let unsettled = view.unsettled_of(named.as_ref()?);
+        let newest = dots
+            .iter()
+            .filter(|dot| unsettled.contains(dot))
+            .max_by_key(|dot| dot.seq)?;
+        Some(lookup::void_row(
+            view,
+            old_versions,
+            &Events::default().version(view, *newest)?,
+        ))
+    };
+    let accepted = Accepted {
+        version: version(),
+        unchanged: false,
+        held: count,
+    };
+    (accepted, settled)
 }
 
 /// Returns what is in quarantine after a place.
@@ -244,6 +350,10 @@ fn by_id(versions: &[Version], path: &RelPath, id: &str) -> Result<usize, Contro
     })
 }
 
+fn no_path() -> ControlError {
+    ControlError::NoVersion("No file of a removed device is held here; name a quarantined file".to_owned())
+}
+
 fn nothing(path: &RelPath) -> ControlError {
     ControlError::NoVersion(format!("{path} has no quarantined versions"))
 }
@@ -283,76 +393,69 @@ fn lineage(view: &StoreView, path: &RelPath, version: &Version) -> Vec<Dot> {
 fn forget(
     view: &StoreView,
     old_versions: &Kept,
-    path: &RelPath,
+    paths: Vec<RelPath>,
     wanted: Option<&str>,
-) -> Result<(Dropped, Vec<Dot>), ControlError> {
-    let mut versions = of_path(view, path);
-    if let Some(id) = wanted {
-        let at = by_id(&versions, path, id)?;
-        versions.swap(0, at);
-        let others = versions.split_off(1);
-        let dropped = &versions[0];
-        // What another one in quarantine is, too, is still wanted.
-        if others.iter().any(|other| other.node() == dropped.node()) {
-            let row = lookup::void_row(view, old_versions, dropped);
-            let dots = vec![dropped.dot];
-            let versions = vec![row];
-            return Ok((
-                Dropped {
-                    versions,
-                    ..Dropped::default()
-                },
-                dots,
-            ));
-        }
-    }
-    if versions.is_empty() {
-        return Err(nothing(path));
-    }
-    let rows = versions
-        .iter()
-        .map(|version| lookup::void_row(view, old_versions, version));
-    let rows: Vec<PathVersion> = rows.collect();
+) -> Result<(Dropped, Settled), ControlError> {
     let io = |source| ControlError::Io {
         path: old_versions.path().to_owned(),
         source,
     };
-    let mut files = old_versions.all().map_err(io)?;
-    files.extend(old_versions.of_path(path).map_err(io)?);
-    let files = files_of(view, old_versions, path, &versions, files);
+    let mut kept: BTreeMap<RelPath, Vec<KeptFile>> = BTreeMap::new();
+    for file in old_versions.all().map_err(io)? {
+        if let Some(path) = file.path.clone() {
+            kept.entry(path).or_default().push(file);
+        }
+    }
+    let (mut rows, mut files, mut settled) = (Vec::new(), Vec::new(), Vec::new());
+    for path in paths {
+        let (mut versions, mut others) = (of_path(view, &path), Vec::new());
+        if let Some(id) = wanted {
+            let at = by_id(&versions, &path, id)?;
+            versions.swap(0, at);
+            others = versions.split_off(1);
+        }
+        // What another one in quarantine is, too, is still wanted.
+        if !others.iter().any(|other| other.node() == versions[0].node()) {
+            let copies = versions
+                .iter()
+                .flat_map(|version| lookup::copy_names(view, &path, version));
+            let places: BTreeSet<RelPath> = copies.chain([path.clone()]).collect();
+            let mut found: Vec<KeptFile> = places.iter().filter_map(|at| kept.remove(at)).flatten().collect();
+            found.extend(old_versions.of_path(&path).map_err(io)?);
+            files.extend(
+                found
+                    .into_iter()
+                    .filter(|file| is_only_of(view, old_versions, &path, &versions, file)),
+            );
+        }
+        rows.extend(
+            versions
+                .iter()
+                .map(|version| lookup::void_row(view, old_versions, version)),
+        );
+        settled.push((path, versions.iter().map(|version| version.dot).collect()));
+    }
     let purged = old_versions.forget(&files).map_err(io)?;
     let dropped = Dropped {
         versions: rows,
         files: purged.files,
         bytes: purged.bytes,
     };
-    Ok((dropped, versions.iter().map(|version| version.dot).collect()))
+    Ok((dropped, settled))
 }
 
-/// Returns those of the kept files that hold one of these versions, at the path or as a conflict copy, and nothing that
-/// counts.
-fn files_of(
+/// Returns whether a kept file holds one of these versions of a path, and nothing that counts.
+fn is_only_of(
     view: &StoreView,
     old_versions: &Kept,
     path: &RelPath,
     versions: &[Version],
-    mut files: Vec<KeptFile>,
-) -> Vec<KeptFile> {
-    let copies = versions
-        .iter()
-        .flat_map(|version| lookup::copy_names(view, path, version));
-    let places: BTreeSet<RelPath> = copies.chain([path.clone()]).collect();
-    files.retain(|file| {
-        if !file.path.as_ref().is_some_and(|at| places.contains(at)) {
-            return false;
-        }
-        let Some(node) = lookup::entry_of(old_versions, file).map(|entry| entry.node) else {
-            return false;
-        };
-        let counts = !view.versions_with(path, &node).is_empty();
-        !counts && versions.iter().any(|version| version.node() == Some(&node))
-    });
-    files
+    file: &KeptFile,
+) -> bool {
+    lookup::entry_of(old_versions, file).is_some_and(|Entry { node, .. }| {
+        view.versions_with(path, &node).is_empty()
+            && versions.iter().any(|version| version.node() == Some(&node))
+    })
 }
 
 #[cfg(test)]

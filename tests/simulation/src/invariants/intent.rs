@@ -3,34 +3,28 @@
 //!
 //! One member's folder is enough here: `equal_trees` checks that the others have the same.
 
-use p2p_sync_core::access::LiveGrant;
-use p2p_sync_core::engine::StoredEvent;
-use p2p_sync_core::ids::{ContentHash, DeviceId};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ledger::Item;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 
 use crate::device::Device;
-use crate::disk::Kind;
+use crate::disk::{Disk, Kind};
 use crate::oracle::Oracle;
 use crate::saves::Save;
 use crate::world::World;
 
 pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
     let (users, members) = (&world.users, world.insiders());
-    for save in users.saves.outstanding() {
+    for save in users.outstanding() {
         let content = ContentHash::of(&save.bytes);
-        // `given_up` also has the writes that a power cut lost before they were durable.
-        if users.given_up.contains(&content)
-            || members.iter().any(|device| shows(device, save))
-            || world.devices.iter().any(|device| device.twin_keeps(&content))
-        {
+        let mut synced = members.iter().flat_map(|device| device.disks());
+        let is_not_durable = users.has_lost_writes && users.given_up.contains(&content);
+        if is_not_durable || synced.any(|disk| shows(disk, save)) {
             continue;
         }
-        let is_kept = world
-            .devices
-            .iter()
-            .any(|device| shows(device, save) || device.disk.put_aside(&content));
+        let mut disks = world.devices.iter().flat_map(Device::disks);
+        let is_kept = disks.any(|disk| shows(disk, save) || disk.put_aside(&content));
         if !(is_kept && is_excused(save, world, oracle)) {
             return Err(format!(
                 "the save {} [{:?} at {:?} on device {}]",
@@ -55,59 +49,37 @@ pub(super) fn is_excused(save: &Save, world: &World, oracle: &Oracle) -> bool {
         || users.unsynced.contains(&content)
         || users.in_restored_folder.contains(&content)
         || users.crossed(&content)
-        // Undoing a merge saves the same bytes again under another name.
-        || (users.saves.all()).any(|same| same.bytes == save.bytes && is_refused(same, world, oracle))
+        || users.earlier_copies.contains(&content)
+        || users.dropped.contains(&content)
+        || users.forbidden_without_copy.contains(&(save.device, content))
+        || is_left_behind(save, world, oracle)
+        || is_cut(save, world)
         || is_stranded(save, world, oracle)
         || is_cut_off(&content, world)
         || is_moved_out_of_sight(save, world)
         || is_withdrawn(save, world, oracle)
 }
 
-fn shows(device: &Device, save: &Save) -> bool {
-    let tree = device.disk.tree();
+fn shows(disk: &Disk, save: &Save) -> bool {
+    let tree = disk.tree();
     tree.values()
         .any(|inode| matches!(&inode.kind, Kind::File(bytes) if save.is_contained_in(bytes)))
 }
 
-/// Returns whether the group never accepted a save, because its author lacked the right to the path while it had the file, or
-/// lost that right after publishing it.
-fn is_refused(save: &Save, world: &World, oracle: &Oracle) -> bool {
+/// Returns whether a save is still in the folder of its author, which was removed, and the group does not count it.
+fn is_left_behind(save: &Save, world: &World, oracle: &Oracle) -> bool {
     let (content, device) = (ContentHash::of(&save.bytes), &world.devices[save.device]);
-    let is_own = |author: &DeviceId| *author == device.id || device.former_ids.contains(author);
-    let tables = world.devices[0].store.durable();
-    // A refused rename must return to its old path, unless the user has put another file there.
-    let is_free =
-        |path: &&RelPath| Some(*path) == save.paths.last() || !world.users.saves.is_reused(save, path);
-    let histories = save
-        .paths
-        .iter()
-        .filter(is_free)
-        .filter_map(|path| oracle.paths.get(path));
-    let is_accepted = histories.flat_map(|it| &it.versions).any(|version| {
-        let log = tables.logs.get(&version.dot.device);
-        log.is_some_and(|log| is_own(&log.author)) && version.node().and_then(Node::content) == Some(content)
-    });
-    let has_lacked_right = |author: &DeviceId, path: &RelPath| {
-        let grants = oracle.rights.grants(author);
-        let is_short = |grant: &LiveGrant| !grant.role.may_write() || !grant.scopes.covers(path);
-        grants.is_empty() || grants.iter().any(is_short) || world.was_removed(save.device)
-    };
-    let is_void = |stored: &StoredEvent| {
-        let items = stored
-            .event
-            .read_stored()
-            .into_iter()
-            .flat_map(|event| event.body.items);
-        items.into_iter().any(|item| {
-            matches!(item, Item::Put(put) if save.paths.contains(&put.path)
-                && put.entry.node.content() == Some(content)
-                && has_lacked_right(&stored.author, &put.path))
-        })
-    };
-    !is_accepted
-        && (world.users.forbidden.contains(&(save.device, content))
-            || oracle.rights.role(&device.id).is_none()
-            || tables.events.values().any(|it| is_own(&it.author) && is_void(it)))
+    oracle.rights.role(&device.id).is_none()
+        && device.disks().any(|disk| shows(disk, save))
+        && !(save.paths.last()).is_some_and(|path| is_counted(&content, path, world))
+}
+
+/// Returns whether a save does not count, and an admin has cut the log of a device that published it, or demoted that at once.
+fn is_cut(save: &Save, world: &World) -> bool {
+    let content = ContentHash::of(&save.bytes);
+    let mut authors = world.users.published.iter().filter(|(_, it)| *it == content);
+    authors.any(|(device, _)| world.was_cut(*device))
+        && !(save.paths.last()).is_some_and(|path| is_counted(&content, path, world))
 }
 
 /// Returns whether the members want a save, or a merge with it, and report it as missing because only a removed device has it.

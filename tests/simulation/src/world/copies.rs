@@ -207,7 +207,7 @@ impl World {
                 && let Some(Kind::File(bytes)) = here.disk.lstat(new).map(|inode| inode.kind)
                 && self.users.rotten.contains_key(&bytes)
             {
-                self.users.give_up(device, &bytes);
+                self.users.give_up(device, new, &bytes);
             }
         }
     }

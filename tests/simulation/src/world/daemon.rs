@@ -262,8 +262,11 @@ impl World {
             Output::Install(jobs) => {
                 self.devices[device].note_untracked_moves(&jobs);
                 let engine = self.devices[device].engine.as_mut();
-                let context = engine.map(|engine| engine.take_install_context());
-                self.queue_install(device, InstallTask::Install(jobs, context.unwrap_or_default()));
+                let context = engine
+                    .map(|engine| engine.take_install_context())
+                    .unwrap_or_default();
+                self.note_local_copies(device, &context);
+                self.queue_install(device, InstallTask::Install(jobs, context));
             }
             Output::Scan(no) => {
                 self.feed_moved_patterns(device);

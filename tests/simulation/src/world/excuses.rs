@@ -1,14 +1,15 @@
 //! Records, while they hold, the facts that excuse a single save or content in the final checks.
 
-use p2p_sync_core::engine::FolderState;
+use p2p_sync_core::engine::{Batch, FolderState, InstallContext, Write};
 use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ledger::Item;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::World;
 use crate::plan::Happening;
 
 impl World {
-    /// Records the files that a device has at paths which its role does not cover now.
+    /// Records the files that a device's role does not cover now, and of which it keeps no local copy.
     pub(super) fn note_rights(&mut self, device: usize) {
         let here = &self.devices[device];
         let Some(engine) = here.engine.as_ref().filter(|_| self.plan.changes_roles()) else {
@@ -19,11 +20,42 @@ impl World {
             return;
         }
         let tree = here.disk.tree();
-        let files = tree.iter().filter(|(path, _)| !engine.may_write(path));
+        let files = tree.iter().filter(|(path, inode)| {
+            let is_of_git = path.components().any(|name| name == b".git");
+            (is_of_git || inode.entry().node.size() == 0) && !engine.may_write(path)
+        });
         let contents = files.filter_map(|(_, inode)| inode.entry().node.content());
         self.users
-            .forbidden
+            .forbidden_without_copy
             .extend(contents.map(|content| (device, content)));
+    }
+
+    /// Records the contents that a device publishes in a batch.
+    pub(super) fn note_published(&mut self, device: usize, batch: &Batch) {
+        for write in &batch.writes {
+            if let Write::Event(stored) = write
+                && stored.author == self.devices[device].id
+                && let Ok(event) = stored.event.read_stored()
+            {
+                self.users
+                    .published
+                    .extend(event.body.items.iter().filter_map(|item| match item {
+                        Item::Put(put) => Some((device, put.entry.node.content()?)),
+                        _ => None,
+                    }));
+            }
+        }
+    }
+
+    /// Records the local copies that a group of installs is going to make, and those that they replace.
+    pub(super) fn note_local_copies(&mut self, device: usize, context: &InstallContext) {
+        let contents = context
+            .local_copies
+            .values()
+            .filter_map(|copy| copy.entry.node.content());
+        self.users.copied.extend(contents);
+        let copies = (context.local_copies.keys()).filter_map(|path| self.devices[device].disk.lstat(path));
+        (self.users.earlier_copies).extend(copies.filter_map(|inode| inode.entry().node.content()));
     }
 
     /// Returns whether no member has a content, for a reason that no protocol can avoid. The group reports that, and goes on
@@ -86,9 +118,12 @@ impl World {
         self.has_taken(|by, words| by == device && matches!(words, ["ignore" | "group-ignore", ..]))
     }
 
-    /// Returns whether a user has asked for a device's removal.
-    pub(crate) fn was_removed(&self, device: usize) -> bool {
-        self.has_taken(|_, words| matches!(words, ["remove", whom, ..] if whom.parse() == Ok(device)))
+    /// Returns whether a user has asked to reject some of a device's events.
+    pub(crate) fn was_cut(&self, device: usize) -> bool {
+        self.has_taken(|_, words| match words {
+            ["remove", whom, "cut", ..] | ["role", whom, .., "now"] => whom.parse() == Ok(device),
+            _ => false,
+        })
     }
 
     fn has_taken(&self, is_it: impl Fn(usize, &[&str]) -> bool) -> bool {

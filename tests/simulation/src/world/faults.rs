@@ -183,6 +183,7 @@ impl World {
                 .line(format_args!("{:>8} {device} lost {loss:?}", self.time_ms));
             // Who wrote that had not made sure of it.
             (self.users.given_up_on).extend(loss.contents.iter().map(|content| (device, *content)));
+            self.users.has_lost_writes |= loss.of_users || !loss.contents.is_empty();
             self.users.given_up.extend(loss.contents);
         }
         if ran { self.drop_links(device) } else { Ok(()) }
@@ -216,7 +217,12 @@ impl World {
             return;
         }
         let (group, tree) = (here.group_in_store(), here.disk.tree());
-        let contents = tree.values().filter_map(|inode| inode.entry().node.content());
+        let ends = tree.keys().chain(old.installed.keys()).map(|path| {
+            let row = old.installed.get(path).map(|row| row.entry.node.clone());
+            [row, tree.get(path).map(|inode| inode.entry().node)]
+        });
+        let differing = ends.filter(|[recorded, found]| recorded != found);
+        let contents = differing.flatten().filter_map(|node| node?.content());
         self.users.in_restored_folder.extend(contents);
         self.devices[device].restore_backup();
         self.last_activity_ms = self.time_ms;

@@ -196,6 +196,7 @@ impl World {
             for (number, bytes) in others.iter().enumerate() {
                 let name = format!("unmerged-{}-{number}", self.next_command);
                 if let Ok(path) = path.with_file_name(name.as_bytes()) {
+                    self.users.copied.insert(ContentHash::of(bytes));
                     self.save(device, &path, bytes)?;
                 }
             }

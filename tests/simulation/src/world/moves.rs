@@ -15,7 +15,7 @@ impl World {
     /// TEXT`, `cp FROM TO`, `mv FROM TO`, `mv-late FROM TO` (the watcher reports the old path last), `mv-unseen FROM TO`
     /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `ln PATH TARGET`,
     /// `chmod PATH MODE`, `lock PATH`, `unlock PATH`, `open PATH`,
-    /// `close PATH`, `offline`, `online`, `stop`, `start`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
+    /// `close PATH`, `offline`, `online`, `stop`, `start`, `remove DEVICE`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
     /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `rebind` and `moved` (while
     /// stopped). The group gets a few seconds after each step, unless `&` joins the next one to it.
     ///
@@ -89,6 +89,7 @@ impl World {
                     .ok_or("The daemon is stopped")?;
                 services.set_in_use(resource(path)?.path(), verb == "hold");
             }
+            ["remove", _] => self.member_step(device, words)?,
             ["exclude", dir] => self.exclude(device, resource(dir)?.path())?,
             [verb @ ("lock" | "unlock" | "open" | "close"), text] => {
                 let resource = resource(text)?;

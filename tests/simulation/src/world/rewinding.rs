@@ -146,7 +146,7 @@ impl World {
             // Later steps may depend on one that does not fit the disk.
             let Some(action) = action else { break };
             if let Some(replaced) = replaced.filter(|it| *it != bytes) {
-                self.users.give_up(device, &replaced);
+                self.users.give_up(device, &action.paths[0], &replaced);
             }
             self.acted(device, &action);
         }

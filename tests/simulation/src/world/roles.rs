@@ -1,7 +1,10 @@
 //! Users who manage members. A command that their device's role forbids is refused and changes nothing.
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
-use p2p_sync_core::engine::{Command, Cut, FolderState, MembersCommand, Membership, Removal};
+use p2p_sync_core::engine::{
+    Command, CommandId, Cut, FolderInput, FolderState, MembersCommand, Membership, Removal, held_entries,
+};
+use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, World};
 use crate::actions::words::{flag, number, option, path};
@@ -54,6 +57,66 @@ impl World {
             _ => format!("invite {whom}"),
         };
         self.take(device, step)
+    }
+
+    /// Accepts or drops the held files of removed devices, until there are none. One device decides at a time, as accepted files
+    /// end the question on the others.
+    pub(super) fn decide_all_held(&mut self) -> Result<(), String> {
+        for device in (0..self.devices.len()).cycle().take(3 * self.devices.len()) {
+            let here = &mut self.devices[device];
+            let held = here.engine.iter().flat_map(held_entries);
+            let held: Vec<RelPath> = held.cloned().collect();
+            if held.is_empty() || here.status().state == FolderState::Removed {
+                continue;
+            }
+            let wants_them = here.dice.percent(70);
+            if !(wants_them && self.decide_held(device, None, true).is_ok()) {
+                let files = held
+                    .iter()
+                    .filter_map(|path| self.devices[device].disk.lstat(path));
+                (self.users.dropped).extend(files.filter_map(|inode| inode.entry().node.content()));
+                self.decide_held(device, None, false)?;
+            }
+            self.last_activity_ms = self.time_ms;
+            self.run_to_rest()?;
+        }
+        Ok(())
+    }
+
+    /// Runs `syncctl quarantine accept` or `drop` for the held files at and below a path; returns their paths.
+    ///
+    /// # Errors
+    /// The device refused, or an observer found a fault.
+    pub fn decide_held(
+        &mut self,
+        device: usize,
+        within: Option<&RelPath>,
+        accept: bool,
+    ) -> Result<Vec<RelPath>, String> {
+        let here = &mut self.devices[device];
+        if let (Some(stood), Some(engine)) = (here.stood.as_mut().filter(|_| accept), &here.engine) {
+            let rows = held_entries(engine)
+                .iter()
+                .filter_map(|path| here.store.durable().installed.get(path));
+            stood.extend(rows.map(|row| row.entry.node.clone()));
+        }
+        self.next_command += 1;
+        let (id, mut decided) = (CommandId(self.next_command), Ok(Vec::new()));
+        self.give(
+            device,
+            FolderInput::DecideHeld {
+                id,
+                within,
+                accept,
+                result: &mut decided,
+            },
+        );
+        self.trace.line(format_args!(
+            "{:>8} {device} accepts held files: {accept}, {decided:?}",
+            self.time_ms
+        ));
+        self.drain(device)?;
+        decided.map_err(|error| error.to_string())
     }
 
     pub(super) fn member_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {

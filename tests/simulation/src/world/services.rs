@@ -20,6 +20,7 @@ impl World {
         self.see_events(device, &batch);
         if batch.writes.iter().any(|write| matches!(write, Write::Event(_))) {
             self.note_rights(device);
+            self.note_published(device, &batch);
         }
         let here = &mut self.devices[device];
         here.last_batch = batch.no;

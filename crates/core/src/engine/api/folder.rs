@@ -1,6 +1,6 @@
 //! The folder's mode, pause, download priorities, local-only files, override and withdrawal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::SyncEngine;
 use crate::engine::folder::publish::overriding::OverrideReport;
@@ -37,6 +37,14 @@ pub enum FolderInput<'a> {
         id: CommandId,
         paths: &'a BTreeMap<RelPath, Option<Dot>>,
         result: &'a mut Result<WithdrawalReport, CommandError>,
+    },
+    /// Accepts or drops the [held entries](held_entries) at and below a path; `None`: all. The result has their paths,
+    /// which is the origin for a conflict copy. Replies once that is durable.
+    DecideHeld {
+        id: CommandId,
+        within: Option<&'a RelPath>,
+        accept: bool,
+        result: &'a mut Result<Vec<RelPath>, CommandError>,
     },
     /// Makes the [outdated files](SyncEngine::outdated_files) at and below a path writable; `None`: all.
     UnlockOutdated {
@@ -87,6 +95,17 @@ impl FolderInput<'_> {
                     cx.reply(id, Ok(Reply::Done));
                 });
             }
+            Self::DecideHeld {
+                id,
+                within,
+                accept,
+                result,
+            } => engine.with(now, view, |parts, cx| {
+                *result = parts.decide_held(within, accept, cx);
+                if result.is_ok() {
+                    cx.reply(id, Ok(Reply::Done));
+                }
+            }),
             Self::UnlockOutdated { path, files } => engine.with(now, view, |parts, cx| {
                 *files = match parts.folder.state.is_suspended() {
                     true => Err(CommandError::Invalid(
@@ -98,6 +117,13 @@ impl FolderInput<'_> {
             Self::ReplyWhenDurable { id } => engine.with(now, view, |_, cx| cx.reply(id, Ok(Reply::Done))),
         }
     }
+}
+
+/// Returns the entries that a removed device wrote after the last event that its remover had. They stay in place, unpublished,
+/// until [`FolderInput::DecideHeld`].
+#[must_use]
+pub const fn held_entries(engine: &SyncEngine) -> &BTreeSet<RelPath> {
+    &engine.parts.folder.unaccepted.held
 }
 
 impl SyncEngine {

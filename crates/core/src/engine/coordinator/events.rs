@@ -4,6 +4,7 @@ use ed25519_dalek::SigningKey;
 
 use super::Parts;
 use crate::engine::context::Context;
+use crate::engine::folder::publish::decisions::Decisions;
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::append::Checked;
 use crate::ids::{Dot, ShortId};
@@ -134,6 +135,9 @@ impl Parts {
         self.judge_again(&judged, cx);
         self.judge_locks_at_cuts(&change.cuts, cx);
         self.folder.rules_changed(&change.ruled, &self.global, cx);
+        if event.header.kind == EventKind::Admin {
+            Decisions::new(&mut self.folder, &self.global).review(cx);
+        }
     }
 
     /// Rebuilds the states of all paths that the events in these ranges of logs refer to.

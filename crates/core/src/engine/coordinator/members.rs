@@ -16,6 +16,7 @@ use crate::engine::replica::member_commands::PlannedRemoval;
 use crate::engine::replica::recovery_keys::{RecoveryKeys, key_pair, new_secret};
 use crate::ids::DeviceId;
 use crate::ledger::EventKind;
+use crate::ledger::annotation::{Annotation as _, Uncut};
 
 impl Parts {
     /// Handles a command about members.
@@ -84,7 +85,8 @@ impl Parts {
         } = plan_removing(&self.folder.state, devices, how, &self.global, cx.store())?;
         let broken = self.global.breaks_of(&removed, &outcome, &how.reason, cx.store());
         self.publish_chunks(&broken, MAX_BROKEN, cx);
-        self.publish(EventKind::Admin, items, cx);
+        let uncut = how.cut.is_none().then(|| Uncut.encode());
+        self.publish_annotated(EventKind::Admin, items, uncut.into_iter().collect(), cx);
         Ok(Reply::Members(MembersReply::Removed {
             devices: removed.into_iter().collect(),
             again: reissued,

@@ -1,15 +1,19 @@
 //! Publishes the events that the folder drafts: local changes, versions that follow a move, and overrides.
 
+use std::collections::BTreeSet;
+
 use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::drafts::MAX_OVERRIDE_PASSES;
+use crate::engine::folder::publish::decisions::Decisions;
 use crate::engine::folder::publish::drafting::Drafting;
 use crate::engine::folder::publish::overriding::OverrideReport;
 use crate::engine::folder::publish::{lost, withdrawing};
 use crate::engine::global::draft::{Draft, MovedCopy};
-use crate::engine::io::JoinChoice;
+use crate::engine::io::{CommandError, JoinChoice};
 use crate::engine::peers::receipts::{stuck_everywhere, stuck_here_too};
 use crate::ledger::{EventKind, MAX_ITEMS};
+use crate::rel_path::RelPath;
 
 impl Parts {
     /// Publishes waiting changes as an event, if one is due.
@@ -139,6 +143,34 @@ impl Parts {
                 self.folder.update_need(&path, &self.global, cx);
             }
         }
+    }
+
+    /// Accepts or drops the held entries at and below a path; returns the paths of their versions.
+    pub(in crate::engine) fn decide_held(
+        &mut self,
+        within: Option<&RelPath>,
+        accept: bool,
+        cx: &mut Context<'_>,
+    ) -> Result<Vec<RelPath>, CommandError> {
+        let mut paths =
+            Decisions::new(&mut self.folder, &self.global).held_within(within, accept, cx.store())?;
+        let origin = |path: &RelPath| cx.store().installed(path).and_then(|row| row.copy_of);
+        let origins: BTreeSet<RelPath> = paths
+            .iter()
+            .map(|path| origin(path).unwrap_or_else(|| path.clone()))
+            .collect();
+        while accept && !paths.is_empty() {
+            let mut draft = Decisions::new(&mut self.folder, &self.global).draft_accepted(&mut paths, cx);
+            let published = std::mem::take(&mut draft.adopted);
+            self.publish_draft(draft, cx);
+            for path in published {
+                self.folder.update_need(&path, &self.global, cx);
+            }
+        }
+        for path in paths {
+            Decisions::new(&mut self.folder, &self.global).drop_held(&path, cx);
+        }
+        Ok(origins.into_iter().collect())
     }
 
     /// Overrides every path that is not skipped; returns `false` if nothing was published.

@@ -10,6 +10,7 @@ use super::pace::Pace;
 use super::reconcile::Reconciler;
 use super::renames::Renames;
 use super::run_state::Phase;
+use super::unaccepted::UnacceptedFiles;
 use super::vanished::Vanished;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
@@ -82,6 +83,7 @@ impl Folder {
     /// Deletes the folder's state of the group, but keeps whether it is paused.
     pub(in crate::engine) fn forget_folder(&mut self, cx: &mut Context<'_>) {
         self.work.forget();
+        self.unaccepted = UnacceptedFiles::default();
         self.reconciler = Reconciler::default();
         self.unpublished.clear();
         self.unsent.clear(cx);

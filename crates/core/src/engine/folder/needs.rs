@@ -7,6 +7,7 @@ use super::Folder;
 use super::publish::withdrawing;
 use super::work::Need;
 use crate::engine::context::Context;
+use crate::engine::global::rejected::Unaccepted;
 use crate::engine::global::{Bylines, GlobalState};
 use crate::engine::io::{Observed, Output};
 use crate::engine::replica::Replica;
@@ -88,12 +89,18 @@ impl Folder {
         let is_settled = need.is_none();
         let needed = self.work.needs(path);
         let have = need.and_then(|_| cx.store().installed(path));
+        let unaccepted = (have.as_ref())
+            .and_then(|have| global.unaccepted(path, have, &self.unaccepted.lost_here, cx.store()));
+        self.unaccepted.note(path, unaccepted, &mut self.work);
+        let is_outdated = have.is_some() && unaccepted != Some(Unaccepted::Held);
         self.outdated
-            .note(path, have.is_some() && matches!(need, Some(Need::Put { .. })));
-        match have {
-            Some(have) if global.may_claim(path, Some(&have), cx.store()) => {
-                self.wait_to_claim(path, have, cx);
+            .note(path, is_outdated && matches!(need, Some(Need::Put { .. })));
+        match (have, unaccepted) {
+            (Some(have), Some(Unaccepted::Repeat { .. })) => self.wait_to_claim(path, have, cx),
+            (Some(have), _) if global.may_claim(path, &have, cx.store()) => {
+                self.wait_to_claim(path, have, cx)
             }
+            (_, Some(Unaccepted::Held)) => self.set_need(path, need.map(Need::without_content), cx),
             _ => self.set_need(path, need, cx),
         }
         if needed && !self.work.needs(path) {

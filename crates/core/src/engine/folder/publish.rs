@@ -6,6 +6,7 @@
 
 mod blocked;
 mod claim;
+pub(in crate::engine) mod decisions;
 mod deletions;
 pub(in crate::engine) mod drafting;
 mod hidden;
@@ -179,7 +180,10 @@ impl Folder {
         match self.unpublished.queue().get(&to) {
             _ if is_outdated(&copy, &deletion) => return Some(copy),
             // The copy is restored.
-            _ if !global.replica.may_write(&to) => self.replace_row(&copy, None, global, cx),
+            _ if !global.replica.may_write(&to) => {
+                self.unaccepted.note_refused_deletion(&copy, cx.store());
+                self.replace_row(&copy, None, global, cx);
+            }
             Some(_) if self.work.is_busy(&to) => self.work.installs_mut().rescan_after(copy),
             Some(end) if is_outdated(&to, end) => return Some(copy),
             Some(end) if !needs_lock_first(&self.work, &to, end, global, cx.store()) => {

@@ -68,6 +68,19 @@ pub(super) enum Need {
     Remove { content: Option<ContentHash> },
 }
 
+impl Need {
+    /// Returns the need of a path that takes no part in fetches and moves.
+    pub(super) const fn without_content(self) -> Self {
+        match self {
+            Self::Put { .. } => Self::Put {
+                bytes: 0,
+                content: None,
+            },
+            Self::Remove { .. } => Self::Remove { content: None },
+        }
+    }
+}
+
 /// A queued path whose current file must stay because other paths need its content.
 #[derive(Debug)]
 struct Blocked {

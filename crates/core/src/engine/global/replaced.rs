@@ -93,7 +93,20 @@ impl GlobalState {
         let path = have.copy_of.as_ref().unwrap_or(path);
         let heads = store.path_state(path).unwrap_or_default();
         let is_dropped = |dot: &&Dot| heads.head(**dot).is_some() && !retained.contains(dot);
-        let drop: Vec<Dot> = have.dots.iter().filter(is_dropped).copied().collect();
+        let mut drop: Vec<Dot> = have.dots.iter().filter(is_dropped).copied().collect();
+        // A late save is replaced by an import of its bytes, which has no other file until its conflict copy is installed.
+        if let [save] = have.dots[..]
+            && self.replica.is_own(save.device)
+            && have.copy_of.is_none()
+            && heads.head(save).is_none()
+        {
+            let is_import = |head: &Version| {
+                head.import && head.dot.device == save.device && head.node() == Some(&have.entry.node)
+            };
+            let missing = (heads.shown.iter()).filter(|(name, _)| store.installed(name).is_none());
+            let dots = missing.map(|(_, dot)| dot).filter(is_dropped);
+            drop.extend(dots.filter(|dot| heads.head(**dot).is_some_and(is_import)));
+        }
         if !drop.is_empty() && self.replica.mode.sends() {
             draft.bytes += path.as_bytes().len() + drop.len() * 16;
             draft.discards.push((path.clone(), drop));
@@ -116,7 +129,8 @@ impl GlobalState {
             .filter(|dot| state.head(**dot).is_none())
             .copied()
             .collect();
-        base.extend(self.behind_rejected(path, ended, store));
+        let is_own = |dot: Dot| self.replica.is_own(dot.device);
+        base.extend(Self::behind_rejected(path, ended, is_own, store));
         let fenced = self.own_fenced_writes(path, state, store);
         base.extend(
             fenced

@@ -62,18 +62,8 @@ impl GlobalState {
     }
 
     /// Returns whether the installed entry at a path is this device's own write, fenced by a lock that has ended, and based on
-    /// every current head; or one that its former role did not allow, and its present one does.
-    pub(in crate::engine) fn may_claim(
-        &self,
-        path: &RelPath,
-        have: Option<&Installed>,
-        store: Store<'_>,
-    ) -> bool {
-        let Some(have) = have else { return false };
-        let origin = have.copy_of.as_ref().unwrap_or(path);
-        if !origin.is_own() && self.put_to_repeat(origin, have, store).is_some() {
-            return true;
-        }
+    /// every current head.
+    pub(in crate::engine) fn may_claim(&self, path: &RelPath, have: &Installed, store: Store<'_>) -> bool {
         if have.copy_of.is_some() || path.is_own() {
             return false;
         }

@@ -5,7 +5,18 @@ use std::sync::Arc;
 
 use crate::ignore::IgnoreRules;
 use crate::rel_path::RelPath;
-use crate::tree::Fingerprint;
+use crate::tree::{Entry, Fingerprint};
+
+/// A copy of a file that this device may not publish.
+#[derive(Debug, Clone)]
+pub struct LocalCopy {
+    /// The path of the file.
+    pub of: RelPath,
+    /// Its content, mode and date.
+    pub entry: Entry,
+    /// The fingerprint that it must have.
+    pub fingerprint: Fingerprint,
+}
 
 /// Facts about the directories of one [`Output::Install`](super::Output::Install).
 #[derive(Debug, Clone, Default)]
@@ -24,6 +35,9 @@ pub struct InstallContext {
     /// Files that were last saved here and are removed because they have moved. One that is open for writing must stay, so that its
     /// later saves follow too.
     pub moved_saves: BTreeSet<RelPath>,
+    /// The copies to make before jobs replace or remove their files, by their own paths. They are not recorded. If a copy fails,
+    /// so does its file's job.
+    pub local_copies: BTreeMap<RelPath, LocalCopy>,
     /// The inodes of the recorded directories above the jobs' paths; 0 matches any. If one is missing or has another inode, a user
     /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].
     pub dirs: BTreeMap<RelPath, u64>,

@@ -119,8 +119,9 @@ impl Joining {
     }
 
     /// Before the folder is compared with the group's, drops the installed row of a path if none of its versions counts: this
-    /// device wrote the file while it was not a member, and the group's version must not replace it. Later, reports the
-    /// file as rejected if a role change has overtaken its publication, and it cannot be published again.
+    /// device wrote the file while it was not a member, and the group's version must not replace it. The comparison then
+    /// lets the user choose, as the files may be those that a cut was meant to undo. Later, reports the file as
+    /// rejected if a role change has overtaken its publication, and it cannot be published again.
     pub(in crate::engine) fn doubt_own(
         &mut self,
         path: &RelPath,
@@ -143,7 +144,7 @@ impl Joining {
         } else if is_own
             && !have.entry.node.is_dir()
             && folder.state.takes_changes()
-            && global.put_to_repeat(path, &have, cx.store()).is_none()
+            && !global.replica.may_write(path)
         {
             folder.notify_rejected(path, cx);
         }

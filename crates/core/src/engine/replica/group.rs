@@ -233,7 +233,7 @@ impl Group {
     }
 
     /// Returns the valid grants of a device, including those that have ended.
-    pub(super) fn grants(&self, device: &DeviceId) -> &[LiveGrant] {
+    pub(in crate::engine) fn grants(&self, device: &DeviceId) -> &[LiveGrant] {
         self.rights.grants(device)
     }
 

@@ -43,14 +43,16 @@ pub(super) fn answer(command: QuarantineCommand) {
             version: id,
             reply,
         } => {
-            let _ = reply.send(if path == rel("theirs") {
+            let held = u64::from(path.is_none());
+            let _ = reply.send(if let Some(path) = path.filter(|path| *path == rel("theirs")) {
                 let role = Some(Role::Editor);
                 Err(ControlError::MayNotWrite { path, role })
             } else {
                 assert_eq!(id, None);
                 Ok(Accepted {
-                    version: version(),
+                    version: Some(version()),
                     unchanged: false,
+                    held,
                 })
             });
         }
@@ -89,7 +91,9 @@ async fn what_is_in_quarantine_is_listed_in_pages_accepted_and_dropped() {
         version: None,
     };
     let accepted = client.accept_quarantined(accept("a")).await.unwrap().into_inner();
-    assert_eq!(accepted.version.unwrap().id, version().id);
+    assert_eq!(accepted.version.as_ref().unwrap().id, version().id);
+    let whole_folder = client.accept_quarantined(accept("")).await.unwrap().into_inner();
+    assert_eq!((accepted.held, whole_folder.held), (0, 1));
     let refused = client.accept_quarantined(accept("theirs")).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     assert_eq!(refused.get_details_error_info().unwrap().reason, "ROLE_TOO_LOW");
@@ -103,6 +107,6 @@ async fn what_is_in_quarantine_is_listed_in_pages_accepted_and_dropped() {
     };
     let dropped = client.drop_quarantined(drop).await.unwrap().into_inner();
     assert_eq!((dropped.versions.len(), dropped.files, dropped.bytes), (1, 1, 9));
-    let nowhere = client.accept_quarantined(accept("")).await.unwrap_err();
+    let nowhere = client.accept_quarantined(accept("../a")).await.unwrap_err();
     assert_eq!(nowhere.code(), Code::InvalidArgument);
 }

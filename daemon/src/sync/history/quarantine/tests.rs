@@ -209,14 +209,15 @@ impl Rig {
 
     async fn accept(&self, path: &str, version: Option<&str>) -> Result<Accepted, ControlError> {
         let (reply, answer) = oneshot::channel();
-        self.history.accept(rel(path), version.map(str::to_owned), reply);
+        self.history
+            .accept(Some(rel(path)), version.map(str::to_owned), reply);
         answer.await.unwrap()
     }
 
     async fn drop_of(&self, path: &str, version: Option<&str>) -> Result<Dropped, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.history
-            .drop_quarantined(rel(path), version.map(str::to_owned), reply);
+            .drop_quarantined(Some(rel(path)), version.map(str::to_owned), reply);
         answer.await.unwrap()
     }
 }
@@ -265,6 +266,7 @@ async fn event_loop(
             Ask::Change { jobs, reply } => {
                 let _ = reply.send(installer.change_for_user(&jobs).map_err(|e| e.to_string()));
             }
+            Ask::DecideHeld(_, reply) => drop(reply.send(Ok(Vec::new()))),
             Ask::Roles { events, reply } => {
                 let _ = reply.send(vec![Some(p2p_sync_core::access::Role::Editor); events.len()]);
             }
@@ -325,7 +327,10 @@ async fn what_is_accepted_stands_at_its_path_and_is_listed_no_more_with_what_it_
     fs::write(rig.folder().join("a"), "edited since").unwrap();
     let second = id(&rig, 2, 0);
     let accepted = rig.accept("a", Some(&second)).await.unwrap();
-    assert_eq!((accepted.version.id, accepted.unchanged), (second, false));
+    assert_eq!(
+        (accepted.version.unwrap().id, accepted.unchanged),
+        (second, false)
+    );
     assert_eq!(fs::read_to_string(rig.folder().join("a")).unwrap(), "second");
     let kept = rig.installer.kept().of_path(&rel("a")).unwrap();
     let edited = kept
@@ -334,7 +339,7 @@ async fn what_is_accepted_stands_at_its_path_and_is_listed_no_more_with_what_it_
     assert_eq!(edited.count(), 1, "what stood there is kept");
     assert_eq!(rig.ids().await, [format!("a {}", id(&rig, 3, 0))]);
     let newest = rig.accept("a", None).await.unwrap();
-    assert_eq!(newest.version.id, id(&rig, 3, 0));
+    assert_eq!(newest.version.unwrap().id, id(&rig, 3, 0));
     assert_eq!(rig.ids().await, Vec::<String>::new());
     let nothing = rig.accept("a", None).await.unwrap_err();
     assert!(matches!(nothing, ControlError::NoVersion(_)), "{nothing:?}");

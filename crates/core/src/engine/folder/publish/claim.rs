@@ -1,5 +1,5 @@
 //! Claims: a version that this device wrote while another device held the lock becomes the file once the lock has ended, if the
-//! holder changed nothing. A version that a role change rejected is claimed if the new role allows it.
+//! holder changed nothing. So is a save that [the group has not accepted](crate::engine::global::rejected), if the role allows it.
 //!
 //! The file stays in place in the meantime; its need is suspended until the version has been published again.
 
@@ -8,8 +8,8 @@ use crate::engine::folder::Folder;
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
+use crate::engine::global::rejected::Unaccepted;
 use crate::engine::io::Observed;
-use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -49,32 +49,18 @@ impl Folder {
             cx.pending.set_need(&path, false);
         }
         draft.adopted.push(path.clone());
-        let have = cx.store().installed(&path);
-        let Some(have) = have.filter(|have| global.may_claim(&path, Some(have), cx.store())) else {
+        let Some(have) = cx.store().installed(&path) else {
             return;
         };
-        // A conflict copy is published at its origin, where it must lose again.
-        let (name, path) = (path.clone(), have.copy_of.clone().unwrap_or(path));
-        let state = cx.store().path_state(&path).unwrap_or_default();
-        let repeated = global.put_to_repeat(&path, &have, cx.store());
-        let import = have.copy_of.is_some() || repeated.is_some_and(|put| put.flags.import);
-        let base = match import {
-            true => Vec::new(),
-            false => global.base_of(&path, Some(&have), Vec::new(), &state, cx.store()),
+        let import = match global.unaccepted(&path, &have, &self.unaccepted.lost_here, cx.store()) {
+            Some(Unaccepted::Repeat { import }) => import,
+            _ if global.may_claim(&path, &have, cx.store()) => false,
+            _ => return,
         };
-        let entry = global.published_entry(&path, Some(&have), &have.entry, cx.store());
-        let dots = vec![draft.next_dot(global.replica.own_log().name)];
-        self.record_installed(&name, Some(Installed { dots, ..have }), cx);
-        draft.written.insert(path.clone());
-        draft.add(Item::Put(Put {
-            path,
-            entry,
-            base,
-            flags: PutFlags {
-                import,
-                metadata: false,
-            },
-            moved_from: None,
-        }));
+        // An event has one Put for a path. The other claim follows when the need is updated.
+        if !draft.written.contains(have.copy_of.as_ref().unwrap_or(&path)) {
+            let row = global.put_again(&path, have, (!import).then(Vec::new), draft, cx.store());
+            self.record_installed(&path, Some(row), cx);
+        }
     }
 }

@@ -51,6 +51,7 @@ pub(in crate::engine) fn draft(
             && let Some(item) = cancellation(path, &lost, &held, store)
         {
             items.push(item);
+            folder.unaccepted.lost_here.insert(lost.dot);
             series.extend(deletions::lost_series(path, &lost, &held, store));
             if !store.is_loss(lost.dot) {
                 folder.lost = Some(LostChanges {

@@ -1,8 +1,8 @@
 //! Changes that this device's role, or the receive-only mode, does not let it make.
 //!
-//! They are not published. The group's version at the path is restored, and the
-//! edited file is kept as an old version. A file at a path where the group has nothing is left alone, and checked again when the
-//! role changes.
+//! They are not published. The group's version at the path is restored, and the edited file is kept as an old version; unless the
+//! folder is receive-only, also [beside its path](crate::engine::folder::unaccepted). A file at a path where the group has nothing is
+//! left alone, and checked again when the role changes.
 
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
@@ -43,12 +43,13 @@ impl Folder {
             return true;
         }
         self.local_only.remove(path);
-        // Without its row, the copy is restored instead of discarded.
         if let Some(copy) = change
             .after()
             .and_then(|file| source_copy(path, file, cx.store()))
             && !self.work.is_busy(&copy)
         {
+            // Without its row, the copy is restored instead of discarded.
+            self.unaccepted.note_refused_deletion(&copy, cx.store());
             self.replace_row(&copy, None, global, cx);
         }
         match &change.after {
@@ -70,7 +71,10 @@ impl Folder {
                 self.local_only.insert(path, after.fingerprint);
                 self.forget_row(path, have, cx);
             }
-            None => self.forget_row(path, have, cx),
+            None => {
+                self.unaccepted.note_refused_deletion(path, cx.store());
+                self.forget_row(path, have, cx);
+            }
         }
         if change.after.is_some() || wanted {
             self.notify_rejected(path, cx);

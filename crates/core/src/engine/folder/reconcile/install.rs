@@ -44,6 +44,8 @@ impl Folder {
             let mut context = self.install_context(&jobs, cx.store());
             context.locked = global.locked_among(&jobs, cx.store());
             context.moved_saves = moved_saves(&jobs, global, cx.store());
+            context.local_copies =
+                (self.unaccepted).local_copies(&jobs, &mut self.work, &self.local_only, global, cx.store());
             // A file that was found at a join has no version either.
             context.reverted.retain(|path| !global.replica.may_write(path));
             self.reconciler.context = context;
@@ -118,6 +120,7 @@ impl Folder {
         let wanted = self.work.stage(&queued.path) == Some(NeedStage::Queued)
             && !self.awaits_rename(&queued.path)
             && !self.ignoring.pins(&queued.path)
+            && !self.unaccepted.holds(&queued.path)
             && global.may_install(&queued.path, cx.store());
         let have = cx.store().installed(&queued.path);
         let wanted = wanted
@@ -172,6 +175,12 @@ impl Folder {
             self.work.block(content, queued);
             return None;
         }
+        if let Some(content) = endangered.filter(|_| usable && taker.is_none())
+            && (self.unaccepted).awaits_return(&queued.path, &content, &self.work, cx.store())
+        {
+            self.work.installs_mut().add_obstructed(queued);
+            return None;
+        }
         let Queued {
             path,
             fetched,
@@ -209,21 +218,7 @@ impl Folder {
         let move_from = move_from.filter(|_| movable);
         let want = want.map(|want| keep_linked_mode(want, move_from.as_ref(), cx.store()));
         let expect = have.as_ref().map(|have| have.fingerprint);
-        let action = match (&want, &move_from, source) {
-            (None, ..) => InstallAction::Remove,
-            (Some(want), Some(from), Some(source)) => InstallAction::Move {
-                from: from.clone(),
-                from_expect: source.fingerprint,
-                entry: want.entry.clone(),
-            },
-            (Some(want), ..) if same => InstallAction::SetMeta {
-                entry: want.entry.clone(),
-            },
-            (Some(want), ..) => InstallAction::Put {
-                entry: want.entry.clone(),
-                keep,
-            },
-        };
+        let action = action_for(want.as_ref(), move_from.clone().zip(source), same, keep);
         self.work.begin_install(path.clone(), want, move_from);
         Some(InstallJob { path, expect, action })
     }
@@ -450,6 +445,7 @@ impl Folder {
         let removed = now_there.is_none();
         if let Some(content) = now_there.as_ref().and_then(|(want, _)| want.content()) {
             self.work.temp_files_mut().note_installed(&content);
+            self.unaccepted.note_installed(content);
         }
         let author = now_there.as_ref().and_then(|(want, _)| author_of(want.dot));
         if let Some(from) = move_from {
@@ -472,6 +468,25 @@ impl Folder {
             removed,
             author,
         });
+    }
+}
+
+/// Returns the action that installs a wanted entry, by a move if it has a source. `is_same` is true if only its metadata differs.
+fn action_for(
+    want: Option<&Want>,
+    source: Option<(RelPath, Installed)>,
+    is_same: bool,
+    keep: bool,
+) -> InstallAction {
+    match (want.map(|want| want.entry.clone()), source) {
+        (None, _) => InstallAction::Remove,
+        (Some(entry), Some((from, source))) => InstallAction::Move {
+            from,
+            from_expect: source.fingerprint,
+            entry,
+        },
+        (Some(entry), None) if is_same => InstallAction::SetMeta { entry },
+        (Some(entry), None) => InstallAction::Put { entry, keep },
     }
 }
 

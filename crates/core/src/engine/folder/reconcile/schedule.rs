@@ -9,7 +9,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::connections::Connections;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::folder::unpublished::Unpublished;
+use crate::engine::folder::unaccepted::QUARANTINE_HELD;
 use crate::engine::folder::work::explain::{DELETION_HELD, JOIN_HELD};
 use crate::engine::folder::work::ready::Class;
 use crate::engine::folder::work::{NeedStage, Queued};
@@ -79,6 +79,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         let folder = self.folder;
         if folder.work.is_empty() {
             folder.work.temp_files_mut().discard_kept();
+            folder.unaccepted.forget_deletions();
         }
         folder.work.drop_unused(cx);
         // Installs wait until the end of a join's comparison is durable. Otherwise, after a crash, the installed files would be
@@ -120,13 +121,16 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         if folder.awaits_rename(&path) || folder.ignoring.holds(&path) {
             return folder.work.hold_back(&path);
         }
-        if let Some(reason) = waits_for_answer(&folder.unpublished, &path) {
+        if let Some(reason) = waits_for_answer(folder, &path) {
             return folder.work.wait_for_answer(path, reason);
         }
         let Some(want) = global.want(&path, cx.store()) else {
             return folder.update_need(&path, global, cx);
         };
         let (work, store) = (&mut folder.work, cx.store());
+        if folder.unaccepted.obstructs(&path, Some(&want), store) {
+            return work.hold_back(&path);
+        }
         if !global.may_install(&path, store) {
             return work.wait_for_answer(path, SEND_ONLY_DIFFERS);
         }
@@ -198,11 +202,15 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         folder.successors.release(&mut folder.work);
         let limit = folder.work.prepare_removals();
         while let Some(path) = folder.work.next_removal(limit) {
-            if folder.awaits_rename(&path) {
+            if folder.awaits_rename(&path) || folder.unaccepted.obstructs(&path, None, store) {
                 folder.work.hold_back(&path);
                 continue;
             }
             let work = &mut folder.work;
+            if folder.unaccepted.holds(&path) {
+                work.wait_for_answer(path, QUARANTINE_HELD);
+                continue;
+            }
             if !self.global.may_install(&path, store) {
                 work.wait_for_answer(path, SEND_ONLY_DIFFERS);
                 continue;
@@ -254,10 +262,12 @@ impl<'a, C: Connections> Scheduler<'a, C> {
 }
 
 /// Returns which answer of the user a path waits for.
-fn waits_for_answer(unpublished: &Unpublished, path: &RelPath) -> Option<&'static str> {
-    if unpublished.awaits_join_choice(path) {
+fn waits_for_answer(folder: &Folder, path: &RelPath) -> Option<&'static str> {
+    if folder.unpublished.awaits_join_choice(path) {
         Some(JOIN_HELD)
-    } else if unpublished.guard().holds(path) {
+    } else if folder.unaccepted.holds(path) {
+        Some(QUARANTINE_HELD)
+    } else if folder.unpublished.guard().holds(path) {
         Some(DELETION_HELD)
     } else {
         None

@@ -175,7 +175,7 @@ pub(super) fn removal(page: &Page<'_>, query: &Query) -> Reply {
         ul.effects {
             @for line in out_of_reach(page) { li { strong { (line) } } }
             li { (name) " (" (short(&page.device.id)) ") stops receiving updates, and keeps its files. It needs new invites to come back." }
-            li { "Its changes that have not reached this device are rejected, and its locks end." }
+            li { "Its locks end. " (members::LATER_CHANGES) }
             li { "If it helps grant locks, locking may be unavailable until another device takes over." }
         }
         (members::removal_controls(if is_partial { "Stop sharing" } else { "Remove device" }, &url(&page.device)))

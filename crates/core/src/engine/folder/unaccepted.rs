@@ -1,0 +1,135 @@
+//! Keeps the entries that [the group has not accepted](crate::engine::global::rejected) from being replaced.
+//!
+//! The facts are in the ledger and in the installed rows, so a restart finds them again with the needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::local_only::LocalOnly;
+use super::work::{NeedStage, Work};
+use crate::engine::context::Store;
+use crate::engine::context::path_map::{any_below, below};
+use crate::engine::global::GlobalState;
+use crate::engine::global::rejected::Unaccepted;
+use crate::engine::io::{InstallAction, InstallJob, LocalCopy};
+use crate::engine::replica::versions::Want;
+use crate::fold::names::local_copy_name;
+use crate::ids::{ContentHash, Dot};
+use crate::rel_path::RelPath;
+
+/// The reason in [`Cause::Parked`](crate::engine::Cause::Parked) for a removed device's entry that stays in place.
+pub const QUARANTINE_HELD: &str =
+    "it comes from a device that was removed; choose with: syncctl quarantine accept or drop";
+
+/// The paths with a need whose installed entry is not simply replaced.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct UnacceptedFiles {
+    pub(super) refused: BTreeSet<RelPath>,
+    /// The contents of the files whose deletion was refused, and whether each has returned. A rename that was undone needs no copy.
+    deleted: BTreeMap<ContentHash, bool>,
+    /// The entries of removed devices that await a decision.
+    pub(in crate::engine) held: BTreeSet<RelPath>,
+    /// The versions that this run has cancelled as lost. Publishing those again would never end.
+    pub(super) lost_here: BTreeSet<Dot>,
+}
+
+impl UnacceptedFiles {
+    /// Records what becomes of the entry at a path, and resumes the paths that it held up.
+    pub(super) fn note(&mut self, path: &RelPath, found: Option<Unaccepted>, work: &mut Work) {
+        self.refused.remove(path);
+        if self.held.remove(path) && found != Some(Unaccepted::Held) {
+            work.resume_within([path, path]);
+            path.ancestors().for_each(|dir| work.resume(&dir));
+        }
+        match found {
+            Some(Unaccepted::Refused) => drop(self.refused.insert(path.clone())),
+            Some(Unaccepted::Held) => drop(self.held.insert(path.clone())),
+            Some(Unaccepted::Repeat { .. }) | None => {}
+        }
+    }
+
+    pub(super) fn note_refused_deletion(&mut self, path: &RelPath, store: Store<'_>) {
+        let content = store.installed(path).and_then(|row| row.entry.node.content());
+        self.deleted.extend(content.map(|content| (content, false)));
+    }
+
+    pub(super) fn note_installed(&mut self, content: ContentHash) {
+        self.deleted.entry(content).and_modify(|is_back| *is_back = true);
+    }
+
+    /// Forgets the refused deletions, once nothing is left to install.
+    pub(super) fn forget_deletions(&mut self) {
+        self.deleted.clear();
+    }
+
+    /// Returns whether a refused file must stay, because its content is about to return to an empty path.
+    pub(super) fn awaits_return(
+        &self,
+        path: &RelPath,
+        content: &ContentHash,
+        work: &Work,
+        store: Store<'_>,
+    ) -> bool {
+        self.refused.contains(path)
+            && self.deleted.get(content) == Some(&false)
+            && work.paths_lacking(content).any(|other| {
+                work.stage(other) != Some(NeedStage::Parked)
+                    && !other.is_below(path)
+                    && store.installed(other).is_none()
+            })
+    }
+
+    pub(super) fn holds(&self, path: &RelPath) -> bool {
+        self.held.contains(path)
+    }
+
+    /// Returns whether a held entry is in the way of the need of another path: below a directory that has to go, or above the path.
+    pub(super) fn obstructs(&self, path: &RelPath, want: Option<&Want>, store: Store<'_>) -> bool {
+        let is_held_file = |dir: RelPath| {
+            self.holds(&dir) && store.installed(&dir).is_some_and(|row| !row.entry.node.is_dir())
+        };
+        !self.held.is_empty()
+            && (path.ancestors().any(is_held_file)
+                || (want.is_none_or(|want| !want.entry.node.is_dir()) && any_below(&self.held, path)))
+    }
+
+    /// Returns the copies to make of the refused files that jobs replace or remove, by the paths of the copies.
+    pub(super) fn local_copies(
+        &self,
+        jobs: &[InstallJob],
+        work: &mut Work,
+        local_only: &LocalOnly,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) -> BTreeMap<RelPath, LocalCopy> {
+        let mut copies = BTreeMap::new();
+        for InstallJob { path, action, .. } in jobs {
+            if matches!(action, InstallAction::Put { .. } | InstallAction::Remove)
+                && self.refused.contains(path)
+                && let Some(row) = store.installed(path)
+                && !(row.entry.node.content())
+                    .is_some_and(|content| self.deleted.get(&content) == Some(&true))
+            {
+                let is_free = |name: &RelPath| {
+                    store.installed(name).is_none()
+                        && global.want(name, store).is_none()
+                        && !copies.contains_key(name)
+                        && below(local_only.entries(), name).next().is_none()
+                };
+                let Some(name) = (1..)
+                    .map_while(|number| local_copy_name(path, number))
+                    .find(is_free)
+                else {
+                    continue;
+                };
+                work.installs_mut().rescan_after(name.clone());
+                let copy = LocalCopy {
+                    of: path.clone(),
+                    entry: row.entry,
+                    fingerprint: row.fingerprint,
+                };
+                copies.insert(name, copy);
+            }
+        }
+        copies
+    }
+}
