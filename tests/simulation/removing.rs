@@ -173,6 +173,24 @@ fn later_work_of_a_device_that_was_removed_without_a_cut_is_held_until_a_user_de
 }
 
 #[test]
+fn accepting_a_later_version_ends_the_hold_of_an_earlier_one() {
+    let mut world = played(
+        4,
+        "0 write d/a old; rest; 0 offline; 1 write d/a first; rest; 3 stop; 1 write d/a second; rest; 0 remove 1; 0 online; rest; \
+         3 start",
+    );
+    assert_eq!(
+        [files(&world, 2), files(&world, 3)],
+        [["d/a=second"], ["d/a=first"]]
+    );
+    world.decide_held(2, None, true).expect("accepted");
+    world.play("rest").expect("no fault");
+    for device in [0, 2, 3] {
+        assert_eq!(files(&world, device), ["d/a=second"]);
+    }
+}
+
+#[test]
 fn a_lower_cut_undoes_what_a_stolen_editor_did_on_all_peers() {
     let mut peers = TestGroup::three(Role::Editor, Role::Editor);
     peers.report(

@@ -46,7 +46,8 @@ still records the change, and other devices keep their copies until they are
 dropped there or expire.
 
 Files of a removed device that are held in the folder are replaced with the
-group's versions. A directory stands for all held files in it.
+group's versions, and stay in quarantine until they are dropped again. A
+directory stands for all held files in it.
 
 Examples:
   syncctl quarantine drop docs/plan.odt

@@ -154,21 +154,19 @@ pub(crate) async fn drop(
         versions: Vec<VersionJson>,
         files: u64,
         bytes: u64,
+        held: u64,
     }
     let path = place::of(session, &path).await?;
-    let name = match path.is_empty() {
-        true => "the held files".to_owned(),
-        false => escape(&path),
-    };
+    let name = escape(&path);
     let what = version.as_ref().map_or_else(
         || format!("all quarantined versions of {name}"),
         |id| format!("version {} of {name}", escape(id.as_bytes())),
     );
-    confirm(
-        session,
-        yes,
-        &format!("Permanently delete {what} from this device?"),
-    )?;
+    let question = match path.is_empty() {
+        true => "Replace all held files of the folder with the group's versions?".to_owned(),
+        false => format!("Permanently delete {what} from this device?"),
+    };
+    confirm(session, yes, &question)?;
     let request = v1::DropQuarantinedRequest {
         path: path.clone(),
         version,
@@ -185,8 +183,15 @@ pub(crate) async fn drop(
         versions: done.versions.iter().map(VersionJson::of).collect(),
         files: done.files,
         bytes: done.bytes,
+        held: done.held,
     };
     session.out.answer(&json, || {
+        if done.held > 0 {
+            return format!(
+                "Reverting {}, which the quarantine keeps; to wait: syncctl wait --for in-sync",
+                counted(done.held, "held entry", "held entries")
+            );
+        }
         format!(
             "Dropped {} of {name}; deleted {} ({})",
             counted(done.versions.len() as u64, "version", "versions"),

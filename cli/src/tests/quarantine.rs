@@ -46,6 +46,7 @@ impl QuarantineService for Fake {
         _: Request<v1::DropQuarantinedRequest>,
     ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
         Ok(Response::new(v1::DropQuarantinedResponse {
+            held: 0,
             versions: vec![sample_version()],
             files: 1,
             bytes: 5,

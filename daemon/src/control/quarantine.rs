@@ -88,6 +88,7 @@ impl QuarantineService for QuarantineRpcs {
         let versions = dropped.versions.into_iter().map(|v| history::version(v, &names));
         Ok(Response::new(v1::DropQuarantinedResponse {
             versions: versions.collect(),
+            held: dropped.held,
             files: dropped.files,
             bytes: dropped.bytes,
         }))

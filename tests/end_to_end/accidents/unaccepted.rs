@@ -24,7 +24,11 @@ fn a_viewers_edit_stays_beside_the_file() -> Result<()> {
     group[1].restart()?;
     wait_for_status(&group[1], &["LOCAL_ONLY", "plan (local copy).txt"])?;
     ensure!(group[1].tree()?.file_count() == 2 && group[0].tree()?.file_count() == 1);
-    shell(&group[1].folder(), "grep -rqx first .p2p-sync/versions")
+    shell(&group[1].folder(), "grep -rqx first .p2p-sync/versions")?;
+    group[1].write("plan (local copy).txt", "continued")?;
+    group[1].write("plan.txt", "third")?;
+    has(&group[1], "plan (local copy 2).txt", "third")?;
+    has(&group[1], "plan (local copy).txt", "continued")
 }
 
 #[test]
@@ -44,16 +48,20 @@ fn a_refused_rename_keeps_the_file_whose_old_name_is_reused() -> Result<()> {
     has(ben, "f/a (local copy)", "moved")
 }
 
-/// Returns a group in which anna has removed ben without having the work that cleo got from him.
 fn after_removal(flags: &[&str]) -> Result<Group> {
+    let work =
+        "printf new | tee budget junk shared; mkdir -m 700 later; printf later > later/a; mv moved renamed";
+    removed_after("printf old | tee budget junk shared moved", work, flags)
+}
+
+/// Returns a group in which anna has removed ben without having the work that cleo got from him.
+fn removed_after(setup: &str, work: &str, flags: &[&str]) -> Result<Group> {
     let mut group = Group::of(3)?;
-    shell(&group[1].folder(), "printf old | tee budget junk shared moved")?;
+    shell(&group[1].folder(), setup)?;
+    group[2].connect(&group[1])?;
     group.settle()?;
     group[0].stop()?;
-    shell(
-        &group[1].folder(),
-        "printf new | tee budget junk shared; mkdir -m 700 later; printf later > later/a; mv moved renamed",
-    )?;
+    shell(&group[1].folder(), work)?;
     p2p_sync_tests::harness::settle(&[&group[1], &group[2]])?;
     group[1].stop()?;
     group[2].stop()?;
@@ -91,6 +99,8 @@ fn a_removed_devices_synced_work_stays_until_it_is_accepted_or_dropped() -> Resu
     has(anna, "budget", "new")?;
     cleo.ctl_ok(["quarantine", "drop", "junk", "--yes"])?;
     has(cleo, "junk", "old")?;
+    let erased = cleo.ctl_json(["quarantine", "drop", "junk", "--yes", "--json"])?;
+    ensure!(erased["files"] == 1, "{erased}");
     let rest = cleo.ctl_ok(["quarantine", "accept", &cleo.folder().to_string_lossy()])?;
     ensure!(rest.contains("Accepted 4 entries"), "{rest}");
     let tree = p2p_sync_tests::harness::settle(&[anna, cleo])?;
@@ -114,7 +124,48 @@ fn dropping_all_held_files_returns_to_the_groups_state() -> Result<()> {
     cleo.ctl_ok(["quarantine", "drop", &cleo.folder().to_string_lossy(), "--yes"])?;
     let tree = p2p_sync_tests::harness::settle(&[anna, cleo])?;
     ensure!(tree.items.keys().eq(before.items.keys()), "{tree:?}");
-    has(cleo, "budget", "old")
+    has(cleo, "budget", "old")?;
+    // A mistaken drop can be taken back.
+    cleo.ctl_ok(["quarantine", "accept", "budget"])?;
+    has(anna, "budget", "new")
+}
+
+#[test]
+fn a_touch_publishes_no_held_file_and_accepting_reverts_no_edit() -> Result<()> {
+    let group = after_removal(&[])?;
+    let (anna, cleo) = (&group[0], &group[2]);
+    wait_for_status(cleo, &["QUARANTINE_HELD", "6 entries"])?;
+    shell(
+        &cleo.folder(),
+        "touch junk; chmod 600 renamed; printf ' mine' >> later/a",
+    )?;
+    has(anna, "later/a", "later mine")?;
+    cleo.ctl_ok(["quarantine", "accept", "later/a"])?;
+    cleo.write("marker", "marker")?;
+    has(anna, "marker", "marker")?;
+    ensure!(fs::read(cleo.path("later/a"))? == b"later mine" && fs::read(cleo.path("junk"))? == b"new");
+    ensure!(fs::read(anna.path("junk"))? == b"old" && !anna.path("renamed").exists());
+    Ok(())
+}
+
+#[test]
+fn a_commit_on_top_of_a_held_one_arrives_whole() -> Result<()> {
+    let commit = |name| {
+        format!(
+            "echo {name} > a; git add a; git -c user.name=u -c user.email=u@example.org commit -qm {name}"
+        )
+    };
+    let group = removed_after(&format!("git init -q .; {}", commit("one")), &commit("two"), &[])?;
+    let (anna, cleo) = (&group[0], &group[2]);
+    wait_for_status(cleo, &["QUARANTINE_HELD"])?;
+    shell(&cleo.folder(), &commit("three"))?;
+    until("three whole commits on anna", || {
+        Ok(shell(
+            &anna.folder(),
+            "git fsck && git log --format=%s | grep -c . | grep -x 3",
+        )
+        .is_ok())
+    })
 }
 
 #[test]

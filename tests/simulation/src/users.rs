@@ -28,6 +28,8 @@ pub struct Users {
     pub(crate) published: BTreeSet<(usize, ContentHash)>,
     /// Whether a power cut has lost writes of users. Only their contents are known, not their paths.
     pub(crate) has_lost_writes: bool,
+    /// The content of the last local copy of each device's paths.
+    pub(crate) local_copies: BTreeMap<(usize, RelPath), ContentHash>,
     /// The contents of local copies that a later copy of the same path was about to replace.
     pub(crate) earlier_copies: BTreeSet<ContentHash>,
     /// The contents of a removed device's files that a user dropped.

@@ -64,8 +64,9 @@ fn copy_name(path: &RelPath, dot: Dot, suffix: Option<&str>) -> RelPath {
 }
 
 /// Returns a name for the copy of a file that this device may not publish, `plan (local copy).odt`; `None` if the path would be
-/// too long. Further numbers are for a name that the group uses.
-pub(crate) fn local_copy_name(path: &RelPath, number: u32) -> Option<RelPath> {
+/// too long. Further numbers are for a name that is taken.
+#[must_use]
+pub fn local_copy_name(path: &RelPath, number: u32) -> Option<RelPath> {
     match number {
         1 => path.with_file_name(&marked(path, " (local copy)")),
         _ => path.with_file_name(&marked(path, &format!(" (local copy {number})"))),

@@ -1,18 +1,21 @@
 //! Copies a file that this device may not publish to a path beside it, before an install replaces it.
 //!
-//! The copy is made like a restore: it is not reported to the engine, and an earlier copy becomes an old version.
+//! The copy is made like a restore: it is not reported to the engine, and an earlier copy becomes an old version. Any other
+//! entry keeps its name, as does a copy that the user has changed.
 
 use std::collections::BTreeMap;
+use std::io;
 
 use p2p_sync_core::engine::{
     InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, LocalCopy,
 };
 use p2p_sync_core::file_set::IN_USE;
+use p2p_sync_core::fold::names::local_copy_name;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
 
-use super::{InstallBatch, Installer};
+use super::{InstallBatch, Installer, KeptFile};
 use crate::journal::IntentAction;
 
 /// An installer whose groups of installs begin with the copies that they need.
@@ -26,32 +29,30 @@ impl WithCopies<'_> {
         context: &InstallContext,
         batch: &mut InstallBatch,
     ) {
-        let (mut copies, mut failed) = (Vec::new(), BTreeMap::new());
-        for (path, copy) in &context.local_copies {
-            match jobs
-                .iter()
-                .any(|job| job.path == copy.of)
-                .then(|| self.copy_job(path, copy))
-            {
-                Some(Ok(job)) => copies.extend(job),
-                Some(Err(outcome)) => drop(failed.insert(&copy.of, outcome)),
-                None => {}
+        let (mut copies, mut failed, mut placed) = (Vec::new(), BTreeMap::new(), InstallContext::default());
+        let is_due = |(_, copy): &(_, &LocalCopy)| jobs.iter().any(|job| job.path == copy.of);
+        for (first, copy) in context.local_copies.iter().filter(is_due) {
+            let further = (2..).map_while(|number| local_copy_name(&copy.of, number));
+            let names = std::iter::once(first.clone()).chain(further);
+            match self.copy_job(names.filter(|name| !placed.local_copies.contains_key(name)), copy) {
+                Ok(Some(job)) => {
+                    placed.local_copies.insert(job.path.clone(), copy.clone());
+                    copies.push(job);
+                }
+                Ok(None) => {}
+                Err(outcome) => drop(failed.insert(&copy.of, outcome)),
             }
         }
         if !copies.is_empty() {
             let first = batch.results.len();
-            self.0
-                .install_group(&copies, IntentAction::Restore, context, batch);
+            (self.0).install_group(&copies, IntentAction::Restore, &placed, batch);
             for InstallResult { path, outcome, .. } in batch.results.drain(first..) {
                 let outcome = match outcome {
                     InstallOutcome::Done(_) => continue,
-                    InstallOutcome::NotEmpty(_) => InstallOutcome::Failed(format!(
-                        "Cannot keep a copy of the local file, because {path} is a directory"
-                    )),
                     InstallOutcome::Failed(why) => InstallOutcome::Failed(why),
                     _ => InstallOutcome::Changed,
                 };
-                failed.extend(context.local_copies.get(&path).map(|copy| (&copy.of, outcome)));
+                failed.extend(placed.local_copies.get(&path).map(|copy| (&copy.of, outcome)));
             }
         }
         for run in jobs.chunk_by(|a, b| !failed.contains_key(&a.path) && !failed.contains_key(&b.path)) {
@@ -67,30 +68,42 @@ impl WithCopies<'_> {
         }
     }
 
-    /// Returns the job that makes a copy; `None` if an earlier attempt has made it.
-    fn copy_job(&self, path: &RelPath, copy: &LocalCopy) -> Result<Option<InstallJob>, InstallOutcome> {
+    /// Returns the job that makes a copy under the first usable name; `None` if an earlier attempt has made it.
+    fn copy_job(
+        &self,
+        names: impl Iterator<Item = RelPath>,
+        copy: &LocalCopy,
+    ) -> Result<Option<InstallJob>, InstallOutcome> {
         // A database's newest changes may be in its log.
         self.0.checkpoint(&copy.of)?;
-        if self
-            .0
-            .database_obstacle(&copy.of)
-            .or_else(|| self.0.database_obstacle(path))
-            .is_some()
-        {
+        if self.0.database_obstacle(&copy.of).is_some() {
             return Err(InstallOutcome::Failed(IN_USE.to_owned()));
         }
-        let there = (self.0.root.lstat(path))
-            .map_err(|error| InstallOutcome::Failed(format!("Cannot inspect {path}: {error}")))?;
-        let is_made =
-            there.is_some_and(|it| it.size == copy.entry.node.size()) && self.has_content(path, &copy.entry);
-        Ok((!is_made).then(|| InstallJob {
-            path: path.clone(),
-            expect: there.map(|stat| stat.fingerprint()),
-            action: InstallAction::Put {
-                entry: copy.entry.clone(),
-                keep: true,
-            },
-        }))
+        let failed = |error| InstallOutcome::Failed(format!("Cannot keep a copy of the local file: {error}"));
+        for path in names {
+            let expect = (self.0.root.lstat(&path).map_err(failed)?).map(|stat| stat.fingerprint());
+            if let Some(there) = expect {
+                if there.size == copy.entry.node.size() && self.has_content(&path, &copy.entry) {
+                    return Ok(None);
+                }
+                // The file of which an earlier copy was made has become an old version.
+                let is_original = |old: &KeptFile| (old.size, old.mtime_ns) == (there.size, there.mtime_ns);
+                let is_unchanged_copy = self
+                    .0
+                    .kept()
+                    .of_path(&copy.of)
+                    .map_err(failed)?
+                    .iter()
+                    .any(is_original);
+                if !is_unchanged_copy || self.0.database_obstacle(&path).is_some() {
+                    continue;
+                }
+            }
+            let (entry, keep) = (copy.entry.clone(), true);
+            let action = InstallAction::Put { entry, keep };
+            return Ok(Some(InstallJob { path, expect, action }));
+        }
+        Err(failed(io::ErrorKind::InvalidFilename.into()))
     }
 
     fn has_content(&self, path: &RelPath, entry: &Entry) -> bool {

@@ -309,6 +309,6 @@ pub(super) fn reverted_edits(paths: &[RelPath]) -> Option<Finding> {
     Some(Check("status").warning(
         Code::EDIT_REVERTED,
         format!("{edits}, because this device may not publish changes there"),
-        "Find the version: syncctl history PATH. Then save a copy: syncctl restore PATH --version ID -o COPY",
+        "If there is no (local copy) beside it, find the version: syncctl history PATH. Then save a copy: syncctl restore PATH --version ID -o COPY",
     ))
 }

@@ -194,6 +194,8 @@ pub(crate) struct Dropped {
     pub files: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// The number of held entries that were released instead.
+    pub held: u64,
 }
 
 /// The conflicts that are wanted.

@@ -9,14 +9,13 @@
 //!
 //! A crash may lose the decision after the bytes were deleted or published; repeating the command fixes that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{Cause, QUARANTINE_HELD, StateView as _};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
 use tokio::sync::oneshot;
@@ -118,7 +117,7 @@ impl History {
             .restoring
             .try_acquire()
             .map_err(|_| ControlError::Restoring)?;
-        let (version, settled) = {
+        let (version, settled, is_contained) = {
             let path = path.clone();
             self.blocking(move |this| {
                 this.read(|view| chosen(view, &this.old_versions, &path, wanted.as_deref()))
@@ -133,7 +132,7 @@ impl History {
             entry,
         };
         let mut total = RestoreStep::default();
-        let unchanged = self.stands(&job).await?;
+        let unchanged = is_contained || self.stands(&job).await?;
         if !unchanged {
             self.restore_batch(vec![job], &mut total).await?;
         }
@@ -212,18 +211,21 @@ impl History {
             within: path.clone(),
             accept: false,
         };
-        let mut paths = decision.apply(self, wanted.clone()).await?;
-        if paths.is_empty() {
-            paths.push(path.ok_or_else(no_path)?);
-            self.undone(&paths[0]).await?;
-        } else {
-            // A file that is replaced only later becomes an ordinary old version.
-            self.settled(paths.iter().cloned().collect()).await?;
+        // Held entries only become ordinary quarantined versions: a repository or a missing file may still need their bytes.
+        let held = decision.apply(self, wanted.clone()).await?.len() as u64;
+        if held > 0 {
+            return Ok(Dropped {
+                held,
+                ..Dropped::default()
+            });
         }
+        let path = path.ok_or_else(no_path)?;
+        self.undone(&path).await?;
+        let of = path.clone();
         let read =
-            move |this: &Self| this.read(|view| forget(view, &this.old_versions, paths, wanted.as_deref()));
-        let (dropped, settled) = self.blocking(read).await?;
-        self.settle(settled).await?;
+            move |this: &Self| this.read(|view| forget(view, &this.old_versions, &of, wanted.as_deref()));
+        let (dropped, dots) = self.blocking(read).await?;
+        self.settle(vec![(path, dots)]).await?;
         Ok(dropped)
     }
 }
@@ -358,19 +360,24 @@ fn nothing(path: &RelPath) -> ControlError {
     ControlError::NoVersion(format!("{path} has no quarantined versions"))
 }
 
-/// Returns the version that is meant, and what is decided with it: the versions it replaced, too.
+/// Returns the version that is meant, and what is decided with it: the versions it replaced, too. The flag is set if the user named
+/// no version, and the current file is a later edit of this one, which a restore would revert.
 fn chosen(
     view: &StoreView,
     old_versions: &Kept,
     path: &RelPath,
     wanted: Option<&str>,
-) -> Result<(PathVersion, Vec<Dot>), ControlError> {
+) -> Result<(PathVersion, Vec<Dot>, bool), ControlError> {
     let versions = of_path(view, path);
     let at = wanted.map_or(Ok(0), |id| by_id(&versions, path, id))?;
     let version = versions.get(at).ok_or_else(|| nothing(path))?;
+    let is_edit = |later: &Version| later.base.contains(&version.dot);
+    let is_contained =
+        wanted.is_none() && view.installed(path).is_some() && view.versions_of(path).iter().any(is_edit);
     Ok((
         lookup::void_row(view, old_versions, version),
         lineage(view, path, version),
+        is_contained,
     ))
 }
 
@@ -393,69 +400,77 @@ fn lineage(view: &StoreView, path: &RelPath, version: &Version) -> Vec<Dot> {
 fn forget(
     view: &StoreView,
     old_versions: &Kept,
-    paths: Vec<RelPath>,
+    path: &RelPath,
     wanted: Option<&str>,
-) -> Result<(Dropped, Settled), ControlError> {
+) -> Result<(Dropped, Vec<Dot>), ControlError> {
+    let mut versions = of_path(view, path);
+    if let Some(id) = wanted {
+        let at = by_id(&versions, path, id)?;
+        versions.swap(0, at);
+        let others = versions.split_off(1);
+        let dropped = &versions[0];
+        // What another one in quarantine is, too, is still wanted.
+        if others.iter().any(|other| other.node() == dropped.node()) {
+            let row = lookup::void_row(view, old_versions, dropped);
+            let dots = vec![dropped.dot];
+            let versions = vec![row];
+            return Ok((
+                Dropped {
+                    versions,
+                    ..Dropped::default()
+                },
+                dots,
+            ));
+        }
+    }
+    if versions.is_empty() {
+        return Err(nothing(path));
+    }
+    let rows = versions
+        .iter()
+        .map(|version| lookup::void_row(view, old_versions, version));
+    let rows: Vec<PathVersion> = rows.collect();
     let io = |source| ControlError::Io {
         path: old_versions.path().to_owned(),
         source,
     };
-    let mut kept: BTreeMap<RelPath, Vec<KeptFile>> = BTreeMap::new();
-    for file in old_versions.all().map_err(io)? {
-        if let Some(path) = file.path.clone() {
-            kept.entry(path).or_default().push(file);
-        }
-    }
-    let (mut rows, mut files, mut settled) = (Vec::new(), Vec::new(), Vec::new());
-    for path in paths {
-        let (mut versions, mut others) = (of_path(view, &path), Vec::new());
-        if let Some(id) = wanted {
-            let at = by_id(&versions, &path, id)?;
-            versions.swap(0, at);
-            others = versions.split_off(1);
-        }
-        // What another one in quarantine is, too, is still wanted.
-        if !others.iter().any(|other| other.node() == versions[0].node()) {
-            let copies = versions
-                .iter()
-                .flat_map(|version| lookup::copy_names(view, &path, version));
-            let places: BTreeSet<RelPath> = copies.chain([path.clone()]).collect();
-            let mut found: Vec<KeptFile> = places.iter().filter_map(|at| kept.remove(at)).flatten().collect();
-            found.extend(old_versions.of_path(&path).map_err(io)?);
-            files.extend(
-                found
-                    .into_iter()
-                    .filter(|file| is_only_of(view, old_versions, &path, &versions, file)),
-            );
-        }
-        rows.extend(
-            versions
-                .iter()
-                .map(|version| lookup::void_row(view, old_versions, version)),
-        );
-        settled.push((path, versions.iter().map(|version| version.dot).collect()));
-    }
+    let mut files = old_versions.all().map_err(io)?;
+    files.extend(old_versions.of_path(path).map_err(io)?);
+    let files = files_of(view, old_versions, path, &versions, files);
     let purged = old_versions.forget(&files).map_err(io)?;
     let dropped = Dropped {
         versions: rows,
         files: purged.files,
         bytes: purged.bytes,
+        held: 0,
     };
-    Ok((dropped, settled))
+    Ok((dropped, versions.iter().map(|version| version.dot).collect()))
 }
 
-/// Returns whether a kept file holds one of these versions of a path, and nothing that counts.
-fn is_only_of(
+/// Returns those of the kept files that hold one of these versions, at the path or as a conflict copy, and nothing that
+/// counts.
+fn files_of(
     view: &StoreView,
     old_versions: &Kept,
     path: &RelPath,
     versions: &[Version],
-    file: &KeptFile,
-) -> bool {
-    lookup::entry_of(old_versions, file).is_some_and(|Entry { node, .. }| {
-        view.versions_with(path, &node).is_empty()
-            && versions.iter().any(|version| version.node() == Some(&node))
-    })
+    mut files: Vec<KeptFile>,
+) -> Vec<KeptFile> {
+    let copies = versions
+        .iter()
+        .flat_map(|version| lookup::copy_names(view, path, version));
+    let places: BTreeSet<RelPath> = copies.chain([path.clone()]).collect();
+    files.retain(|file| {
+        if !file.path.as_ref().is_some_and(|at| places.contains(at)) {
+            return false;
+        }
+        let Some(node) = lookup::entry_of(old_versions, file).map(|entry| entry.node) else {
+            return false;
+        };
+        let counts = !view.versions_with(path, &node).is_empty();
+        !counts && versions.iter().any(|version| version.node() == Some(&node))
+    });
+    files
 }
 
 #[cfg(test)]

@@ -49,13 +49,14 @@ impl World {
 
     /// Records the local copies that a group of installs is going to make, and those that they replace.
     pub(super) fn note_local_copies(&mut self, device: usize, context: &InstallContext) {
-        let contents = context
-            .local_copies
-            .values()
-            .filter_map(|copy| copy.entry.node.content());
-        self.users.copied.extend(contents);
-        let copies = (context.local_copies.keys()).filter_map(|path| self.devices[device].disk.lstat(path));
-        (self.users.earlier_copies).extend(copies.filter_map(|inode| inode.entry().node.content()));
+        for copy in context.local_copies.values() {
+            let Some(content) = copy.entry.node.content() else {
+                continue;
+            };
+            self.users.copied.insert(content);
+            let earlier = self.users.local_copies.insert((device, copy.of.clone()), content);
+            (self.users.earlier_copies).extend(earlier.filter(|it| *it != content));
+        }
     }
 
     /// Returns whether no member has a content, for a reason that no protocol can avoid. The group reports that, and goes on

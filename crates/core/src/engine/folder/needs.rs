@@ -92,7 +92,7 @@ impl Folder {
         let unaccepted = (have.as_ref())
             .and_then(|have| global.unaccepted(path, have, &self.unaccepted.lost_here, cx.store()));
         self.unaccepted.note(path, unaccepted, &mut self.work);
-        let is_outdated = have.is_some() && unaccepted != Some(Unaccepted::Held);
+        let is_outdated = have.is_some() && !self.unaccepted.holds(path);
         self.outdated
             .note(path, is_outdated && matches!(need, Some(Need::Put { .. })));
         match (have, unaccepted) {
@@ -100,7 +100,7 @@ impl Folder {
             (Some(have), _) if global.may_claim(path, &have, cx.store()) => {
                 self.wait_to_claim(path, have, cx)
             }
-            (_, Some(Unaccepted::Held)) => self.set_need(path, need.map(Need::without_content), cx),
+            _ if self.unaccepted.holds(path) => self.set_need(path, need.map(Need::without_content), cx),
             _ => self.set_need(path, need, cx),
         }
         if needed && !self.work.needs(path) {

@@ -4,10 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::local_only::LocalOnly;
 use super::work::{NeedStage, Work};
 use crate::engine::context::Store;
-use crate::engine::context::path_map::{any_below, below};
+use crate::engine::context::path_map::any_below;
 use crate::engine::global::GlobalState;
 use crate::engine::global::rejected::Unaccepted;
 use crate::engine::io::{InstallAction, InstallJob, LocalCopy};
@@ -28,14 +27,21 @@ pub(in crate::engine) struct UnacceptedFiles {
     deleted: BTreeMap<ContentHash, bool>,
     /// The entries of removed devices that await a decision.
     pub(in crate::engine) held: BTreeSet<RelPath>,
+    /// The held entries that a user has dropped, until they are replaced. A restart holds them again.
+    pub(super) dropped: BTreeSet<RelPath>,
     /// The versions that this run has cancelled as lost. Publishing those again would never end.
     pub(super) lost_here: BTreeSet<Dot>,
 }
 
 impl UnacceptedFiles {
     /// Records what becomes of the entry at a path, and resumes the paths that it held up.
-    pub(super) fn note(&mut self, path: &RelPath, found: Option<Unaccepted>, work: &mut Work) {
+    pub(super) fn note(&mut self, path: &RelPath, mut found: Option<Unaccepted>, work: &mut Work) {
         self.refused.remove(path);
+        if found != Some(Unaccepted::Held) {
+            self.dropped.remove(path);
+        } else if self.dropped.contains(path) {
+            found = None;
+        }
         if self.held.remove(path) && found != Some(Unaccepted::Held) {
             work.resume_within([path, path]);
             path.ancestors().for_each(|dir| work.resume(&dir));
@@ -92,12 +98,11 @@ impl UnacceptedFiles {
                 || (want.is_none_or(|want| !want.entry.node.is_dir()) && any_below(&self.held, path)))
     }
 
-    /// Returns the copies to make of the refused files that jobs replace or remove, by the paths of the copies.
+    /// Returns the copies to make of the refused files that jobs replace or remove, by the first free paths of the copies.
     pub(super) fn local_copies(
         &self,
         jobs: &[InstallJob],
         work: &mut Work,
-        local_only: &LocalOnly,
         global: &GlobalState,
         store: Store<'_>,
     ) -> BTreeMap<RelPath, LocalCopy> {
@@ -113,7 +118,6 @@ impl UnacceptedFiles {
                     store.installed(name).is_none()
                         && global.want(name, store).is_none()
                         && !copies.contains_key(name)
-                        && below(local_only.entries(), name).next().is_none()
                 };
                 let Some(name) = (1..)
                     .map_while(|number| local_copy_name(path, number))

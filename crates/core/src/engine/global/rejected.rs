@@ -9,7 +9,8 @@ use super::GlobalState;
 use super::draft::Draft;
 use crate::access::LiveGrant;
 use crate::engine::context::Store;
-use crate::file_set::git;
+use crate::file_set::Role;
+use crate::file_set::git::{self, GitDir};
 use crate::fold::Version;
 use crate::ids::Dot;
 use crate::ledger::{Item, Keep, Put, PutFlags, Revoke};
@@ -95,7 +96,15 @@ impl GlobalState {
             && !state.standing().any(has_node)
             && !have.dots.iter().any(|dot| versions.contains_key(dot))
             && rejected.iter().any(is_overtaken);
-        is_held.then_some(Unaccepted::Held)
+        // The user's next commit may name a git object, which has no effect by itself.
+        let is_object =
+            GitDir::member(path, |it| store.is_live(it)).is_some_and(|(_, role)| role == Role::Object);
+        is_held.then(
+            || match is_object && !store.is_live(origin) && self.replica.may_write(origin) {
+                true => Unaccepted::Repeat { import: true },
+                false => Unaccepted::Held,
+            },
+        )
     }
 
     /// Drafts a Put of an installed entry over its own versions and `base`; without a base, as an import. Returns its new row.
@@ -151,14 +160,14 @@ impl GlobalState {
         ends.min()
     }
 
-    /// Returns the valid versions that the rejected ones among `dots` were derived from, following only the items that
-    /// `follows` accepts.
+    /// Returns the valid versions that the rejected ones among `dots` were derived from, and the rejected ones in between. Follows
+    /// only the items that `follows` accepts.
     pub(in crate::engine) fn behind_rejected(
         path: &RelPath,
         mut dots: Vec<Dot>,
         follows: impl Fn(Dot) -> bool,
         store: Store<'_>,
-    ) -> BTreeSet<Dot> {
+    ) -> (Vec<Dot>, Vec<Dot>) {
         let mut found = BTreeSet::new();
         while let Some(dot) = dots.pop() {
             if follows(dot)
@@ -169,7 +178,8 @@ impl GlobalState {
                 dots.extend(base.into_iter().filter(|dot| found.insert(*dot)));
             }
         }
-        found.retain(|dot| store.version(path, *dot).is_some());
         found
+            .into_iter()
+            .partition(|dot| store.version(path, *dot).is_some())
     }
 }

@@ -130,7 +130,7 @@ impl GlobalState {
             .copied()
             .collect();
         let is_own = |dot: Dot| self.replica.is_own(dot.device);
-        base.extend(Self::behind_rejected(path, ended, is_own, store));
+        base.extend(Self::behind_rejected(path, ended, is_own, store).0);
         let fenced = self.own_fenced_writes(path, state, store);
         base.extend(
             fenced

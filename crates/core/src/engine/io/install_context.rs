@@ -35,8 +35,8 @@ pub struct InstallContext {
     /// Files that were last saved here and are removed because they have moved. One that is open for writing must stay, so that its
     /// later saves follow too.
     pub moved_saves: BTreeSet<RelPath>,
-    /// The copies to make before jobs replace or remove their files, by their own paths. They are not recorded. If a copy fails,
-    /// so does its file's job.
+    /// The copies to make before jobs replace or remove their files, by the first path to try. They are not recorded. If a copy
+    /// fails, so does its file's job.
     pub local_copies: BTreeMap<RelPath, LocalCopy>,
     /// The inodes of the recorded directories above the jobs' paths; 0 matches any. If one is missing or has another inode, a user
     /// has renamed or deleted it, and jobs in it fail with [`Self::DIR_CHANGED`].

@@ -61,6 +61,7 @@ pub(super) fn answer(command: QuarantineCommand) {
         } => {
             assert_eq!(id.as_deref(), Some("07"));
             let _ = reply.send(Ok(Dropped {
+                held: 0,
                 versions: vec![version()],
                 files: 1,
                 bytes: 9,

@@ -1,10 +1,8 @@
 //! Warnings about a rebuilt database, lost changes, held files, removed copies, hidden edits and a recovering lock voter.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
-use p2p_sync_core::engine::{HiddenEdit, LostChanges, RemovedCopies, held_entries};
-use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::engine::{HiddenEdit, LostChanges, RemovedCopies, SyncEngine, held_entries};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
@@ -72,7 +70,7 @@ impl EventLoop {
                 format!("This lock voter lost its record of granted locks. {next}"),
             );
         }
-        list.extend(held(held_entries(&self.engine)));
+        list.extend(held(&self.engine));
         list.extend(RemovedCopies::of(&self.engine, clock::now().wall_ms).map(removed_copies));
         if self.fatal.is_none() {
             let edits = HiddenEdit::all(&self.engine, clock::now().wall_ms, &self.services.view);
@@ -82,14 +80,21 @@ impl EventLoop {
     }
 }
 
-fn held(paths: &BTreeSet<RelPath>) -> Option<Warning> {
+fn held(engine: &SyncEngine) -> Option<Warning> {
+    let paths = held_entries(engine);
+    let next = match paths.iter().all(|path| engine.may_write(path)) {
+        true => "To share them all: syncctl quarantine accept .",
+        false => {
+            "This device's role or mode forbids sharing them: change it, or copy them out. To revert them: syncctl quarantine drop ."
+        }
+    };
     let example = escape(paths.last()?.as_bytes());
     let entries = counted(paths.len() as u64, "entry", "entries");
     let more = if paths.len() > 1 { ", \u{2026}" } else { "" };
     Some(warning!(
         QUARANTINE_HELD,
         "A removed device changed {entries} here that the group has not accepted ({example}{more}). To review them: \
-         syncctl quarantine list. To share them all: syncctl quarantine accept ."
+         syncctl quarantine list. {next}"
     ))
 }
 

@@ -10,7 +10,9 @@ use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
 use crate::rel_path::RelPath;
-use crate::tree::Installed;
+
+/// The number of earlier rejected versions that an accepted entry names; the valid ones must still fit its base.
+const MAX_EARLIER: usize = 512;
 
 /// Carries out these decisions in a folder.
 pub(in crate::engine) struct Decisions<'a> {
@@ -44,12 +46,14 @@ impl<'a> Decisions<'a> {
         accept: bool,
         store: Store<'_>,
     ) -> Result<BTreeSet<RelPath>, CommandError> {
-        let held = &self.folder.unaccepted.held;
+        let UnacceptedFiles { held, dropped, .. } = &self.folder.unaccepted;
+        // The group's version of a dropped entry may never arrive.
+        let stuck = dropped.iter().filter(|path| !self.folder.work.is_busy(path));
         let is_within = |path: &&RelPath| {
             let origin = || store.installed(path)?.copy_of;
             within.is_none_or(|top| path.is_within(top) || origin().as_ref() == Some(top))
         };
-        let mut paths: BTreeSet<RelPath> = held.iter().filter(is_within).cloned().collect();
+        let mut paths: BTreeSet<RelPath> = held.iter().chain(stuck).filter(is_within).cloned().collect();
         if paths.is_empty() {
             return Ok(paths);
         }
@@ -101,14 +105,13 @@ impl<'a> Decisions<'a> {
                 paths.insert(path);
                 break;
             }
-            let base = GlobalState::behind_rejected(&path, have.dots.clone(), |_| true, cx.store());
-            let row = self.global.put_again(
-                &path,
-                have,
-                Some(base.into_iter().collect()),
-                &mut draft,
-                cx.store(),
-            );
+            let (mut base, earlier) =
+                GlobalState::behind_rejected(&path, have.dots.clone(), |_| true, cx.store());
+            // A member that holds an earlier version does not get the rejected events that lead from it to this one.
+            base.extend(earlier.into_iter().rev().take(MAX_EARLIER));
+            let row = self
+                .global
+                .put_again(&path, have, Some(base), &mut draft, cx.store());
             self.folder.record_installed(&path, Some(row), cx);
             draft.adopted.push(path);
         }
@@ -117,11 +120,8 @@ impl<'a> Decisions<'a> {
 
     /// Lets the group's version replace a held entry.
     pub(in crate::engine) fn drop_held(&mut self, path: &RelPath, cx: &mut Context<'_>) {
-        let row = cx.store().installed(path).map(|row| Installed {
-            dots: Vec::new(),
-            ..row
-        });
+        self.folder.unaccepted.dropped.insert(path.clone());
         self.folder.work.set(path, None);
-        self.folder.replace_row(path, row, self.global, cx);
+        self.folder.update_need(path, self.global, cx);
     }
 }

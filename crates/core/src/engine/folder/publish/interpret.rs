@@ -197,7 +197,10 @@ impl Folder {
             return have.is_none();
         };
         let is_same = |have: &&Installed| {
-            have.entry == after.entry || global.has_bits_back(path, have, &after.entry, cx.store())
+            have.entry == after.entry
+                || global.has_bits_back(path, have, &after.entry, cx.store())
+                // A new date or mode is no decision about a held entry.
+                || (self.unaccepted.holds(path) && have.entry.node == after.entry.node)
         };
         if let Some(have) = have.filter(is_same) {
             if have.entry.node.is_dir() && have.fingerprint.ino != after.fingerprint.ino {

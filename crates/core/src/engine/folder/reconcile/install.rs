@@ -44,8 +44,7 @@ impl Folder {
             let mut context = self.install_context(&jobs, cx.store());
             context.locked = global.locked_among(&jobs, cx.store());
             context.moved_saves = moved_saves(&jobs, global, cx.store());
-            context.local_copies =
-                (self.unaccepted).local_copies(&jobs, &mut self.work, &self.local_only, global, cx.store());
+            context.local_copies = (self.unaccepted).local_copies(&jobs, &mut self.work, global, cx.store());
             // A file that was found at a join has no version either.
             context.reverted.retain(|path| !global.replica.may_write(path));
             self.reconciler.context = context;
