@@ -237,6 +237,7 @@ impl Hand<'_> {
 
     /// Notes where the files at and below a path were before.
     fn note_rename(&mut self, from: &RelPath, to: &RelPath) {
+        self.users.moves.push((shown_name(from), shown_name(to)));
         for (path, inode) in self.disk.tree().iter() {
             let Kind::File(bytes) = &inode.kind else { continue };
             let Some(rest) = path.as_bytes().strip_prefix(to.as_bytes()) else {

@@ -22,6 +22,8 @@ pub struct Users {
     pub(crate) given_up_on: BTreeSet<(usize, ContentHash)>,
     /// Files that a user overwrote or deleted, each with its path; a conflict copy's is that of its file.
     replaced: BTreeSet<(Vec<u8>, RelPath)>,
+    /// The old and new paths of all renames of files and directories, in order.
+    pub(crate) moves: Vec<(RelPath, RelPath)>,
     /// Contents that a user copied or moved from elsewhere, so that their saves may be one file.
     pub(crate) copied: BTreeSet<ContentHash>,
     /// The contents that each device has published.
@@ -83,10 +85,7 @@ impl Users {
             .iter()
             .flat_map(|it| [it.clone(), shown_name(it)])
             .collect();
-        let files = self.renames.iter().map(|(_, _, from, to)| (from, to));
-        let moves: Vec<_> = files
-            .chain(self.saves.dir_renames.iter().map(|(from, to)| (from, to)))
-            .collect();
+        let moves = &self.moves;
         // An undo takes a rename back.
         for (from, to) in moves.iter().chain(moves.iter().rev()) {
             let moved = names

@@ -30,7 +30,7 @@ impl WithCopies<'_> {
         batch: &mut InstallBatch,
     ) {
         let (mut copies, mut failed, mut placed) = (Vec::new(), BTreeMap::new(), InstallContext::default());
-        let is_due = |(_, copy): &(_, &LocalCopy)| jobs.iter().any(|job| job.path == copy.of);
+        let is_due = |(_, copy): &(_, &LocalCopy)| jobs.iter().any(|job| *job.vacated() == copy.of);
         for (first, copy) in context.local_copies.iter().filter(is_due) {
             let further = (2..).map_while(|number| local_copy_name(&copy.of, number));
             let names = std::iter::once(first.clone()).chain(further);
@@ -55,8 +55,10 @@ impl WithCopies<'_> {
                 failed.extend(placed.local_copies.get(&path).map(|copy| (&copy.of, outcome)));
             }
         }
-        for run in jobs.chunk_by(|a, b| !failed.contains_key(&a.path) && !failed.contains_key(&b.path)) {
-            match failed.get(&run[0].path) {
+        for run in
+            jobs.chunk_by(|a, b| !failed.contains_key(a.vacated()) && !failed.contains_key(b.vacated()))
+        {
+            match failed.get(run[0].vacated()) {
                 None => self.0.install_group(run, IntentAction::Put, context, batch),
                 Some(outcome) => batch.results.push(InstallResult {
                     path: run[0].path.clone(),

@@ -14,6 +14,7 @@ use crate::engine::replica::versions::Want;
 use crate::fold::names::local_copy_name;
 use crate::ids::{ContentHash, Dot};
 use crate::rel_path::RelPath;
+use crate::tree::Installed;
 
 /// The reason in [`Cause::Parked`](crate::engine::Cause::Parked) for a removed device's entry that stays in place.
 pub const QUARANTINE_HELD: &str =
@@ -23,8 +24,9 @@ pub const QUARANTINE_HELD: &str =
 #[derive(Debug, Default)]
 pub(in crate::engine) struct UnacceptedFiles {
     pub(super) refused: BTreeSet<RelPath>,
-    /// The contents of the files whose deletion was refused, and whether each has returned. A rename that was undone needs no copy.
-    deleted: BTreeMap<ContentHash, bool>,
+    /// The contents and inodes of the files whose deletion was refused, and whether each has returned. A rename that was undone
+    /// needs no copy.
+    deleted: BTreeMap<(ContentHash, u64), bool>,
     /// The entries of removed devices that await a decision.
     pub(in crate::engine) held: BTreeSet<RelPath>,
     /// The held entries that a user has dropped, until they are replaced. A restart holds them again.
@@ -54,12 +56,18 @@ impl UnacceptedFiles {
     }
 
     pub(super) fn note_refused_deletion(&mut self, path: &RelPath, store: Store<'_>) {
-        let content = store.installed(path).and_then(|row| row.entry.node.content());
-        self.deleted.extend(content.map(|content| (content, false)));
+        self.deleted
+            .extend(file_at(path, store).map(|file| (file, false)));
     }
 
     pub(super) fn note_installed(&mut self, content: ContentHash) {
-        self.deleted.entry(content).and_modify(|is_back| *is_back = true);
+        let files = self.deleted.range_mut((content, 0)..=(content, u64::MAX));
+        files.for_each(|(_, is_back)| *is_back = true);
+    }
+
+    /// Returns whether the file at a path has returned to the path from which it was renamed; `None` if it was not.
+    fn has_returned(&self, path: &RelPath, store: Store<'_>) -> Option<bool> {
+        self.deleted.get(&file_at(path, store)?).copied()
     }
 
     /// Forgets the refused deletions, once nothing is left to install.
@@ -76,7 +84,7 @@ impl UnacceptedFiles {
         store: Store<'_>,
     ) -> bool {
         self.refused.contains(path)
-            && self.deleted.get(content) == Some(&false)
+            && self.has_returned(path, store) == Some(false)
             && work.paths_lacking(content).any(|other| {
                 work.stage(other) != Some(NeedStage::Parked)
                     && !other.is_below(path)
@@ -86,6 +94,20 @@ impl UnacceptedFiles {
 
     pub(super) fn holds(&self, path: &RelPath) -> bool {
         self.held.contains(path)
+    }
+
+    /// Returns whether an entry must not be replaced now. A conflict copy is checked again: once it is no longer shown, events at
+    /// its origin do not update its need.
+    pub(super) fn pins(
+        &self,
+        path: &RelPath,
+        have: Option<&Installed>,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) -> bool {
+        let copy = have.filter(|have| have.copy_of.is_some());
+        let found = copy.and_then(|have| global.unaccepted(path, have, &self.lost_here, store));
+        self.holds(path) || matches!(found, Some(Unaccepted::Repeat { .. }))
     }
 
     /// Returns whether a held entry is in the way of the need of another path: below a directory that has to go, or above the path.
@@ -98,7 +120,7 @@ impl UnacceptedFiles {
                 || (want.is_none_or(|want| !want.entry.node.is_dir()) && any_below(&self.held, path)))
     }
 
-    /// Returns the copies to make of the refused files that jobs replace or remove, by the first free paths of the copies.
+    /// Returns the copies to make of the refused files that jobs take away, by the first free paths of the copies.
     pub(super) fn local_copies(
         &self,
         jobs: &[InstallJob],
@@ -107,12 +129,18 @@ impl UnacceptedFiles {
         store: Store<'_>,
     ) -> BTreeMap<RelPath, LocalCopy> {
         let mut copies = BTreeMap::new();
-        for InstallJob { path, action, .. } in jobs {
-            if matches!(action, InstallAction::Put { .. } | InstallAction::Remove)
-                && self.refused.contains(path)
+        for job in jobs {
+            let path = job.vacated();
+            let is_lost = || match job.action {
+                InstallAction::Put { .. } | InstallAction::Remove => {
+                    self.has_returned(path, store) != Some(true)
+                }
+                InstallAction::Move { .. } => self.has_returned(path, store).is_none(),
+                _ => false,
+            };
+            if self.refused.contains(path)
+                && is_lost()
                 && let Some(row) = store.installed(path)
-                && !(row.entry.node.content())
-                    .is_some_and(|content| self.deleted.get(&content) == Some(&true))
             {
                 let is_free = |name: &RelPath| {
                     store.installed(name).is_none()
@@ -136,4 +164,9 @@ impl UnacceptedFiles {
         }
         copies
     }
+}
+
+fn file_at(path: &RelPath, store: Store<'_>) -> Option<(ContentHash, u64)> {
+    let row = store.installed(path)?;
+    Some((row.entry.node.content()?, row.fingerprint.ino))
 }

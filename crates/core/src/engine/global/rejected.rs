@@ -80,7 +80,7 @@ impl GlobalState {
         } else {
             let is_saved_here = match own.next() {
                 Some((dot, _)) => have.dots.is_empty() || self.was_cut(*dot, origin, store) != Some(true),
-                None => have.dots.is_empty() && rejected.is_empty(),
+                None => have.dots.is_empty(),
             };
             if is_lost || (is_unknown && is_saved_here) {
                 // Git would take a copy for one of its own files.

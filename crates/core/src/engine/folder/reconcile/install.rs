@@ -116,13 +116,12 @@ impl Folder {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<InstallJob> {
+        let have = cx.store().installed(&queued.path);
         let wanted = self.work.stage(&queued.path) == Some(NeedStage::Queued)
             && !self.awaits_rename(&queued.path)
             && !self.ignoring.pins(&queued.path)
-            && !self.unaccepted.holds(&queued.path)
-            && global.may_install(&queued.path, cx.store());
-        let have = cx.store().installed(&queued.path);
-        let wanted = wanted
+            && !(self.unaccepted).pins(&queued.path, have.as_ref(), global, cx.store())
+            && global.may_install(&queued.path, cx.store())
             && (queued.fetched.is_none() || global.busy_for(&queued.path, cx.now, cx.store()).is_none());
         let want = global
             .want_with(&queued.path, queued.fetched, cx.store())
