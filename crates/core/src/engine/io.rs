@@ -395,17 +395,6 @@ pub struct InstallJob {
     pub action: InstallAction,
 }
 
-impl InstallJob {
-    /// Returns the path whose entry the job replaces, removes or moves away.
-    #[must_use]
-    pub const fn vacated(&self) -> &RelPath {
-        match &self.action {
-            InstallAction::Move { from, .. } => from,
-            _ => &self.path,
-        }
-    }
-}
-
 /// What to do at a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum InstallAction {

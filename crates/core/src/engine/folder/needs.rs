@@ -98,7 +98,7 @@ impl Folder {
         match (have, unaccepted) {
             (Some(have), Some(Unaccepted::Repeat { .. })) => self.wait_to_claim(path, have, cx),
             (Some(have), _) if global.may_claim(path, &have, cx.store()) => {
-                self.wait_to_claim(path, have, cx)
+                self.wait_to_claim(path, have, cx);
             }
             _ if self.unaccepted.holds(path) => self.set_need(path, need.map(Need::without_content), cx),
             _ => self.set_need(path, need, cx),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::{InstallAction, InstallJob};
 use crate::ignore::IgnoreRules;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Fingerprint};
@@ -16,6 +17,17 @@ pub struct LocalCopy {
     pub entry: Entry,
     /// The fingerprint that it must have.
     pub fingerprint: Fingerprint,
+}
+
+impl InstallJob {
+    /// Returns the path whose entry the job replaces, removes or moves away.
+    #[must_use]
+    pub const fn vacated(&self) -> &RelPath {
+        match &self.action {
+            InstallAction::Move { from, .. } => from,
+            _ => &self.path,
+        }
+    }
 }
 
 /// Facts about the directories of one [`Output::Install`](super::Output::Install).
