@@ -13,7 +13,6 @@ use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::fold::names::local_copy_name;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Entry;
 
 use super::{InstallBatch, Installer, KeptFile};
 use crate::journal::IntentAction;
@@ -85,18 +84,15 @@ impl WithCopies<'_> {
         for path in names {
             let expect = (self.0.root.lstat(&path).map_err(failed)?).map(|stat| stat.fingerprint());
             if let Some(there) = expect {
-                if there.size == copy.entry.node.size() && self.has_content(&path, &copy.entry) {
+                let (found, kept) = (self.content_at(&path), self.0.kept());
+                if found.is_some() && found == copy.entry.node.content() {
                     return Ok(None);
                 }
                 // The file of which an earlier copy was made has become an old version.
-                let is_original = |old: &KeptFile| (old.size, old.mtime_ns) == (there.size, there.mtime_ns);
-                let is_unchanged_copy = self
-                    .0
-                    .kept()
-                    .of_path(&copy.of)
-                    .map_err(failed)?
-                    .iter()
-                    .any(is_original);
+                let is_original = |old: &KeptFile| {
+                    old.mtime_ns == there.mtime_ns && found.is_some() && kept.content_of(old).ok() == found
+                };
+                let is_unchanged_copy = kept.of_path(&copy.of).map_err(failed)?.iter().any(is_original);
                 if !is_unchanged_copy || self.0.database_obstacle(&path).is_some() {
                     continue;
                 }
@@ -108,14 +104,9 @@ impl WithCopies<'_> {
         Err(failed(io::ErrorKind::InvalidFilename.into()))
     }
 
-    fn has_content(&self, path: &RelPath, entry: &Entry) -> bool {
-        let hash = |file| {
-            blake3::Hasher::new()
-                .update_reader(&file)
-                .ok()
-                .map(|it| it.finalize())
-        };
-        let found = self.0.root.open_file(path).ok().and_then(hash);
-        found.map(|it| ContentHash::new(it.into())) == entry.node.content()
+    fn content_at(&self, path: &RelPath) -> Option<ContentHash> {
+        let file = self.0.root.open_file(path).ok()?;
+        let hash = blake3::Hasher::new().update_reader(&file).ok()?.finalize();
+        Some(ContentHash::new(hash.into()))
     }
 }
