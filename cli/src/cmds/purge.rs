@@ -1,5 +1,6 @@
 //! `syncctl purge`: erases a file's past versions on all devices, and shows who has confirmed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use p2p_sync_proto::v1::version_service_client::VersionServiceClient;
@@ -42,6 +43,7 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         let names: Vec<String> = preview.former_paths.iter().map(|path| escape(path)).collect();
         versions.push_str(&format!(" (formerly {})", names.join(", ")));
     }
+    versions += &also_erased(preview.other_paths.iter());
     for name in preview.shared_paths.iter().map(|path| escape(path)) {
         session.warn(&format!(
             "Versions under the former name {name} are not purged, because another file has used that name too. To \
@@ -67,6 +69,7 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
             "remaining": paths(&preview.remaining),
             "former_paths": paths(&preview.former_paths),
             "shared_paths": paths(&preview.shared_paths),
+            "other_paths": paths(&preview.other_paths),
         });
         return session
             .out
@@ -77,12 +80,24 @@ pub(crate) async fn run(session: &mut Session<'_>, args: PurgeArgs) -> Result<()
         args.yes,
         &format!("Permanently erase {versions} on all devices?"),
     )?;
+    if args.yes && !preview.other_paths.is_empty() {
+        session.warn(&format!("Erasing {versions} on all devices"));
+    }
     let known = list(session, &[]).await?;
     let former = order(session, &path, false).await?.former_paths;
     follow(session, &[], |purge| {
         (purge.path == path || former.contains(&purge.path)) && known.iter().all(|old| old.id != purge.id)
     })
     .await
+}
+
+/// Names the other files that a purge affects, as a clause.
+fn also_erased<'a>(paths: impl Iterator<Item = &'a Vec<u8>>) -> String {
+    let names: BTreeSet<String> = paths.map(|path| escape(path)).collect();
+    match Vec::from_iter(names).join(", ") {
+        names if names.is_empty() => names,
+        names => format!(", and the identical old versions or last copies of {names},"),
+    }
 }
 
 async fn order(session: &Session<'_>, path: &[u8], dry_run: bool) -> Result<v1::PurgeFileResponse, Failure> {
@@ -118,10 +133,14 @@ async fn review(
     purges.retain(|purge| purge.state() == PurgeState::Held);
     if args.approve && !purges.is_empty() {
         let files: Vec<String> = purges.iter().map(|purge| escape(&purge.path)).collect();
+        let others = also_erased(purges.iter().flat_map(|purge| &purge.other_paths));
         confirm(
             session,
             args.yes,
-            &format!("Permanently erase the past versions of {}?", files.join(", ")),
+            &format!(
+                "Permanently erase the past versions of {}{others} on this device?",
+                files.join(", ")
+            ),
         )?;
     }
     let ids: Vec<String> = purges.into_iter().map(|purge| purge.id).collect();

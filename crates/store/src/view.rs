@@ -128,6 +128,23 @@ impl StoreView {
         self.read("paths by content", |c| paths_with(c, content, limit))
     }
 
+    /// Returns the paths that have a version with one of these nodes, judged by 64 bits of its hash. Reads the whole index.
+    pub fn paths_with_any_version(&self, nodes: &[Node]) -> Vec<RelPath> {
+        let keys: Vec<_> = nodes
+            .iter()
+            .map(|node| prefix(&node_key(node)).to_string())
+            .collect();
+        self.read("paths by past content", |c| {
+            let sql = format!(
+                "SELECT DISTINCT path FROM versions WHERE node IN ({})",
+                keys.join(",")
+            );
+            c.prepare(&sql)?
+                .query_and_then([], |row| path_column(row, 0))?
+                .collect()
+        })
+    }
+
     /// Returns the rows of the non-empty files with an inode; of many hard links, only some.
     pub fn files_with_inode(&self, ino: u64) -> Vec<Installed> {
         self.read("files by inode", |c| {

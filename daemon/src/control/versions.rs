@@ -91,6 +91,8 @@ impl VersionService for Rpcs {
             return Err(bad_argument(message));
         }
         let bytes = |paths: &BTreeSet<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
+        let purged = preview.former_paths.iter().chain([&path]).cloned().collect();
+        let other_paths = self.versions.also_purged(purged).await?;
         if !dry_run {
             self.versions
                 .ask_purges(|reply| PurgeCommand::Order(path, reply))
@@ -101,6 +103,7 @@ impl VersionService for Rpcs {
             remaining: bytes(&preview.remaining),
             former_paths: bytes(&preview.former_paths),
             shared_paths: bytes(&preview.shared_paths),
+            other_paths,
         }))
     }
 
@@ -110,7 +113,14 @@ impl VersionService for Rpcs {
     ) -> Result<Response<v1::ListPurgesResponse>, Status> {
         let reports = self.versions.ask_purges(PurgeCommand::List).await?;
         let names = self.client.status().clone();
-        let purges = reports.iter().map(|report| to_proto(report, &names)).collect();
+        let mut purges = Vec::new();
+        for report in reports {
+            let mut purge = to_proto(&report, &names);
+            if report.stage == PurgeStage::Held {
+                purge.other_paths = self.versions.also_purged(vec![report.path]).await?;
+            }
+            purges.push(purge);
+        }
         Ok(Response::new(v1::ListPurgesResponse { purges }))
     }
 
@@ -150,6 +160,12 @@ impl VersionsClient {
         Err(bad_argument(
             "Cannot purge a file with changes that have not synced; see: syncctl why PATH",
         ))
+    }
+
+    async fn also_purged(&self, paths: Vec<RelPath>) -> Result<Vec<Vec<u8>>, Status> {
+        let versions = self.backend()?;
+        let others = blocking(move || versions.also_purged(&paths)).await?;
+        Ok(others.iter().map(|path| path.as_bytes().to_vec()).collect())
     }
 
     pub(super) fn backend(&self) -> Result<Arc<dyn VersionsBackend>, Status> {
@@ -207,6 +223,7 @@ fn to_proto(report: &PurgeReport, names: &StatusSnapshot) -> v1::Purge {
         state: state.into(),
         confirmed: report.confirmed.iter().map(device).collect(),
         waiting: report.waiting.iter().map(device).collect(),
+        other_paths: Vec::new(),
     }
 }
 

@@ -78,6 +78,8 @@ pub(crate) trait VersionsBackend: Send + Sync {
     fn keeps_deleted(&self) -> bool;
     /// Removes versions. Blocks.
     fn prune(&self, prune: &Prune) -> Result<Purged, ControlError>;
+    /// Returns the other files that lose an old version when these paths are purged, since it has the same bytes. Blocks.
+    fn also_purged(&self, paths: &[RelPath]) -> Result<Vec<RelPath>, ControlError>;
     /// Returns the held and the listed mass changes.
     fn mass_changes(&self) -> Vec<MassReport>;
     /// Passes a command to the engine.

@@ -389,6 +389,27 @@ impl VersionsBackend for OldVersions {
     }
 
     fn mass_changes(&self) -> Vec<MassReport> {
+    fn also_purged(&self, paths: &[RelPath]) -> Result<Vec<RelPath>, ControlError> {
+        let found = self.read(|view| {
+            let current = |path: &RelPath| {
+                let state = view.path_state(path).unwrap_or_default();
+                Vec::from_iter(state.standing().filter_map(Version::node).cloned())
+            };
+            let exempt: Vec<_> = paths.iter().flat_map(current).collect();
+            let versions = paths.iter().flat_map(|path| view.versions_of(path));
+            let mut past: Vec<_> = versions.filter_map(|it| it.node().cloned()).collect();
+            past.retain(|node| node.size() > 0 && node.content().is_some() && !exempt.contains(node));
+            let mut others = view.paths_with_any_version(&past);
+            others.retain(|other| {
+                let (has, versions) = (current(other), view.versions_of(other));
+                let mut nodes = versions.iter().filter_map(Version::node);
+                !paths.contains(other) && nodes.any(|node| past.contains(node) && !has.contains(node))
+            });
+            others
+        });
+        found.map_err(|error| self.error(error))
+    }
+
         self.reports
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
