@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
@@ -121,14 +121,13 @@ fn a_lone_device_restores_what_it_overwrote_or_deleted() -> Result<()> {
 }
 
 #[test]
-fn a_new_file_keeps_its_copy_until_a_member_holds_it_and_an_edit_keeps_it_longer() -> Result<()> {
+fn copies_stay_after_a_member_holds_them_and_are_served() -> Result<()> {
     let laptop = configured("laptop", "")?;
     let mut desk = configured("desk", "[folder]\nignore = ['*.raw']\n")?;
     desk.join(&laptop.invite()?)?;
     settle(&[&laptop, &desk])?;
     let left_out = save(&laptop, "photo.raw", 1000, 1)?;
     save(&laptop, "plan", 1000, 2)?;
-    wait_for_copies(&laptop, 1)?;
     let edit = save(&laptop, "plan", 1000, 3)?;
     laptop.ctl(["wait", "--for", "others"])?;
     desk.stop()?;
@@ -141,8 +140,81 @@ fn a_new_file_keeps_its_copy_until_a_member_holds_it_and_an_edit_keeps_it_longer
     desk.connect(&laptop)?;
     settle(&[&laptop, &desk])?;
     ensure!(can_restore(&desk, "notes", &on_the_train)?);
-    wait_for_copies(&laptop, 4)?;
+    wait_for_copies(&laptop, 5)?;
     wait_for_copies(&desk, 0)
+}
+
+#[test]
+fn a_new_file_that_both_devices_overwrite_can_be_restored() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let first = save(&group[0], "budget.ods", 1000, 1)?;
+    group[0].ctl_ok(["wait", "--for", "others"])?;
+    group[1].stop()?;
+    save(&group[0], "budget.ods", 1000, 2)?;
+    group[1].write("budget.ods", "the other edit")?;
+    group[1].start()?;
+    group.settle()?;
+    ensure!(can_restore(&group[0], "budget.ods", &first)? && can_restore(&group[1], "budget.ods", &first)?);
+    Ok(())
+}
+
+#[test]
+fn new_photos_do_not_push_out_the_only_copy_of_a_text() -> Result<()> {
+    let device = configured("lone", "[versions]\nown_saves = '4MiB'\n")?;
+    let text = save(&device, "text", 30_000, 1)?;
+    save(&device, "text", 30_000, 2)?;
+    for photo in 0..12 {
+        save(&device, &format!("photo{photo}"), 1 << 19, 10 + photo)?;
+    }
+    ensure!(can_restore(&device, "text", &text)?);
+    Ok(())
+}
+
+#[test]
+fn an_old_version_does_not_change_through_another_hard_link() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].configure("[versions]\nown_saves = '0'\n")?;
+    group[0].restart()?;
+    let first = save(&group[0], "plan", 1000, 1)?;
+    let link = group[0].path("../link");
+    fs::hard_link(group[0].path("plan"), &link)?;
+    group.settle()?;
+    save(&group[1], "plan", 1000, 2)?;
+    group.settle()?;
+    wait_until("the old version to be separate", PATIENCE, || {
+        Ok((fs::metadata(&link)?.nlink() == 1)
+            .then_some(())
+            .ok_or_else(String::new))
+    })?;
+    fs::write(&link, "edited in place")?;
+    ensure!(can_restore(&group[0], "plan", &first)?);
+    Ok(())
+}
+
+#[test]
+fn a_purge_names_the_other_files_that_lose_a_version() -> Result<()> {
+    let device = configured("lone", "")?;
+    let contract = save(&device, "contract.odt", 1000, 1)?;
+    save(&device, "unrelated", 1000, 2)?;
+    save(&device, "copy.odt", 1000, 1)?;
+    save(&device, "copy.odt", 1000, 3)?;
+    let others = || {
+        Ok::<_, anyhow::Error>(
+            device.ctl_json(["purge", "copy.odt", "--dry-run", "--json"])?["other_paths"].to_string(),
+        )
+    };
+    ensure!(others()? == "[]", "A current file loses nothing");
+    for path in ["contract.odt", "copy.odt", "unrelated"] {
+        delete(&device, path)?;
+    }
+    let (others, question) = (others()?, device.ctl(["purge", "copy.odt"])?.stderr);
+    ensure!(
+        others.contains("contract.odt") && !others.contains("unrelated"),
+        "{others}"
+    );
+    ensure!(question.contains("contract.odt"), "{question}");
+    ensure!(can_restore(&device, "contract.odt", &contract)?);
+    Ok(())
 }
 
 #[test]

@@ -22,6 +22,7 @@
 
 mod by_content;
 mod chunks;
+mod days;
 mod index;
 mod inventory;
 mod keep;
@@ -42,13 +43,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::SystemTime;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::fs::{FileType, OFlags};
 
+use self::days::{day_number, day_of, day_start_ms, day_text, millis};
 use self::index::{Record, Records};
 use self::inventory::Item;
 pub(super) use self::keep::{Keep, KeepOutcome};
@@ -59,7 +60,7 @@ pub use self::purge::{Purged, Retention, SizeLimit};
 pub use self::requests::{Prune, Usage};
 pub use self::saves::{SavedFiles, Saves};
 use self::unindexed::Unindexed;
-use super::slots::{SHORT_NAME, cut, day_name};
+use super::slots::{SHORT_NAME, cut};
 use crate::journal::Tx;
 use crate::vfs::{Handle, lstat_at};
 use crate::work_dir::WorkDir;
@@ -168,6 +169,14 @@ impl Kept {
         let kept = Self::new(path, dir);
         if let Err(error) = kept.recover_probes() {
             tracing::warn!(%error, "Cannot move an old version back to its place");
+        }
+        let top = kept.dir.get();
+        for name in top
+            .names()?
+            .iter()
+            .filter(|name| name.ends_with(keep::UNFINISHED.as_bytes()))
+        {
+            top.remove(name)?;
         }
         for day in kept.days()? {
             if let Err(error) = kept.load(day) {
@@ -546,39 +555,6 @@ fn day_and_name(place: &RelPath) -> io::Result<(u32, Vec<u8>)> {
     let day = place.components().nth(2).and_then(day_of);
     let day = day.ok_or_else(|| io::Error::other("invalid path for an old version"))?;
     Ok((day, place.file_name().to_vec()))
-}
-
-fn day_of(name: &[u8]) -> Option<u32> {
-    let is_day = name.len() == 8 && name.iter().all(u8::is_ascii_digit);
-    is_day.then(|| std::str::from_utf8(name).ok()?.parse().ok())?
-}
-
-fn day_text(day: u32) -> String {
-    format!("{day:08}")
-}
-
-fn day_number(now: SystemTime) -> u32 {
-    day_name(now).parse().unwrap_or_default()
-}
-
-/// Returns the start of a day in milliseconds since 1970 UTC.
-fn day_start_ms(day: u32) -> u64 {
-    let (year, month, of_month) = (
-        u64::from(day / 10_000),
-        u64::from(day / 100 % 100),
-        u64::from(day % 100),
-    );
-    // The number of days before each month, in a year that begins in March.
-    let shifted = (month + 9) % 12;
-    let year = year - u64::from(month <= 2);
-    let of_year = (153 * shifted + 2) / 5 + of_month.saturating_sub(1);
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + of_year;
-    days.saturating_sub(719_468) * 86_400_000
-}
-
-fn millis(time: SystemTime) -> u64 {
-    let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn prefix(content: &ContentHash) -> u64 {

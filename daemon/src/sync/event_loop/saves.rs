@@ -97,7 +97,7 @@ impl SaveChecks {
         Some(warning!(
             SAVES_NOT_KEPT,
             "No space for a copy of {} that no other device has confirmed ({}{}). Connect another device, free disk \
-             space, or raise [versions] own_saves",
+             space, raise [versions] own_saves, or see what uses it: syncctl versions",
             counted(count, "save", "saves"),
             escape(example.as_bytes()),
             if count > 1 { ", \u{2026}" } else { "" }

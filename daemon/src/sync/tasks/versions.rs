@@ -223,7 +223,8 @@ impl OldVersions {
         let stop = || self.is_outdated(job);
         match kept.maintain(job, &|path| self.history(path), SystemTime::now(), &stop) {
             Ok(done) => {
-                self.reserve.set_old_versions(done.disk_bytes);
+                let own = self.own_saves().map_or(0, |(copies, _)| copies.bytes);
+                self.reserve.set_old_versions(done.disk_bytes + own);
                 if done.removed.files > 0 {
                     info!(
                         files = done.removed.files,
@@ -388,7 +389,6 @@ impl VersionsBackend for OldVersions {
         pruned.map_err(|error| self.error(error))
     }
 
-    fn mass_changes(&self) -> Vec<MassReport> {
     fn also_purged(&self, paths: &[RelPath]) -> Result<Vec<RelPath>, ControlError> {
         let found = self.read(|view| {
             let current = |path: &RelPath| {
@@ -410,6 +410,7 @@ impl VersionsBackend for OldVersions {
         found.map_err(|error| self.error(error))
     }
 
+    fn mass_changes(&self) -> Vec<MassReport> {
         self.reports
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -5,14 +5,18 @@ use std::io;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
-use p2p_sync_platform::fs::FileType;
+use p2p_sync_platform::fs::{FileType, Mode, OFlags, clone_file};
 
 use super::index::Record;
 use super::{Kept, day_number, day_text, millis, named, place, version_name};
+use crate::free_space::Reserve;
 use crate::installer::session::writable;
 use crate::journal::Tx;
 use crate::vfs::Handle;
 use crate::work_dir::make_dir;
+
+/// The suffix of a copy that is being written, next to the directories of the days.
+pub(super) const UNFINISHED: &str = ".copy";
 
 /// A file to keep.
 #[derive(Debug)]
@@ -105,6 +109,37 @@ impl Kept {
             state.pinned.insert((day, name.clone()));
         }
         drop(state);
+        let copy = item.tx.to_hex() + UNFINISHED;
+        if let Err(error) = self.separate(dir, &name, &copy) {
+            tracing::warn!(%error, "Cannot copy an old version that has another hard link");
+            // The next start removes what remains.
+            let _ = self.dir.get().remove(&copy);
+        }
         Ok(Some(place(day, &name).ok_or(io::ErrorKind::InvalidData)?))
+    }
+
+    /// Replaces a version that has another hard link by a copy, so that a write through that link does not change it.
+    fn separate(&self, dir: &Handle, name: &[u8], copy: &str) -> io::Result<()> {
+        let stat = dir.stat_at(name)?;
+        if stat.links < 2 || stat.file_type() != FileType::RegularFile {
+            return Ok(());
+        }
+        let (source, top) = (dir.open_file(name)?, self.dir.get());
+        let target = top.open(copy, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)?;
+        let files = target.kernel().zip(source.kernel());
+        if files.is_none_or(|(to, from)| clone_file(to, from).is_err()) {
+            self.check_space(Reserve::Default, stat.size)?;
+            io::copy(
+                &mut io::BufReader::with_capacity(super::HASH_BUFFER, &source),
+                &mut &target,
+            )?;
+        }
+        target.set_time(stat.mtime_ns)?;
+        target.set_mode(Mode::from_raw_mode(stat.mode & 0o777))?;
+        target.sync_if_it_can()?;
+        if source.stat()?.fingerprint() != stat.fingerprint() {
+            return Err(io::Error::other("it changed meanwhile"));
+        }
+        Ok(top.rename(copy, dir, name)?)
     }
 }

@@ -14,6 +14,7 @@ use super::inventory::{Item, References};
 use super::policy::{DAY_MS, PathHistory, Rank, rank};
 use super::probe::{Fate, Probes};
 use super::recent::Summary;
+use super::saves::Expendable;
 use super::{Kept, Purged, Retention, day_text, lock, millis};
 use crate::free_space::{Reserve, size_of};
 
@@ -112,7 +113,7 @@ impl Kept {
         done.disk_bytes = references.total(&items);
         let mut room = u64::MAX;
         if job.is_frozen {
-            pass.evict_saves(0, 0)?;
+            pass.evict_redundant_saves(0, 0)?;
         } else {
             (done.removed, room) = pass.trim(&items, &rank(&items, history)?, &mut references)?;
             done.disk_bytes -= done.removed.bytes;
@@ -316,7 +317,8 @@ impl<'a> Pass<'a> {
         }
         let limit = kept.limit(job.retention.max_size);
         let for_limit = freed + u64::saturating_sub(counted, limit);
-        let (shortage, headroom) = self.evict_saves(freed, freeable)?;
+        let mut saves = self.evict_redundant_saves(freed, freeable)?;
+        let (shortage, headroom) = self.shortage(freeable + saves.as_ref().map_or(0, |it| it.bytes));
         for (rank, item, counts) in candidates {
             let is_intermediate = rank < Rank::Previous;
             let is_urgent = freed < shortage + if is_intermediate { headroom } else { 0 };
@@ -328,6 +330,9 @@ impl<'a> Pass<'a> {
             }
         }
         kept.remove_with_chunks(&doomed)?;
+        if let Some(saves) = &mut saves {
+            saves.give_way(shortage.saturating_sub(freeable), true)?;
+        }
         let removed = Purged {
             files: doomed.len() as u64,
             bytes: freed,
@@ -337,19 +342,17 @@ impl<'a> Pass<'a> {
         Ok((removed, room.saturating_add(limit / 100)))
     }
 
-    /// Lets own saves give way to the refused writes before other versions, of which `freed` bytes go anyway. Returns the
-    /// remaining [`Self::shortage`].
-    fn evict_saves(&self, freed: u64, freeable: u64) -> io::Result<(u64, u64)> {
-        let Some(saves) = self.kept.saves().filter(|_| !self.job.needs.is_empty()) else {
-            return Ok(self.shortage(freeable));
-        };
+    /// Lets the copies of own saves that lose nothing give way to the refused writes, before other versions, of which `freed` bytes
+    /// go anyway. Returns the remaining copies, which give way after those.
+    fn evict_redundant_saves(&self, freed: u64, freeable: u64) -> io::Result<Option<Expendable<'a>>> {
+        let saves = self.kept.saves().filter(|_| !self.job.needs.is_empty());
         // A full disk can keep their directory from being created.
-        let Ok((own, _)) = saves.usage() else {
-            return Ok(self.shortage(freeable));
+        let Some(mut saves) = saves.and_then(|saves| saves.expendable(&self.job.needs).ok()) else {
+            return Ok(None);
         };
-        let (shortage, headroom) = self.shortage(freeable + own.bytes);
-        saves.give_way((shortage + headroom).saturating_sub(freed), &self.job.needs)?;
-        Ok(self.shortage(freeable))
+        let (shortage, headroom) = self.shortage(freeable + saves.bytes);
+        saves.give_way((shortage + headroom).saturating_sub(freed), false)?;
+        Ok(Some(saves))
     }
 
     /// Returns the bytes to free for the largest refused write that can be helped, and some headroom. A file that will not fit

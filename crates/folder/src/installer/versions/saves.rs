@@ -1,6 +1,6 @@
 //! Own saves: copies of the files that were written on this device (docs/internals/old-versions.md#own-saves).
 //!
-//! **A scanned save keeps its copy until a member holds it, or [`Saves::unkept`] names it.** Its record is durable before the save
+//! **A scanned save keeps its copy at least until a member holds it, or [`Saves::unkept`] names it.** Its record is durable before the save
 //! is published, so a copy that a crash interrupts is made again.
 //!
 //! `.p2p-sync/versions/saves` contains:
@@ -16,6 +16,8 @@
 
 mod bundle;
 mod copy;
+mod eviction;
+mod order;
 mod store;
 mod table;
 mod upkeep;
@@ -33,6 +35,7 @@ use p2p_sync_platform::ext::FileExt;
 use p2p_sync_platform::fs::OFlags;
 
 use self::bundle::BundledFile;
+pub(super) use self::eviction::Expendable;
 use self::store::Store;
 use self::table::{Form, Reach, Save, Table};
 use super::chunks::{CHUNKS, ChunkStore, PackedFile, Recipe};
@@ -148,10 +151,10 @@ impl Saves {
                 due.extend(self.record_one(change, after, files, is_unfinished));
             }
         }
-        let mut table = self.table();
+        let (now_ms, mut table) = (self.now_ms(), self.table());
         for change in changes {
             let content = change.after.as_ref().and_then(|it| it.entry.node.content());
-            table.forget_unkept(&change.path, content);
+            table.note_replaced(&change.path, content, now_ms);
         }
         drop((table, store));
         self.flush();
@@ -234,7 +237,7 @@ impl Saves {
         unheld.map(|(_, save)| save.path.clone()).collect()
     }
 
-    /// Notes that a member holds these contents, without disk access. [`Self::flush`] removes the copies of new files.
+    /// Notes that a member holds these contents, without disk access.
     pub fn note_held(&self, contents: impl Iterator<Item = ContentHash>) {
         let mut table = self.table();
         for content in contents {

@@ -5,6 +5,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::symlink;
 use std::time::Duration;
 
+use std::time::SystemTime;
+
 use super::*;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -9,6 +9,8 @@ use p2p_sync_platform::fs::{FileType, OFlags, clone_file};
 
 use super::Saves;
 use super::bundle::MAX_COPIES;
+use super::eviction::Claim;
+use super::order::Rank;
 use super::store::{NEW, Writer};
 use super::table::{Form, Save};
 use crate::file_set::snapshots::open_snapshot;
@@ -31,6 +33,16 @@ struct Job<'a> {
     /// Whether copies that no member holds may be removed for it.
     may_displace: bool,
     stop: &'a dyn Fn() -> bool,
+}
+
+impl Job<'_> {
+    const fn claim(&self) -> Claim<'_> {
+        Claim {
+            path: &self.save.path,
+            size: self.save.size,
+            may_displace: self.may_displace && !self.save.is_held,
+        }
+    }
 }
 
 impl Saves {
@@ -75,7 +87,7 @@ impl Writer<'_> {
         stop: &dyn Fn() -> bool,
     ) -> io::Result<()> {
         let saves = self.saves;
-        self.evict(self.excess(0), Some(&|_| true))?;
+        self.trim()?;
         if let Err(error) = self.bundle_new_files(contents, may_displace, stop) {
             tracing::debug!(%error, "Cannot bundle the copies of saves");
         }
@@ -94,6 +106,7 @@ impl Writer<'_> {
             match self.stage(&job) {
                 Ok(form) => {
                     self.staged_bytes += form.disk();
+                    self.staged_size += job.save.size;
                     staged.push((content, form));
                 }
                 Err(error) => {
@@ -135,14 +148,20 @@ impl Writer<'_> {
         };
         let contents = BTreeSet::from_iter(contents);
         let mut jobs: Vec<_> = contents.into_iter().filter_map(job).collect();
-        // Members confirm files in this order, so that whole bundles can go.
+        // The files of a directory are often removed together, so that whole bundles can go.
         jobs.sort_by(|a, b| a.save.path.cmp(&b.save.path));
         for jobs in jobs
             .chunks(MAX_COPIES)
             .filter(|jobs| jobs.len() > MANY_FILES && !stop())
         {
-            let space = jobs.iter().map(|job| job.save.size.next_multiple_of(BLOCK));
-            self.make_room(space.sum(), may_displace)?;
+            let size = jobs.iter().map(|job| job.save.size.next_multiple_of(BLOCK)).sum();
+            self.make_room(
+                size,
+                Claim {
+                    size,
+                    ..jobs[0].claim()
+                },
+            )?;
             self.write_bundle(jobs.len(), |index, bytes| {
                 let job = &jobs[index];
                 copy_verified(job, &saves.root.open_file(&job.save.path).ok()?, bytes).ok()?;
@@ -155,13 +174,7 @@ impl Writer<'_> {
     /// Writes a copy under its temporary name.
     fn stage(&mut self, job: &Job<'_>) -> io::Result<Form> {
         let (root, size) = (&self.saves.root, job.save.size);
-        let can_evict = job.may_displace
-            || self
-                .saves
-                .table()
-                .by_rank()
-                .next()
-                .is_some_and(|(_, it)| it.is_held);
+        let can_evict = job.may_displace || self.saves.table().order.of_rank(Rank::Held).next().is_some();
         if self.excess(size) > if can_evict { self.used() } else { 0 } {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -183,7 +196,7 @@ impl Writer<'_> {
             self.write_packed(job, &source, &target)?;
             Form::Packed
         } else {
-            self.make_room(size.next_multiple_of(BLOCK), job.may_displace)?;
+            self.make_room(size.next_multiple_of(BLOCK), job.claim())?;
             if is_clone {
                 target.truncate(size)?;
                 copy_verified(job, &target, &mut io::sink())?;
@@ -195,15 +208,6 @@ impl Writer<'_> {
         Ok(form(self.dir.allocated_at(name.as_bytes())))
     }
 
-    fn make_room(&mut self, bytes: u64, may_displace: bool) -> io::Result<()> {
-        let excess = self.excess(bytes);
-        let any: &dyn Fn(&Save) -> bool = &|_| true;
-        if excess > self.used() || self.evict(excess, may_displace.then_some(any))? < excess {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
-        Ok(())
-    }
-
     fn write_packed(&mut self, job: &Job<'_>, source: &Handle, mut target: &Handle) -> io::Result<()> {
         let mut recipe = Recipe {
             record: Some(job.save.to_record(job.content)),
@@ -211,7 +215,7 @@ impl Writer<'_> {
         };
         let result = self.write_chunks(job, source, &mut recipe.chunks).and_then(|()| {
             let bytes = recipe.to_bytes();
-            self.make_room((bytes.len() as u64).next_multiple_of(BLOCK), job.may_displace)?;
+            self.make_room((bytes.len() as u64).next_multiple_of(BLOCK), job.claim())?;
             target.write_all(&bytes)
         });
         if result.is_err() {
@@ -240,7 +244,7 @@ impl Writer<'_> {
             retained.push((chunk, bytes.len() as u32));
             if !self.retain_chunk(chunk) {
                 let (frame, name) = (compressor.compress(bytes)?, chunk.to_hex());
-                self.make_room((frame.len() as u64).next_multiple_of(BLOCK), job.may_displace)?;
+                self.make_room((frame.len() as u64).next_multiple_of(BLOCK), job.claim())?;
                 chunks.write(&chunk, &frame)?;
                 self.set_chunk_size(
                     chunk,

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::sync::MutexGuard;
-use std::sync::atomic::Ordering;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_platform::fs::OFlags;
@@ -46,6 +45,8 @@ pub(super) struct Writer<'a> {
     pub(super) store: MutexGuard<'a, Store>,
     /// The allocated bytes of the copies that are not durable yet.
     pub(super) staged_bytes: u64,
+    /// The sum of their lengths.
+    pub(super) staged_size: u64,
 }
 
 impl Saves {
@@ -56,6 +57,7 @@ impl Saves {
             dir: make_dir(&self.versions.get(), DIR.as_bytes())?,
             store,
             staged_bytes: 0,
+            staged_size: 0,
         };
         // The directory may have been emptied by hand.
         if writer
@@ -225,40 +227,32 @@ impl Writer<'_> {
         })
     }
 
-    /// Removes copies by rank until `bytes` are freed, and returns the bytes freed. A copy that no member holds goes only if
-    /// `may_go` accepts it.
-    pub(super) fn evict(&mut self, bytes: u64, may_go: Option<&dyn Fn(&Save) -> bool>) -> io::Result<u64> {
-        let may_go = may_go.filter(|_| !self.saves.is_frozen.load(Ordering::Relaxed));
-        let before = self.used();
-        while before.saturating_sub(self.used()) < bytes {
-            let next = (self.saves.table().by_rank())
-                .take_while(|(_, save)| save.is_held || may_go.is_some())
-                .find(|(_, save)| save.is_held || may_go.is_some_and(|may_go| may_go(save)))
-                .map(|(content, save)| (*content, save.clone()));
-            match (next, self.store.unused.first().copied()) {
-                (Some((content, save)), unused) if save.is_held || unused.is_none() => {
-                    if !save.is_held && !self.saves.is_in_place(&save) {
-                        let now = Some(self.saves.now_ms());
-                        self.saves.table().update(&content, |save| save.gone_ms = now);
-                    }
-                    self.remove_copy(&content, save.form)?;
-                }
-                (_, Some(chunk)) => self.remove_unused(chunk)?,
-                (_, None) => break,
-            }
-        }
-        self.thin_bundles()?;
-        Ok(before.saturating_sub(self.used()))
+    /// Removes a chunk without a reference; returns whether there was one.
+    pub(super) fn remove_an_unused_chunk(&mut self) -> io::Result<bool> {
+        let chunk = self.store.unused.first().copied();
+        chunk.map_or(Ok(false), |chunk| self.remove_unused(chunk).map(|()| true))
+    }
+
+    pub(super) fn unused_bytes(&self) -> u64 {
+        let unused = self.store.unused.iter();
+        unused
+            .filter_map(|chunk| Some(self.store.chunks.get(chunk)?.1))
+            .sum()
+    }
+
+    /// Returns how much of the disk's reserve would be used with `bytes` more.
+    pub(super) fn disk_excess(&self, bytes: u64) -> u64 {
+        let reserve = self.saves.reserve.get();
+        let disk = self.dir.kernel().and_then(size_of);
+        disk.map_or(0, |(total, free)| {
+            bytes.saturating_add(reserve.of(total)).saturating_sub(free)
+        })
     }
 
     /// Returns by how much the copies would exceed their budget, or use the disk's reserve, with `bytes` more.
     pub(super) fn excess(&self, bytes: u64) -> u64 {
-        let reserve = self.saves.reserve.get();
-        let disk = self.dir.kernel().and_then(size_of);
-        let of_disk = disk.map_or(0, |(total, free)| {
-            bytes.saturating_add(reserve.of(total)).saturating_sub(free)
-        });
-        of_disk.max((self.used() + self.staged_bytes + bytes).saturating_sub(self.saves.budget))
+        let of_budget = (self.used() + self.staged_bytes + bytes).saturating_sub(self.saves.budget);
+        of_budget.max(self.disk_excess(bytes))
     }
 
     pub(super) fn flush(&mut self) -> io::Result<()> {

@@ -12,6 +12,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::bundle::{self, Span};
 use super::copy::BLOCK;
+use super::order::Order;
 use crate::installer::versions::INDEX;
 use crate::installer::versions::chunks::Recipe;
 use crate::installer::versions::index::{Record, Records};
@@ -96,7 +97,7 @@ impl Save {
     pub(super) const fn is_obsolete(&self) -> bool {
         match (self.reach, self.form) {
             (Reach::Ignored, form) if !form.is_stored() => true,
-            (_, form) => self.is_held && (!self.is_edit || matches!(form, Form::Missing)),
+            (_, form) => self.is_held && matches!(form, Form::Missing),
         }
     }
 
@@ -175,8 +176,7 @@ impl Save {
 #[derive(Debug, Default)]
 pub(super) struct Table {
     saves: BTreeMap<ContentHash, Save>,
-    /// The stored saves in the order in which they give way: the held ones first, then by age.
-    order: BTreeSet<(bool, u64, ContentHash)>,
+    pub(super) order: Order,
     /// The saves that are neither stored nor held.
     unkept: BTreeSet<(RelPath, ContentHash)>,
     outdated: BTreeSet<(RelPath, ContentHash)>,
@@ -231,27 +231,19 @@ impl Table {
         Some((self.unkept.len() as u64, self.unkept.first()?.0.clone()))
     }
 
-    /// Returns the stored saves in the order in which they give way.
-    pub(super) fn by_rank(&self) -> impl Iterator<Item = (&ContentHash, &Save)> {
-        self.order
-            .iter()
-            .filter_map(|(.., content)| self.saves.get_key_value(content))
-    }
-
     /// Replaces or removes a save, without marking it as changed.
     pub(super) fn set(&mut self, content: ContentHash, save: Option<Save>) {
         if let Some(old) = self.saves.remove(&content) {
             self.bytes -= old.form.disk();
-            self.order.remove(&(!old.is_held, old.saved_ms, content));
+            self.order.set(content, &old, false, &self.saves);
             let key = (old.path, content);
             self.unkept.remove(&key);
             self.outdated.remove(&key);
         }
         let Some(save) = save else { return };
         self.bytes += save.form.disk();
-        if save.form.is_stored() {
-            self.order.insert((!save.is_held, save.saved_ms, content));
-        } else if save.form == Form::Missing && !save.is_obsolete() {
+        self.order.set(content, &save, true, &self.saves);
+        if save.form == Form::Missing && !save.is_obsolete() {
             self.unkept.insert((save.path.clone(), content));
         } else if save.form == Form::Outdated {
             self.outdated.insert((save.path.clone(), content));
@@ -286,13 +278,17 @@ impl Table {
         stored.is_none()
     }
 
-    /// Makes a save [obsolete](Save::is_obsolete).
+    /// Makes a save without a copy [obsolete](Save::is_obsolete).
     pub(super) fn forget(&mut self, content: ContentHash) {
-        self.update(&content, |save| (save.is_held, save.is_edit) = (true, false));
+        self.update(&content, |save| (save.is_held, save.form) = (true, Form::Missing));
     }
 
-    /// Forgets the saves without a copy that a change of their path has replaced. The status has named them until now.
-    pub(super) fn forget_unkept(&mut self, path: &RelPath, now: Option<ContentHash>) {
+    /// Notes that a path has another content now. Its saves without a copy are forgotten: the status has named them until now.
+    pub(super) fn note_replaced(&mut self, path: &RelPath, now: Option<ContentHash>, now_ms: u64) {
+        let stored = self.order.unheld_at(path, false).filter(|it| Some(*it) != now);
+        for content in stored.collect::<Vec<_>>() {
+            self.update(&content, |save| save.gone_ms = Some(now_ms));
+        }
         let first = (path.clone(), ContentHash::new([0; 32]));
         let replaced = [&self.unkept, &self.outdated]
             .into_iter()

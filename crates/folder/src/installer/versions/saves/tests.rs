@@ -212,16 +212,93 @@ fn held_copies_go_first_and_others_stay_during_a_mass_change() {
 }
 
 #[test]
-fn a_copy_expires_by_the_time_since_its_file_was_replaced() {
+fn copies_of_files_in_place_displace_no_replaced_save() {
+    for (size, is_one_scan) in [
+        (50_000, false),
+        (50_000, true),
+        (300_000, false),
+        (1_000_000, true),
+    ] {
+        let mut rig = Rig::new(MIB);
+        let drafts = [1, 2, 3].map(|seed| rig.save("letter", &random(seed, 30_000)));
+        let mut due = Vec::new();
+        for photo in 0..30 {
+            due.extend(rig.scan(&format!("photo{photo}"), Some(&random(10 + photo, size))));
+            if !is_one_scan || photo == 29 {
+                rig.saves().copy(&std::mem::take(&mut due), &|| false);
+            }
+        }
+        assert!(rig.has(&drafts[0]) && rig.has(&drafts[1]), "{size}");
+        assert!(rig.saves().usage().unwrap().0.bytes <= MIB);
+    }
+}
+
+#[test]
+fn a_save_that_was_replaced_but_not_scanned_yet_does_not_count_as_in_place() {
+    let mut rig = Rig::new(MIB);
+    let letter = rig.save("letter", b"the only copy");
+    fs::write(rig.dir.path().join("letter"), "oops").unwrap();
+    let videos = [1, 2, 3].map(|seed| rig.save(&format!("video{seed}"), &random(seed, 400_000)));
+    assert!(rig.has(&letter) && !rig.has(&videos[0]) && rig.has(&videos[2]));
+}
+
+#[test]
+fn a_budget_full_of_replaced_saves_gives_up_the_largest_for_a_small_save() {
+    let mut rig = Rig::new(MIB);
+    let mut deleted = |name, blocks: u64| {
+        let content = rig.save(name, &random(blocks, blocks << 12));
+        rig.scan(name, None);
+        content
+    };
+    let gone = [deleted("small", 50), deleted("large", 140), deleted("medium", 66)];
+    let photo = rig.save("photo", &random(1, 100_000));
+    assert!(gone.iter().all(|it| rig.has(it)) && !rig.has(&photo));
+    let letter = rig.save("letter", b"new");
+    assert_eq!(
+        [gone[0], gone[1], gone[2], letter].map(|it| rig.has(&it)),
+        [true, false, true, true]
+    );
+}
+
+#[test]
+fn only_the_last_copy_of_a_deleted_file_does_not_give_way_to_a_download() {
+    let mut rig = Rig::new(MIB);
+    let plan = [1, 2, 3].map(|seed| rig.save("plan", &random(seed, 4096)));
+    let video = [4, 5].map(|seed| rig.save("video", &random(seed, 8192)));
+    let deleted = rig.save("deleted", b"gone");
+    rig.scan("deleted", None);
+    let mut order = vec![plan[2], video[1], plan[0], video[0], plan[1], deleted];
+    while order.len() > 1 {
+        let mut expendable = rig.saves().expendable(&BTreeSet::new()).unwrap();
+        expendable.give_way(1, order.len() < 5).unwrap();
+        assert!(
+            !rig.has(&order.remove(0)) && order.iter().all(|it| rig.has(it)),
+            "{}",
+            order.len()
+        );
+    }
+    assert_eq!(rig.saves().expendable(&BTreeSet::new()).unwrap().bytes, 0);
+}
+
+#[test]
+fn a_copy_expires_by_the_time_since_it_was_replaced_unless_it_is_the_newest_such() {
     let mut rig = Rig::new(MIB);
     let first = rig.save("plan", b"first");
+    let held = rig.save("sent", b"a member has this");
+    rig.hold(held);
     (0..=8).for_each(|step| rig.maintain(5 * step * DAY));
-    let second = rig.save("plan", b"the second");
+    // These dates are noted by a pass, since a scan would use the real clock.
+    fs::write(rig.dir.path().join("plan"), "second, not scanned").unwrap();
+    rig.files.clear();
+    fs::remove_file(rig.dir.path().join("sent")).unwrap();
     (8..=13).for_each(|step| rig.maintain(5 * step * DAY));
-    assert!(rig.has(&first));
-    rig.maintain(71 * DAY);
+    assert!(rig.has(&first) && rig.has(&held));
+    (14..=30).for_each(|step| rig.maintain(5 * step * DAY));
     rig.reopen();
-    assert!(!rig.has(&first) && rig.has(&second) && rig.saves().unkept().is_none());
+    assert!(rig.has(&first) && !rig.has(&held));
+    let later = [b"third", b"4th!!"].map(|bytes| rig.save("plan", bytes));
+    rig.maintain(155 * DAY);
+    assert!(!rig.has(&first) && later.iter().all(|it| rig.has(it)) && rig.saves().unkept().is_none());
 }
 
 #[test]
@@ -303,8 +380,9 @@ fn many_new_files_share_one_file_from_which_each_can_be_erased() {
     assert!(has_traces(7) && !has_traces(99));
 
     rig.saves().erase(&[saves[7]].into()).unwrap();
-    rig.saves().note_held(saves[10..99].iter().copied());
-    rig.saves().flush();
+    rig.saves()
+        .erase(&saves[10..99].iter().copied().collect())
+        .unwrap();
     assert!(![7, 10, 98].into_iter().any(has_traces));
     assert!(512 * std::os::unix::fs::MetadataExt::blocks(&fs::metadata(bundle).unwrap()) < 128 << 10);
     for has_index in [true, false] {
@@ -316,8 +394,7 @@ fn many_new_files_share_one_file_from_which_each_can_be_erased() {
         let kept = (0..100).filter(|seed| rig.has(&saves[*seed]));
         assert_eq!(kept.collect::<Vec<_>>(), [0, 1, 2, 3, 4, 5, 6, 8, 9]);
     }
-    rig.saves().note_held(saves.iter().copied());
-    rig.saves().flush();
+    rig.saves().erase(&saves.iter().copied().collect()).unwrap();
     assert!(bundles(&rig).is_empty());
 }
 

@@ -1,4 +1,4 @@
-//! Expires the copies of saves, and removes them for downloads and at a user's request.
+//! Expires the copies of saves, and removes them at a user's request.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,6 +9,7 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::Saves;
+use super::order::Rank;
 use super::table::{Form, Reach, Save};
 use crate::installer::versions::policy::DAY_MS;
 use crate::installer::versions::{Kept, Maintenance, Prune, Purged, millis};
@@ -55,10 +56,18 @@ impl Kept {
                 missing.push(content);
             }
         }
+        // Ranks are final only now that every replaced save is known.
+        let table = saves.table();
+        let is_newest = |content: &ContentHash| {
+            (table.get(content)).is_some_and(|save| table.order.rank(content, save) == Rank::Newest)
+        };
+        doomed
+            .retain(|(content, _)| saves.budget == 0 || job.retention.keep.is_zero() || !is_newest(content));
+        drop(table);
         saves.remove(&doomed)?;
         saves.copy_all(&missing, false, stop);
         let mut writer = saves.writer()?;
-        writer.evict(writer.excess(0), Some(&|_| true))?;
+        writer.trim()?;
         writer.flush()
     }
 }
@@ -87,21 +96,8 @@ impl Saves {
     /// If the directory cannot be read.
     pub fn usage(&self) -> io::Result<(Purged, u64)> {
         let bytes = self.writer()?.used();
-        let files = self.table().by_rank().count() as u64;
+        let files = self.table().order.len() as u64;
         Ok((Purged { files, bytes }, self.budget))
-    }
-
-    /// Frees disk space for refused writes of these sizes, and returns the bytes freed. A restore may be what was refused, so the
-    /// only copy of a content of such a size stays.
-    pub(in crate::installer::versions) fn give_way(
-        &self,
-        bytes: u64,
-        needs: &BTreeSet<u64>,
-    ) -> io::Result<u64> {
-        let is_unwanted = |save: &Save| !needs.contains(&save.size);
-        let freed = self.writer()?.evict(bytes, Some(&is_unwanted));
-        self.flush();
-        freed
     }
 
     /// Removes the copies that a member holds, or with [`Prune::all`] all of them.
