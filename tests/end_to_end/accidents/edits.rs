@@ -110,8 +110,10 @@ fn an_old_save_of_a_stopped_device_loses_to_a_later_one_and_can_be_merged() -> R
     let mut group = Group::of(2)?;
     group[0].write("table.csv", "a\nb\nc\nd\n")?;
     group[0].write("ancestor.csv", "a\nb\nc\nd\n")?;
+    group[0].write("plan.md", "first\n")?;
     group.settle()?;
     group[1].stop()?;
+    group[1].write("plan.md", "old\n")?;
     group[1].write("table.csv", "old\nb\nc\nd\n")?;
     // A change time cannot be set, and saves within ten seconds count as simultaneous.
     let saved = fs::metadata(group[1].path("table.csv"))?.modified()?;
@@ -119,9 +121,18 @@ fn an_old_save_of_a_stopped_device_loses_to_a_later_one_and_can_be_merged() -> R
         Ok(saved.elapsed()? > Duration::from_secs(11))
     })?;
     group[0].write("table.csv", "a\nb\nc\nnew\n")?;
+    group[0].write("plan.md", "new\n")?;
     group[0].wait_in_sync()?;
     group[1].start()?;
     group.settle()?;
+    until("the later save to win after the merge has failed", || {
+        Ok(
+            fs::read(group[0].path("plan.md"))? == b"new\n"
+                && fs::read(group[1].path("plan.md"))? == b"new\n",
+        )
+    })?;
+    group.settle()?;
+    shell(&group[0].folder(), "grep new plan.md; grep old plan*ben*.md")?;
     shell(&group[0].folder(), "grep new table.csv; grep old table*ben*.csv")?;
     group[0].ctl_ok(["conflict", "merge", "table.csv"])?;
     ensure!(fs::read(group[0].path("table.csv"))? == b"old\nb\nc\nnew\n");

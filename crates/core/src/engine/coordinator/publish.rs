@@ -113,7 +113,9 @@ impl Parts {
         let (followers, deps) = self.folder.split_followers();
         let deletions = followers.repeated_deletions(deps, &self.global, cx.store());
         self.publish_drafts(deletions, cx);
+        let unmerged = self.folder.auto_merge.take_unmerged();
         let (followers, deps) = self.folder.split_followers();
+        unmerged.iter().for_each(|path| followers.note_conflict(path));
         let late_saves = followers.yield_late_saves(deps, &self.global, cx.store());
         self.publish_drafts(late_saves, cx);
         let (followers, deps) = self.folder.split_followers();

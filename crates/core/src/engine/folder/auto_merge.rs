@@ -50,6 +50,8 @@ pub(in crate::engine) struct AutoMerge {
     pub(in crate::engine) recent: Vec<MergeRecord>,
     pub(in crate::engine) notices: VecDeque<MergeRecord>,
     pub(in crate::engine) is_dirty: bool,
+    /// The paths that have stopped being candidates since [`Self::take_unmerged`].
+    dropped: Vec<RelPath>,
 }
 
 /// The other parts that merging reads.

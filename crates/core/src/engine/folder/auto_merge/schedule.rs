@@ -58,7 +58,17 @@ impl AutoMerge {
     }
 
     pub(in crate::engine) fn drop_candidate(&mut self, path: &RelPath) {
-        self.is_dirty |= self.candidates.remove(path).is_some();
+        if self.candidates.remove(path).is_some() {
+            self.is_dirty = true;
+            self.dropped.push(path.clone());
+        }
+    }
+
+    /// Returns the paths whose conflict, if it still exists, this device has given up merging.
+    pub(in crate::engine) fn take_unmerged(&mut self) -> Vec<RelPath> {
+        let mut paths = std::mem::take(&mut self.dropped);
+        paths.retain(|path| !self.pending.contains_key(path) && !self.candidates.contains_key(path));
+        paths
     }
 
     /// Returns the earliest candidate that does not wait for a running merge.

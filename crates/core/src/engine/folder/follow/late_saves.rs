@@ -20,7 +20,7 @@ const MIN_LATE_MS: u64 = 10_000;
 
 impl Followers {
     /// Notes a path that has a new conflict, which no automatic merge will end.
-    pub(in crate::engine::folder) fn note_conflict(&mut self, path: &RelPath) {
+    pub(in crate::engine) fn note_conflict(&mut self, path: &RelPath) {
         self.conflicts.insert(path.clone());
     }
 
