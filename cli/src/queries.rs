@@ -106,21 +106,21 @@ pub(crate) async fn set_voters(
         automatic,
     };
     let call = async |channel: Channel| Locks::new(channel).set_voters(request).await;
-    Ok(session
-        .call_on(SET_TIMEOUT, call)
-        .await?
-        .voters
-        .unwrap_or_default())
+    let result = session.call_on(SET_TIMEOUT, call).await;
+    let response = result.map_err(|failure| match failure.reason == p2p_sync_proto::reason::NO_QUORUM {
+        true => failure.hint(
+            "start a majority of the present voters: syncctl voters list\nif they are lost, repeat this command with --force",
+        ),
+        false => failure,
+    })?;
+    Ok(response.voters.unwrap_or_default())
 }
 
 /// Returns those of these devices that are voters and will not be replaced automatically; none if that is unknown.
 pub(crate) async fn voters_among(session: &Session<'_>, devices: &[v1::Device]) -> Vec<v1::Device> {
     let known = voters(session).await.unwrap_or_default();
-    let online = known
-        .voters
-        .iter()
-        .filter(|voter| voter.reachable && !voter.removed);
-    if known.automatic == Some(true) && online.count() > known.voters.len() / 2 {
+    let mut remaining = known.voters.iter().filter(|voter| !voter.removed);
+    if remaining.clone().count() > known.voters.len() / 2 && remaining.all(|voter| voter.reachable) {
         return Vec::new();
     }
     let voters = known.voters.into_iter().filter_map(|voter| voter.device);

@@ -69,6 +69,31 @@ fn the_founding_laptop_is_replaced_in_three_commands() -> Result<()> {
 }
 
 #[test]
+fn a_removal_ends_a_chosen_voters_vote_and_keeps_its_name() -> Result<()> {
+    let mut group = Group::of(3)?;
+    let [anna, ben, last] = [0, 1, 2].map(|at| group[at].name.clone());
+    group[2].write("report", "by the third device")?;
+    group.settle()?;
+    group[0].ctl_ok(["voters", "set", &anna, &ben, &last])?;
+    group.settle()?;
+    group[1].stop()?;
+    group[2].stop()?;
+    let refused = group[0].ctl(["voters", "set", &anna])?;
+    ensure!(refused.stderr.contains("--force"), "{refused:?}");
+    group[1].start()?;
+    group[1].connect(&group[0])?;
+    group[0].ctl_ok(["member", "remove", &last, "--yes"])?;
+    wait_json(&group[0], &["voters", "list"], |list| {
+        list["automatic"] == false && list["voters"].as_array().is_some_and(|voters| voters.len() == 1)
+    })?;
+    for command in ["log", "history"] {
+        let text = group[0].ctl_ok([command, "report"])?;
+        ensure!(text.contains(&last), "{text}");
+    }
+    Ok(())
+}
+
+#[test]
 fn automatic_voters_outlast_the_founder_and_status_explains_lock_trouble() -> Result<()> {
     let mut group = Group::of(3)?;
     group[1].connect(&group[2])?;

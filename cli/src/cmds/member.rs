@@ -152,7 +152,7 @@ async fn carry_out(session: &mut Session<'_>, mut request: v1::RemoveMemberReque
         }
         for voter in &voters {
             text.push_str(&format!(
-                "{} is still a lock voter; to replace it: syncctl voters set DEVICE...\n",
+                "{} is still a lock voter; to replace it: syncctl voters set DEVICE... (with --force if most voters are lost)\n",
                 called(voter)
             ));
         }

@@ -121,12 +121,7 @@ pub(super) fn author(short: ShortId, names: &StatusSnapshot) -> (Option<v1::Devi
     }
     let is_it = |peer: &&PeerStatus| peer.device.short() == short;
     let is_branch_of = |peer: &&PeerStatus| peer.device.short().label() == short.label();
-    let peers = &engine.peers;
-    match peers
-        .iter()
-        .find(is_it)
-        .or_else(|| peers.iter().find(is_branch_of))
-    {
+    match (engine.known_devices().find(is_it)).or_else(|| engine.known_devices().find(is_branch_of)) {
         Some(peer) => (
             Some(convert::peer_device(peer)),
             peer.role.map(convert::role_to_proto),

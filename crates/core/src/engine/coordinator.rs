@@ -218,6 +218,7 @@ impl Parts {
             conflicts: self.folder.copies_count,
             events: self.global.replica.logs.values().map(LogState::size).sum(),
             peers: self.peers.peer_statuses(&self.global),
+            former_members: super::peers::former_members(&self.global),
             join_held: self.folder.unpublished.waiting(WaitsFor::JoinChoice).len() as u64,
             deletions_held: self.folder.unpublished.guard().held().len() as u64,
             mass_changes: self.folder.mass.questions(&self.global),

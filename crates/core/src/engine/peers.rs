@@ -30,6 +30,7 @@ use self::pace::PageSize;
 use self::receipts::Receipt;
 use self::summaries::{Confirmations, Summaries};
 use self::vault::VaultLink;
+use crate::access::Role;
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
@@ -129,6 +130,30 @@ pub(super) struct Peers {
     /// Whether the peers were last told that this device leaves out whole directories.
     told_leaves_out: bool,
     pub(super) vault: VaultLink,
+}
+
+fn offline(device: DeviceId, name: &str, role: Option<Role>, global: &GlobalState) -> PeerStatus {
+    PeerStatus {
+        device,
+        name: name.to_owned(),
+        person: global.replica.person_of(&device).cloned(),
+        role,
+        connected: false,
+        address: None,
+        near: false,
+        in_sync: false,
+        leaves_out: false,
+    }
+}
+
+pub(super) fn former_members(global: &GlobalState) -> Vec<PeerStatus> {
+    let of_group = global.replica.group.iter().flat_map(|group| {
+        let former = group
+            .devices()
+            .filter(|it| !group.is_member(it) && !group.is_unlisted(it));
+        former.map(|device| offline(*device, group.name_of(device), None, global))
+    });
+    of_group.collect()
 }
 
 /// Returns a voter's answer, if there is one.
@@ -324,30 +349,12 @@ impl Peers {
     pub(super) fn peer_statuses(&self, global: &GlobalState) -> Vec<PeerStatus> {
         let mut all = BTreeMap::new();
         for (device, role, name) in global.replica.group.iter().flat_map(|group| group.members()) {
-            let status = PeerStatus {
-                device: *device,
-                name: name.to_owned(),
-                person: global.replica.person_of(device).cloned(),
-                role: Some(role),
-                connected: false,
-                address: None,
-                near: false,
-                in_sync: false,
-                leaves_out: false,
-            };
-            all.insert(*device, status);
+            all.insert(*device, offline(*device, name, Some(role), global));
         }
         for (device, peer) in &self.map {
             let status = all.entry(*device).or_insert_with(|| PeerStatus {
-                device: *device,
-                name: String::new(),
                 person: None,
-                role: None,
-                connected: true,
-                address: None,
-                near: false,
-                in_sync: false,
-                leaves_out: false,
+                ..offline(*device, "", None, global)
             });
             status.connected = true;
             status.address = Some(peer.address.clone());

@@ -12,7 +12,7 @@ use crate::sync::api::StatusSnapshot;
 pub(in crate::control) fn change(event: Notification, names: &StatusSnapshot) -> v1::watch_response::Change {
     use v1::watch_response::Change;
     let named = |id: DeviceId| {
-        let known = names.engine.peers.iter().find(|p| p.device == id);
+        let known = names.engine.known_devices().find(|p| p.device == id);
         Some(known.map_or_else(|| device(id, ""), peer_device))
     };
     match event {

@@ -90,7 +90,7 @@ pub(super) fn optional_role(role: Option<Role>) -> v1::Role {
 
 /// Returns a device as a message, with the name that members know it by.
 pub(in crate::control) fn named(id: DeviceId, names: &StatusSnapshot) -> v1::Device {
-    let known = names.engine.peers.iter().find(|peer| peer.device == id);
+    let known = names.engine.known_devices().find(|peer| peer.device == id);
     device(id, known.map_or("", |peer| peer.name.as_str()))
 }
 

@@ -69,7 +69,7 @@ impl EventLoop {
             Ask::Why { path, reply } => return self.submit(Command::Why { path }, Waiting::Why(reply)),
             Ask::Name { device, reply } => {
                 let status = self.services.status.borrow();
-                let peer = status.engine.peers.iter().find(|peer| peer.device == device);
+                let peer = status.engine.known_devices().find(|peer| peer.device == device);
                 let name = peer.map(|peer| peer.name.clone()).filter(|name| !name.is_empty());
                 let _ = reply.send(name.unwrap_or_else(|| device.short().to_hex()));
             }

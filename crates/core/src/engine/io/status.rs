@@ -51,6 +51,8 @@ pub struct Status {
     pub events: u64,
     /// Members, including this device, and connected devices that are not members; in order of their ids.
     pub peers: Vec<PeerStatus>,
+    /// The devices that were removed or have left, for their names.
+    pub former_members: Vec<PeerStatus>,
     /// Files of a joiner that are held until the user chooses; 0: none.
     pub join_held: u64,
     /// Deletions that are held until the user confirms them or has the files restored; 0: none.
@@ -266,3 +268,10 @@ pub enum RestoreFailure {
 
 /// The files that a restore concerns.
 pub type RestoreReport = Vec<(RelPath, RestoreOutcome)>;
+
+impl Status {
+    /// Returns the present and former members and the connected devices; for one id, the entry with its name comes first.
+    pub fn known_devices(&self) -> impl Iterator<Item = &PeerStatus> + Clone {
+        self.former_members.iter().chain(&self.peers)
+    }
+}

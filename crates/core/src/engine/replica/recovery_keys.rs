@@ -82,7 +82,7 @@ impl Group {
     }
 
     /// Returns whether lists of members omit this id. They show an orphan, so that it can be removed.
-    pub(super) fn is_unlisted(&self, id: &DeviceId) -> bool {
+    pub(in crate::engine) fn is_unlisted(&self, id: &DeviceId) -> bool {
         self.recovery() == Some(*id)
             || self.key_creator(id).is_some() && !self.is_member(id) && !self.is_orphan(id)
     }

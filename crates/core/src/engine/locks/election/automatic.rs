@@ -179,7 +179,7 @@ impl Election {
         let is_automatic = group.has_automatic_voters();
         let probation = self.automatic.probation.filter(|_| is_automatic);
         let is_gone = |voter: &DeviceId| {
-            group.departure(voter).is_some() || probation.is_some() && !group.is_member(voter)
+            group.departure(voter).is_some() || self.automatic.probation.is_some() && !group.is_member(voter)
         };
         let next = if voters.iter().any(is_gone) {
             let is_there = |voter: &DeviceId| !group.is_member(voter) || peers.is_online(voter, global);
