@@ -119,6 +119,7 @@ pub(crate) fn only_lists(command: &Command) -> bool {
         | Command::Peers { .. }
         | Command::Policy { .. }
         | Command::Quarantine { .. }
+        | Command::Vault { .. }
         | Command::Versions { .. }
         | Command::Voters { .. } => only_reads(command),
         _ => false,

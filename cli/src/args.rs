@@ -81,11 +81,21 @@ pub(crate) struct Cli {
 impl Cli {
     /// Returns the parser for a command line. clap has one template for both help flags, so the arguments choose it.
     pub(crate) fn parser(args: &[OsString]) -> clap::Command {
+        let command = accepting_yes(Self::command());
         match args.iter().any(|arg| arg == "-h") {
-            true => Self::command().help_template(groups::short_template()),
-            false => Self::command(),
+            true => command.help_template(groups::short_template()),
+            false => command,
         }
     }
+}
+
+/// Lets the commands that ask nothing accept `--yes` too, so that a script need not know which ones ask.
+fn accepting_yes(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(|command| {
+        let yes = clap::Arg::new("yes").long("yes").action(clap::ArgAction::SetTrue);
+        let has_yes = command.get_arguments().any(|arg| arg.get_long() == Some("yes"));
+        accepting_yes(command.args((!has_yes).then(|| yes.hide(true))))
+    })
 }
 
 /// Options that every command accepts.

@@ -264,7 +264,10 @@ fn advice(
         writes = match (invite.role(), scopes) {
             (v1::Role::Viewer, _) => " (read-only)".to_owned(),
             (_, []) => " (read-write)".to_owned(),
-            _ => format!(" (can write to {})", member::scope_text(scopes)),
+            _ => format!(
+                " (can read everything, and write to {})",
+                member::scope_text(scopes)
+            ),
         },
         role = role(invite.role()).unwrap_or("member"),
         whose = person.map_or_else(String::new, |person| format!(

@@ -1,5 +1,6 @@
 //! Lock RPCs.
 
+use std::ffi::OsStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::access::Role;
@@ -11,6 +12,7 @@ use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::lock::{LockError, Resource};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::files::WriteError;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::lock_service_server::LockService;
 use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};
@@ -128,6 +130,17 @@ impl LockService for Rpcs {
             .next()
             .ok_or_else(|| bad_argument("The lock policy must be auto, required or off"))?;
         let path = convert::rel_path(asked.path)?;
+        let folder = self.locks.0.status().folder.clone();
+        let is_pattern = |path: &[u8]| {
+            let exists = || folder.join(OsStr::from_bytes(path)).symlink_metadata().is_ok();
+            path.iter().any(|byte| b"*?[{".contains(byte)) && !exists()
+        };
+        // `auto` stays possible, since it ends a rule that was set for such a name.
+        if policy != Policy::Auto && path.as_ref().is_some_and(|path| is_pattern(path.as_bytes())) {
+            return Err(bad_argument(
+                "A lock policy applies to a path, not a pattern. Put the files into a directory, and run: syncctl policy set DIR required",
+            ));
+        }
         let policies = self.locks.policies(request::set_policy(path, policy)).await?;
         Ok(Response::new(v1::SetPolicyResponse { policies }))
     }

@@ -111,12 +111,14 @@ impl Repositories {
 
 fn warnings(dir: &GitDir, findings: &Findings) -> Vec<Warning> {
     let (dir, refs) = (shown(dir), &findings.rescue_refs);
-    let diverged = (!refs.is_empty()).then(|| warning!(
-        GIT_DIVERGED,
-        "Git repository {dir} was changed on two devices at once; the other work is kept as {}. Merge it (git merge REF), \
-         then delete the ref (git update-ref -d REF)",
-        escape(&unescape(refs[..refs.len().min(MAX_NAMED)].join(", "))),
-    ));
+    let diverged = (!refs.is_empty()).then(|| {
+        warning!(
+            GIT_DIVERGED,
+            "Git repository {dir} was changed on two devices at once; the other work is kept as {}. Merge it \
+         (git stash --include-untracked; git merge REF), then delete the ref (git update-ref -d REF)",
+            escape(&unescape(refs[..refs.len().min(MAX_NAMED)].join(", "))),
+        )
+    });
     let shared = findings.shared_worktrees.iter().map(|name| warning!(
         GIT_WORKTREE_SHARED,
         "Two devices added a worktree named {} to git repository {dir}, so both now use one branch and index. Do not commit \
