@@ -4,6 +4,7 @@
 //! values of the wrong type are reported with their locations, all at once. Members and policies are not
 //! configured here: they are stored in the ledger.
 
+mod ambiguous;
 mod cli;
 pub(crate) mod editable;
 mod file;
@@ -213,6 +214,8 @@ pub(crate) struct Settings {
     pub notes: Vec<String>,
     /// Wrong values in whose place the default holds. Earlier versions started with them, so that this one must.
     pub passed_over: Vec<String>,
+    /// The limits that have two likely readings, each with its message.
+    pub ambiguous: BTreeMap<&'static str, String>,
 }
 
 impl Settings {
@@ -220,6 +223,7 @@ impl Settings {
     pub(crate) fn reloaded(&self, next: &Self) -> Self {
         let next = next.clone();
         let mut now = Self {
+            ambiguous: self.ambiguous_after(&next),
             file: next.file,
             log: next.log,
             default_ignores: next.default_ignores,
@@ -289,6 +293,7 @@ impl Settings {
         };
         merge_with::check_outside(&places.folder, &values.merge_with, environment)?;
         web::check(&values.web)?;
+        let ambiguous = ambiguous::find(&layer);
         let (log, passed_over) = log(layer.daemon.log, environment);
         Ok(Self {
             name: values.name,
@@ -342,6 +347,7 @@ impl Settings {
             file,
             notes: left_behind(&named, environment).into_iter().collect(),
             passed_over,
+            ambiguous,
         })
     }
 }

@@ -4,6 +4,7 @@ mod edits;
 mod modes;
 mod moved;
 mod rights;
+mod settings;
 mod unaccepted;
 mod unread;
 
@@ -261,25 +262,6 @@ fn a_restart_asks_nothing_about_changes_that_were_applied() -> Result<()> {
         group[device].wait_in_sync()?;
         let status = group[device].status()?.0.to_string();
         ensure!(!status.contains("MASS_CHANGES"), "{status}");
-    }
-    Ok(())
-}
-
-#[test]
-fn a_retention_in_minutes_gets_a_warning() -> Result<()> {
-    let mut anna = Device::started("anna")?;
-    for (keep, warns) in [("6m", true), ("6 months", false), ("0d", false)] {
-        anna.configure(&format!("[versions]\nkeep = '{keep}'\n"))?;
-        anna.restart()?;
-        anna.wait_in_sync()?;
-        ensure!(
-            anna.ctl(["doctor"])?.stdout.contains("6 minutes") == warns,
-            "{keep}"
-        );
-        ensure!(
-            anna.status()?.0.to_string().contains("SHORT_RETENTION") == warns,
-            "{keep}"
-        );
     }
     Ok(())
 }

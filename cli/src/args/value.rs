@@ -29,6 +29,16 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a duration such as 500ms, 30s, 5m, 1h30m or 7d".to_owned())
 }
 
+/// Reads the age above which versions are removed. A form that could mean a longer time is refused.
+pub(super) fn age(text: &str) -> Result<Duration, String> {
+    match p2p_sync_units::may_be_months(text) {
+        Some(n) => Err(format!("write {n}min for minutes, or {n}mo for months")),
+        None if text == "0" => Ok(Duration::ZERO),
+        None => p2p_sync_units::duration(text)
+            .ok_or_else(|| "expected an age with a unit, such as 12h or 7d".to_owned()),
+    }
+}
+
 /// Reads a time: as it is shown here, as RFC 3339 writes it, or how long ago.
 pub(super) fn past(text: &str) -> Result<SystemTime, String> {
     let usage = || "expected a time such as '2026-11-22 17:00', or an age such as 2h".to_owned();

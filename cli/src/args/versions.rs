@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueHint};
 
-use super::value::duration;
+use super::value::age;
 
 pub(super) const VERSIONS_HELP: &str = "Examples:
   syncctl versions
@@ -41,7 +41,7 @@ pub(crate) struct PruneArgs {
     #[arg(value_hint = ValueHint::AnyPath)]
     pub(crate) path: Option<OsString>,
     /// Only versions replaced at least this long ago, such as 12h or 7d
-    #[arg(long, value_name = "AGE", value_parser = duration)]
+    #[arg(long, value_name = "AGE", value_parser = age)]
     pub(crate) older_than: Option<Duration>,
     /// Also remove previous versions, the last copies of deleted files, and own saves
     #[arg(long)]

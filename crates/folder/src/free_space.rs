@@ -183,7 +183,8 @@ impl fmt::Display for Reserve {
                 let whole = |shift: &u32| *bytes > 0 && bytes.trailing_zeros() >= *shift;
                 match units.iter().find(|(shift, _)| whole(shift)) {
                     Some((shift, unit)) => write!(f, "{}{unit}", bytes >> shift),
-                    None => write!(f, "{bytes}"),
+                    None if *bytes == 0 => f.write_str("0"),
+                    None => write!(f, "{bytes}B"),
                 }
             }
             Self::Percent(percent) => write!(f, "{percent}%"),

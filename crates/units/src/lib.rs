@@ -64,6 +64,19 @@ pub fn seconds(text: &str) -> Option<u64> {
     Some(whole.as_secs())
 }
 
+/// Returns the number of a duration such as `6m`, which a writer may mean as months.
+#[must_use]
+pub fn may_be_months(text: &str) -> Option<&str> {
+    let is_match = matches!(quantity(text.trim())?, (1.., "m", ""));
+    is_match.then(|| text.trim().trim_end_matches('m').trim_end())
+}
+
+/// Returns a size without a unit that is too small to be meant as bytes.
+#[must_use]
+pub fn may_lack_unit(text: &str) -> Option<u64> {
+    size(text).filter(|bytes| *bytes < 1 << 20 && !text.contains(char::is_alphabetic))
+}
+
 /// Splits off a leading number, in billionths, and its unit.
 fn quantity(text: &str) -> Option<(u128, &str, &str)> {
     let text = text.strip_prefix('+').unwrap_or(text);

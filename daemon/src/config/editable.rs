@@ -12,9 +12,9 @@ use p2p_sync_daemon_support::address::{port_of, shortened};
 use p2p_sync_daemon_support::logging;
 
 pub(crate) const MODE: &str = "folder.mode";
-const KEEP: &str = "versions.keep";
-const MAX_SIZE: &str = "versions.max_size";
-const OWN_SAVES: &str = "versions.own_saves";
+pub(super) const KEEP: &str = "versions.keep";
+pub(super) const MAX_SIZE: &str = "versions.max_size";
+pub(super) const OWN_SAVES: &str = "versions.own_saves";
 const PEERS: &str = "network.peers";
 const RELAYS: &str = "network.relays";
 pub(crate) const MIN_FREE: &str = "folder.min_free";
@@ -51,7 +51,8 @@ impl Settings {
     pub(crate) fn editable(&self) -> BTreeMap<String, String> {
         let keep = match self.keep_versions.as_secs() {
             seconds if seconds.is_multiple_of(DAY) => format!("{}d", seconds / DAY),
-            _ => retention::time(self.keep_versions),
+            // Stored overrides have this spelling.
+            _ => retention::time(self.keep_versions).replace("min", "m"),
         };
         let max_size = match self.max_versions {
             MaxSize::Percent(percent) => format!("{percent}%"),
@@ -65,7 +66,6 @@ impl Settings {
                 MIN_FREE,
                 match self.min_free {
                     Reserve::Default => String::new(),
-                    Reserve::Bytes(bytes) if !bytes.is_multiple_of(1024) => format!("{bytes}B"),
                     reserve => reserve.to_string(),
                 },
             ),
@@ -160,6 +160,9 @@ impl Settings {
             other => other.to_string(),
         };
         let flag = || text.parse().map_err(|_| format!("{key} must be true or false"));
+        if self.editable().get(key).is_some_and(|value| value != text) {
+            self.ambiguous.remove(key);
+        }
         match key {
             MODE => {
                 self.folders.mode = text

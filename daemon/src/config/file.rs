@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read as _;
 use std::ops::Range;
 use std::path::Path;
 
@@ -17,13 +18,21 @@ use crate::config::paths::Environment;
 
 /// The version of the file's format.
 const VERSION: u64 = 1;
+/// The parser needs many times a file's size in memory.
+const MAX_BYTES: u64 = 1 << 20;
 
 /// Reads a file; what `upper` has goes before it.
 pub(super) fn read(path: &Path, upper: &Layer, environment: &Environment) -> Result<Layer, ConfigError> {
-    let bytes = fs::read(path).map_err(|source| ConfigError::Read {
+    let mut bytes = Vec::new();
+    let read = fs::File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes));
+    read.map_err(|source| ConfigError::Read {
         path: path.to_owned(),
         source,
     })?;
+    if bytes.len() as u64 > MAX_BYTES {
+        let what = "a configuration file has at most 1 MiB";
+        return Err(ConfigError::Mistakes(vec![format!("{}: {what}", path.display())]));
+    }
     let text = String::from_utf8(saved_text::to_utf8(bytes)).map_err(|error| {
         let before = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = before.iter().filter(|byte| **byte == b'\n').count() + 1;

@@ -38,7 +38,7 @@ pub(super) fn time(time: Duration) -> String {
     if minutes.is_multiple_of(60) {
         format!("{}h", minutes / 60)
     } else {
-        format!("{minutes}m")
+        format!("{minutes}min")
     }
 }
 
@@ -80,7 +80,7 @@ mod tests {
             assert_eq!(keep(Some(text)).unwrap(), days * day);
         }
         assert_eq!(keep(Some("0d")).unwrap(), Duration::ZERO);
-        for shown in ["720h", "0h", "90m"] {
+        for shown in ["720h", "0h", "90min"] {
             assert_eq!(time(keep(Some(shown)).unwrap()), shown);
         }
         assert_eq!(max_size(None).unwrap(), MaxSize::Percent(25));

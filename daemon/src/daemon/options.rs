@@ -60,6 +60,8 @@ pub(crate) struct Options {
     pub ignore: RuleSource,
     /// The retention of old versions.
     pub retention: Retention,
+    /// A message for each limit that has two likely readings.
+    pub ambiguous: Vec<String>,
     /// Whether to take the folder for this state's, whatever it is, and to compare every file.
     pub rebind: bool,
     /// The space to leave free on the folder's file system.
@@ -119,6 +121,7 @@ impl Options {
             lan_pairing: self.lan_pairing,
             ignore: self.ignore,
             retention: self.retention,
+            ambiguous: self.ambiguous,
             min_free: self.min_free,
             author_quota: self.author_quota,
             automatic_locks: self.automatic_locks,
@@ -134,6 +137,7 @@ impl Options {
             peers: self.peers.clone(),
             lan_pairing: self.lan_pairing,
             ignore: self.ignore.clone(),
+            ambiguous: self.ambiguous.clone(),
             retention: self.retention,
             min_free: self.min_free,
             author_quota: self.author_quota,

@@ -1,11 +1,10 @@
 //! Converts the configuration to the options of one folder.
 
 use p2p_sync_folder::ignore_rules::RuleSource;
-use p2p_sync_folder::installer::{Retention, SizeLimit};
 use p2p_sync_folder::{error_chain, root_dir};
 
 use super::{Changeable, Options};
-use crate::config::{self, MaxSize, Settings};
+use crate::config::{self, Settings};
 
 /// Returns how to set up the daemon for these settings.
 ///
@@ -42,13 +41,8 @@ pub(crate) fn options(settings: &Settings, rebind: bool) -> Result<Options, libp
         .with_backup(settings.state_dir.join("ignore"))
         .with_configuration(settings.file.clone().unwrap_or_default())
         .with_withholding(!settings.folders.publishes_kept_back),
-        retention: Retention {
-            keep: settings.keep_versions,
-            max_size: match settings.max_versions {
-                MaxSize::Bytes(bytes) => SizeLimit::Bytes(bytes),
-                MaxSize::Percent(percent) => SizeLimit::Percent(percent),
-            },
-        },
+        retention: settings.retention(),
+        ambiguous: settings.ambiguous.values().cloned().collect(),
         min_free: settings.min_free,
         author_quota: settings.author_quota,
         rebind,

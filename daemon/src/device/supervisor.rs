@@ -289,7 +289,7 @@ impl Supervisor {
             mode: settings.folders.mode,
             recovery_key: folder.plan.recovery_key,
             scrub_interval: settings.scrub_interval,
-            own_saves: settings.folders.own_saves,
+            own_saves: settings.own_saves(),
             conventions: settings.folders.conventions(),
         };
         let options = self.options.clone();

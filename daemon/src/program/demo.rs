@@ -253,6 +253,7 @@ fn options(name: &str, folder: &Path, place: &Path) -> Options {
         relays: Vec::new(),
         modes: Modes::Full,
         ignore: RuleSource::new(true, Vec::new(), folder),
+        ambiguous: Vec::new(),
         retention: Retention::default(),
         rebind: false,
         min_free: p2p_sync_folder::free_space::Reserve::Bytes(0),

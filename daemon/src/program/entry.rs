@@ -145,6 +145,12 @@ fn run_daemon(cli: &Cli) -> ExitCode {
         }
     };
     if cli.check_config || cli.print_config {
+        if let mistakes @ [_, ..] = &settings.ambiguities()[..] {
+            return fail(
+                &crate::config::ConfigError::Mistakes(mistakes.to_vec()),
+                EXIT_CONFIG,
+            );
+        }
         let text = if cli.check_config {
             settings.summary()
         } else {

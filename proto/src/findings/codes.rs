@@ -265,8 +265,8 @@ codes! {
     /// Other devices changed this [send-only](one-way-sync.md#send-only) folder's files. Run `syncctl override`, or change the
     /// mode to accept the changes.
     SEND_ONLY_DIFFERS: PROBLEM.button("/override", "Review"),
-    /// `[versions] keep` is less than an hour. `"6m"` means six minutes; write `"6mo"` for six months.
-    SHORT_RETENTION: RECOMMENDATION.button("/settings#tab-versions", "Change"),
+    /// A limit has two likely readings, such as `keep = "6m"` or `max_size = "25"`. Write its unit in full: `"6mo"`, `"25%"`.
+    SETTING_AMBIGUOUS: PROBLEM.button("/settings#tab-versions", "Change"),
     /// The state is [lost or outdated](#lost-or-outdated-state).
     STATE_LOST: BLOCKING,
     /// The state is [lost or outdated](#lost-or-outdated-state).

@@ -48,10 +48,12 @@ fn the_later_change_wins_and_an_invalid_one_changes_nothing() -> Result<()> {
         EDIT,
         "folder.min_free=1500&folder.min_free.unit=bytes&folder.scan_interval=120&folder.scan_interval.unit=seconds&lock.automatic=false",
     )?;
+    browser.answer(EDIT, "versions.own_saves=2.5&versions.own_saves.unit=GiB")?;
     browser.answer(EDIT, "folder.merge_texts=false&versions.keep_deleted=true")?;
     wait_for(
         &[
             "1500B",
+            "2560MiB",
             r#"value="2m""#,
             r#"was.folder.merge_texts" value="false"#,
         ],

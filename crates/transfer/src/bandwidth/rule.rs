@@ -135,7 +135,11 @@ impl Part {
         let end = text[unit..].find(' ').map_or(text.len(), |end| unit + end);
         let (first, rest) = text.split_at(end);
         let mut part = Self {
-            speed: (first != NONE).then(|| Speed::parse(first)).transpose()?,
+            speed: (![NONE, "unlimited"]
+                .iter()
+                .any(|it| first.eq_ignore_ascii_case(it)))
+            .then(|| Speed::parse(first))
+            .transpose()?,
             days: None,
             hours: None,
         };
@@ -272,6 +276,7 @@ mod tests {
         assert_eq!(at("none 8-18, 2MB/s mon", 0, "12:00"), Some(2_000_000));
         assert_eq!(at("3MB/s 8-18, 2MB/s mon", 1, "20:00"), None);
         assert!(!Rule::parse("none").unwrap().limits());
+        assert_eq!(Rule::parse("Unlimited"), Rule::parse("none"));
         assert!(Rule::parse("1MB/s 8-18").unwrap().limits());
     }
 

@@ -17,6 +17,15 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
 pub(crate) struct Query(Vec<(Vec<u8>, Vec<u8>)>);
 
 impl Query {
+    /// Returns a field with a path on the daemon's machine, in which a leading `~/` is the home directory of its user.
+    pub(crate) fn local_path(&self, name: &str) -> Vec<u8> {
+        let path = self.get(name).unwrap_or_default().trim_ascii();
+        match (path.strip_prefix(b"~/"), directories::BaseDirs::new()) {
+            (Some(rest), Some(dirs)) => [dirs.home_dir().as_os_str().as_encoded_bytes(), b"/", rest].concat(),
+            _ => path.to_vec(),
+        }
+    }
+
     /// Reads `name=value&name=value`, with `%NN` for any byte and `+` for a space.
     pub(crate) fn parse(text: &[u8]) -> Self {
         let decode = |part: &[u8]| -> Vec<u8> {

@@ -29,6 +29,8 @@ pub(crate) struct Changeable {
     pub ignore: RuleSource,
     /// The retention of old versions.
     pub retention: Retention,
+    /// A message for each limit that has two likely readings.
+    pub ambiguous: Vec<String>,
     /// The space to leave free on the folder's file system.
     pub min_free: Reserve,
     /// Bytes of one author's events in the ledger above which there is a warning; 0: never.

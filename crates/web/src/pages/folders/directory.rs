@@ -18,19 +18,10 @@ pub(crate) const SUGGESTIONS: &str = "/add/suggestions";
 const MAX_SCANNED: usize = 5_000;
 const MAX_SUGGESTED: usize = 200;
 
-/// Returns the form's path, in which a leading `~/` is the home directory of the daemon's user.
-fn path_of(form: &Query) -> Vec<u8> {
-    let path = form.get("path").unwrap_or_default().trim_ascii();
-    match (path.strip_prefix(b"~/"), directories::BaseDirs::new()) {
-        (Some(rest), Some(dirs)) => [dirs.home_dir().as_os_str().as_bytes(), b"/", rest].concat(),
-        _ => path.to_vec(),
-    }
-}
-
 /// Returns the form's path for a folder. Hidden directories of the home are refused: an upload there could configure hooks, or
 /// make another program run code.
 pub(super) fn folder_path(form: &Query) -> Result<Vec<u8>, Status> {
-    let path = path_of(form);
+    let path = form.local_path("path");
     let home = directories::BaseDirs::new();
     if home.is_some_and(|dirs| is_hidden_in(dirs.home_dir(), Path::new(OsStr::from_bytes(&path)))) {
         return Err(Status::invalid_argument(
@@ -64,7 +55,7 @@ pub(super) fn path_field(label: &str, entered: &Query, hint: &str) -> Markup {
 /// Returns the options that complete a path, for those who may add folders.
 pub(crate) async fn suggestions(visitor: &Visitor, query: &Query) -> Result<Reply, Refusal> {
     require_own_user(&as_user(visitor, ()), "list directories")?;
-    let (typed, path) = (query.text("path"), path_of(query));
+    let (typed, path) = (query.text("path"), query.local_path("path"));
     let names = tokio::task::spawn_blocking(move || completions(&path))
         .await
         .unwrap_or_default();

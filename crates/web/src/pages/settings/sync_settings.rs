@@ -245,7 +245,7 @@ impl Field {
         match &self.input {
             Input::Quantity(quantity) => quantity
                 .join(&form.text(self.key), &form.text(&self.unit_field()))
-                .ok_or("Enter a whole number, and choose a unit."),
+                .ok_or("Enter a number, and choose a unit."),
             _ => Ok(form.text(self.key)),
         }
     }
@@ -285,7 +285,7 @@ impl Field {
                 let (number, unit) = quantity.split(current);
                 labelled(html! {
                     div.quantity {
-                        input id=(key) name=(key) autofocus[is_faulty] type="number" min="0" value=(shown(key, &number)) required[!quantity.is_optional];
+                        input id=(key) name=(key) autofocus[is_faulty] type="number" min="0" step="any" value=(shown(key, &number)) required[!quantity.is_optional];
                         select name=(self.unit_field()) aria-label={ "Unit: " (label) } {
                             (quantity.options(&shown(&self.unit_field(), unit)))
                         }

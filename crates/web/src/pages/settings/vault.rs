@@ -51,7 +51,7 @@ pub(crate) fn form(visitor: &Visitor, entered: &Query, error: Option<&Status>) -
 
 pub(crate) async fn add(site: &Site, visitor: &Visitor, form: &Query) -> Reply {
     let request = v1::AddVaultRequest {
-        location: form.text("location").into_bytes(),
+        location: form.local_path("location"),
         bucket: Some(v1::BucketAccess {
             endpoint: form.text("endpoint"),
             region: form.text("region"),

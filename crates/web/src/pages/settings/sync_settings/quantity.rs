@@ -67,6 +67,10 @@ impl Quantity {
             return self.is_optional.then(String::new);
         }
         let (_, factor, suffix) = UNITS.iter().find(|(name, ..)| *name == unit)?;
+        if number.contains('.') {
+            // The daemon reads fractions exactly, and knows the units by their names.
+            return Some(format!("{number} {unit}"));
+        }
         Some(
             match (number.parse::<u64>().ok()?.checked_mul(*factor)?, self.zero) {
                 (0, Some(zero)) => zero.to_owned(),
@@ -104,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_missing_or_invalid_number_never_means_zero() {
-        for number in ["", "-1", "0.5", "1e3", "18446744073709551615"] {
+        for number in ["", "-1", "1e3", "18446744073709551615"] {
             assert_eq!(Quantity::of(LONG_TIMES).join(number, "years"), None, "{number}");
         }
     }
