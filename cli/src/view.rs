@@ -73,6 +73,7 @@ struct FolderJson {
     deletions_held: u64,
     stuck: Vec<StuckJson>,
     stuck_total: u64,
+    unread: u64,
     join: Option<JoinCountsJson>,
     rejected: u64,
     mass_changes: Vec<MassChangeJson>,
@@ -221,6 +222,7 @@ impl From<v1::FolderStatus> for FolderJson {
             bytes_needed: folder.bytes_needed,
             conflicts: folder.conflicts,
             join_held: folder.join_held,
+            unread: folder.unread,
             deletions_held: folder.deletions_held,
             mass_changes: folder.mass_changes.into_iter().map(MassChangeJson::new).collect(),
             applied_mass_changes: folder

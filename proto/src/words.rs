@@ -188,8 +188,15 @@ pub fn state(status: &v1::Status) -> String {
         FolderState::InSync if peers.connected == 0 => {
             "no known changes to download, but all other devices are offline".to_owned()
         }
+        FolderState::InSync if folder.unread > 0 => unread(folder.unread),
         _ => state,
     }
+}
+
+/// Replaces "in sync" and "up to date" for a device that cannot read these many paths.
+#[must_use]
+pub fn unread(paths: u64) -> String {
+    format!("{} cannot be read and sent", counted(paths, "path", "paths"))
 }
 
 /// Returns how much of these mass changes is applied on this device, and how much is held.
@@ -326,17 +333,23 @@ pub fn unaware_of_removal(peers: &[crate::v1::Peer], removed: &[crate::v1::Devic
 /// Returns who has everything, and who is not connected.
 #[must_use]
 pub fn standing(progress: &Progress) -> Vec<String> {
+    let mut rest = progress.clone();
+    let unreading = rest.devices.extract_if(.., |it| it.unread > 0).map(|it| {
+        let name = device_text(&it.device.unwrap_or_default());
+        format!("on {name}, {}", unread(it.unread))
+    });
+    [unreading.collect(), standing_of_complete(&rest)].concat()
+}
+
+fn standing_of_complete(progress: &Progress) -> Vec<String> {
     let line = |holds, one: &str, many: &str| {
         let is_one = progress.devices.iter().filter(|it| it.holds() == holds).count() == 1;
         let verb = if is_one { one } else { many };
         Some(format!("{} {verb}", names(progress, holds)?))
     };
     let away = line(Holds::Away, "is offline", "are offline");
-    if progress.differing > 0 {
-        let how = format!(
-            "from this folder in {}",
-            counted(progress.differing, "path", "paths")
-        );
+    if let paths @ 1.. = progress.differing + progress.unread {
+        let how = format!("from this folder in {}", counted(paths, "path", "paths"));
         let differs = |holds| line(holds, &format!("differs {how}"), &format!("differ {how}"));
         return [differs(Holds::All), differs(Holds::Chosen), away]
             .into_iter()

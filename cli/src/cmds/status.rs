@@ -64,7 +64,7 @@ mod tests {
     fn the_status_as_json() {
         assert_eq!(
             serde_json::to_string(&StatusJson::from(sample_status())).unwrap(),
-            r#"{"schema":"p2psync.status/1","version":"0.4.0","device":{"id":"0a0a0a0a0a0a","name":"atlas","peer_id":"12D3Koo","person":"Anna"},"group":"0707070707","role":"owner","started_at":"1970-01-12T13:46:40Z","folder":{"path":"/srv/sync","path_hex":null,"state":"syncing","files_total":12480,"files_needed":2,"bytes_needed":1572864,"conflicts":1,"join_held":0,"deletions_held":0,"stuck":[],"stuck_total":0,"join":null,"rejected":0,"mass_changes":[],"applied_mass_changes":[],"left_out":[],"failure":null},"peers":{"connected":1,"total":2},"listen_addresses":["/ip4/192.0.2.7/tcp/22010/p2p/12D3Koo"],"events":40,"bytes_in":5,"bytes_out":6,"limits":null,"warnings":[{"code":"CONFLICTS","message":"1 conflict"}]}"#
+            r#"{"schema":"p2psync.status/1","version":"0.4.0","device":{"id":"0a0a0a0a0a0a","name":"atlas","peer_id":"12D3Koo","person":"Anna"},"group":"0707070707","role":"owner","started_at":"1970-01-12T13:46:40Z","folder":{"path":"/srv/sync","path_hex":null,"state":"syncing","files_total":12480,"files_needed":2,"bytes_needed":1572864,"conflicts":1,"join_held":0,"deletions_held":0,"stuck":[],"stuck_total":0,"unread":0,"join":null,"rejected":0,"mass_changes":[],"applied_mass_changes":[],"left_out":[],"failure":null},"peers":{"connected":1,"total":2},"listen_addresses":["/ip4/192.0.2.7/tcp/22010/p2p/12D3Koo"],"events":40,"bytes_in":5,"bytes_out":6,"limits":null,"warnings":[{"code":"CONFLICTS","message":"1 conflict"}]}"#
         );
     }
 

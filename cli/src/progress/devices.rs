@@ -21,7 +21,7 @@ mod tests {
                 ..Default::default()
             }),
             holds: Holds::Away.into(),
-            lacks: None,
+            ..Default::default()
         };
         let named = |count: u8| {
             let progress = Progress {

@@ -30,9 +30,10 @@ pub(crate) fn sample() -> Progress {
     let stands = |device, holds: v1::Holds| v1::DeviceProgress {
         device,
         holds: holds.into(),
-        lacks: None,
+        ..Default::default()
     };
     Progress {
+        unread: 0,
         state: v1::FolderState::Syncing.into(),
         folder: Some(v1::Amount {
             files_done: 3,

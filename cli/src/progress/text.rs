@@ -87,6 +87,7 @@ fn at_rest(progress: &v1::Progress) -> Vec<String> {
         _ if !progress.local_only.is_empty() => {
             lines.push(crate::output::prose(&progress.local_only));
         }
+        _ if progress.unread > 0 => lines.push(p2p_sync_proto::words::unread(progress.unread)),
         _ if is_looking(progress) => lines.push("Scanning for local changes".to_owned()),
         v1::Elsewhere::NobodyConnected if folder.files_to_go == 0 => {
             lines.push("No known changes to download".to_owned());

@@ -41,6 +41,8 @@ pub struct Identity {
     pub is_paused: bool,
     pub is_blocked: bool,
     pub omitted: Option<crate::Omitted>,
+    /// The number of paths that it cannot read and send.
+    pub unread: u64,
     /// Where it listens at the connection's IP address.
     pub address: Option<Multiaddr>,
 }
@@ -83,6 +85,11 @@ impl DialLog {
         let mut direct = info.listen_addrs.iter().filter(|address| is_direct(address));
         let identity = Identity {
             omitted: info.protocols.iter().find_map(crate::Omitted::of),
+            unread: info
+                .protocols
+                .iter()
+                .find_map(crate::omitted::unread_of)
+                .unwrap_or(0),
             is_blocked: info.protocols.contains(&crate::behaviour::BLOCKED_PROTOCOL),
             is_paused: info.protocols.contains(&crate::behaviour::PAUSED_PROTOCOL),
             version: version

@@ -99,6 +99,7 @@ fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
         folder: Some(amount(&progress.folder)),
         unpublished: progress.unpublished,
         held: progress.held,
+        unread: snapshot.unread,
         differing: snapshot.differing_paths(),
         awaiting: snapshot.engine.mass_changes.iter().map(|it| it.count).sum(),
         local_only: local_only
@@ -159,6 +160,7 @@ fn device(device: &DeviceProgress, names: &StatusSnapshot) -> v1::DeviceProgress
     v1::DeviceProgress {
         device: Some(named(device.device, names)),
         holds: holds.into(),
+        unread: device.unread,
         lacks,
     }
 }

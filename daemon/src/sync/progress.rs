@@ -129,6 +129,8 @@ pub struct DeviceProgress {
     pub device: DeviceId,
     /// Its known state.
     pub holds: Holds,
+    /// The number of paths that it cannot read and send.
+    pub unread: u64,
 }
 
 /// The state of another device, compared with this one.
@@ -202,6 +204,7 @@ pub(crate) struct DeviceSample {
     pub(crate) has_all: bool,
     /// Whether it has reported that it leaves out whole directories.
     pub(crate) leaves_out: bool,
+    pub(crate) unread: u64,
     /// What it has reported to lack.
     pub(crate) lacks: Option<Lacks>,
 }
@@ -240,6 +243,7 @@ impl Tracker {
         let devices = sample.devices.iter().map(|it| DeviceProgress {
             device: it.device,
             holds: self.take_device(at, it),
+            unread: if it.is_connected { it.unread } else { 0 },
         });
         Progress {
             folder,

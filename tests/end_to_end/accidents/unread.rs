@@ -9,6 +9,18 @@ const WAITS: [&[&str]; 3] = [
 ];
 const LEAVE: &[&str] = &["leave", "--yes"];
 
+/// Waits until the status of every device has one text and lacks another.
+fn wait_for_texts(group: &Group, shown: &str, absent: &str) -> Result<()> {
+    group.devices.iter().try_for_each(|device| {
+        p2p_sync_tests::harness::wait_until(shown, p2p_sync_tests::harness::PATIENCE, || {
+            let text = device.ctl(["status"])?.stdout;
+            Ok((text.contains(shown) && !text.contains(absent))
+                .then_some(())
+                .ok_or(text))
+        })
+    })
+}
+
 #[test]
 fn an_unreadable_file_fails_wait_and_leave_until_it_is_read_or_ignored() -> Result<()> {
     let mut group = unprivileged_pair()?;
@@ -29,8 +41,11 @@ fn an_unreadable_file_fails_wait_and_leave_until_it_is_read_or_ignored() -> Resu
             .all(|name| answer.stderr.contains(name));
         ensure!(answer.code == Some(1) && is_named, "{command:?}: {answer:?}");
     }
+    wait_for_texts(&group, "3 paths cannot be read and sent", "up to date")?;
+    ensure!(ben.status()?.folder("unread") == Some(3) && ben.status()?.0["folder"]["state"] == "in_sync");
     shell(&ben.folder(), "chmod 700 closed edited")?;
     ben.ctl_ok(["ignore", "add", "thesis"])?;
+    wait_for_texts(&group, "up to date", "cannot be read")?;
     for command in WAITS.into_iter().chain([LEAVE]) {
         ben.ctl_ok(command.iter().copied())?;
     }

@@ -129,7 +129,8 @@ fn describe(progress: &Progress) -> String {
     let have = names(progress, best).unwrap_or_default();
     let several = |holds: Holds| progress.devices.iter().filter(|it| it.holds() == holds).count() > 1;
     let verb = |holds| if several(holds) { "are" } else { "is" };
-    let mut text = match progress.differing {
+    let unread = progress.devices.iter().map(|it| it.unread);
+    let mut text = match unread.fold(progress.differing, u64::saturating_add) {
         0 => format!("{have} {} up to date", verb(best)),
         paths => format!(
             "All changes were sent to {have}, but {}; see: syncctl status",

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 use super::NetworkService;
 use crate::Omitted;
 use crate::behaviour::{BLOCKED_PROTOCOL, PAUSED_PROTOCOL};
+use crate::omitted::unread_protocol;
 
 /// The first tick may follow a change at once.
 const REPEATS: u8 = 3;
@@ -23,6 +24,8 @@ pub enum Halt {
 pub struct Markers {
     pub halt: Option<Halt>,
     pub omitted: Option<Omitted>,
+    /// The number of paths that it cannot read and send.
+    pub unread: u64,
 }
 
 impl NetworkService {
@@ -32,13 +35,18 @@ impl NetworkService {
 
     pub(super) fn announce_markers(&mut self) {
         self.marker_streams.clear();
-        let Markers { halt, omitted } = *self.markers.borrow();
+        let Markers {
+            halt,
+            omitted,
+            unread,
+        } = *self.markers.borrow();
         let halt = halt.map(|halt| match halt {
             Halt::Paused => PAUSED_PROTOCOL,
             Halt::Blocked => BLOCKED_PROTOCOL,
         });
         let streams = &self.swarm.behaviour_mut().members.inner_mut().streams;
-        for protocol in halt.into_iter().chain(omitted.and_then(Omitted::protocol)) {
+        let protocols = [halt, omitted.and_then(Omitted::protocol), unread_protocol(unread)];
+        for protocol in protocols.into_iter().flatten() {
             self.marker_streams.extend(streams.new_control().accept(protocol));
         }
         // An idle connection would not notice that its protocols have changed.

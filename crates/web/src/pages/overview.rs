@@ -189,6 +189,12 @@ fn explanation(now: &Now) -> String {
             );
         }
         _ if folder.deletions_held > 0 => "Deletions wait for your answer. Other files keep syncing.",
+        (FolderState::InSync, _) if now.unread() > 0 => {
+            return format!(
+                "{}. Other files keep syncing.",
+                p2p_sync_proto::words::unread(now.unread())
+            );
+        }
         (FolderState::InSync, _) if now.all_omit_files() => {
             "The connected devices ignore or exclude some files, and do not sync those."
         }

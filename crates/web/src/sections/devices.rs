@@ -18,6 +18,7 @@ use crate::ui::{self, Mood};
 pub(crate) const BLOCKED: &str = "Needs attention on that device";
 pub(crate) const PARTLY_CONNECTED: &str = "Not syncing";
 const UP_TO_DATE: &str = "Up to date";
+const UNREAD: &str = "Cannot read some files";
 const PAUSED_HERE: &str = "Waiting for you to resume";
 
 /// What one folder knows about another member.
@@ -44,6 +45,7 @@ pub(crate) struct Standing {
     limits: Option<String>,
     /// The files and bytes that it leaves out on purpose.
     omitted: Option<(u64, u64)>,
+    unread: u64,
     /// The files and bytes of the folders; `None` unless it has confirmed them all.
     shared: Option<(u64, u64)>,
     /// What it has not confirmed, for each folder; `None` where that is unknown.
@@ -92,6 +94,10 @@ impl Standing {
                 (Mood::Look, "Waiting for files ignored here")
             }
             _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
+            _ if progress.unread > 0 => (Mood::Look, UNREAD),
+            Holds::All | Holds::Chosen if now.progress.unread > 0 => {
+                (Mood::Look, "Lacks files that cannot be read here")
+            }
             Holds::Chosen if omitted.is_none() => (Mood::Well, "Up to date, except some directories"),
             Holds::All | Holds::Chosen => (Mood::Well, UP_TO_DATE),
             Holds::Lacks => (Mood::Busy, "Syncing"),
@@ -120,6 +126,7 @@ impl Standing {
             extent: None,
             limits: limits::describe(&now.limits, &device.id),
             role: peer.and_then(|it| words::role(it.role())),
+            unread: progress.unread,
             omitted: omitted.filter(|(files, _)| *files > 0),
             shared: now
                 .facts
@@ -183,6 +190,7 @@ impl Standing {
         match self.omitted.filter(|_| self.state == UP_TO_DATE) {
             Some((files, _)) => format!("{UP_TO_DATE}, except {}", counted(files, "file", "files")),
             None => match self.extent {
+                None if self.state == UNREAD => words::unread(self.unread),
                 Some((some, all)) if self.details.folder_paused => {
                     format!("Paused {some} of its {all} folders")
                 }

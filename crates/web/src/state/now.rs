@@ -320,6 +320,12 @@ impl Now {
         }
     }
 
+    /// Returns the number of paths that this device or a connected one cannot read and send.
+    pub(crate) fn unread(&self) -> u64 {
+        let others = self.progress.devices.iter().map(|it| it.unread);
+        others.fold(self.progress.unread, u64::saturating_add)
+    }
+
     /// Returns the sync state of a running folder, regardless of its problems.
     pub(crate) fn activity(&self) -> Option<(Mood, String)> {
         Some(match self.folder().state() {
@@ -327,6 +333,7 @@ impl Now {
             FolderState::Syncing if self.is_waiting() => (Mood::Idle, "Waiting".to_owned()),
             FolderState::Syncing => (Mood::Busy, "Syncing".to_owned()),
             FolderState::InSync => match self.progress.elsewhere() {
+                _ if self.unread() > 0 => (Mood::Look, p2p_sync_proto::words::unread(self.unread())),
                 _ if self.overview.peers.iter().any(|it| it.folder_blocked) => (
                     Mood::Look,
                     format!("Needs attention on {}", self.names(|it| it.folder_blocked)),

@@ -71,6 +71,7 @@ pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
         deletions_held: engine.deletions_held,
         stuck,
         stuck_total,
+        unread: snapshot.unread,
         paused_until: None,
         join: engine.join.map(why::join_counts),
         rejected: engine.rejected,
@@ -104,6 +105,7 @@ pub(crate) fn summary(snapshot: &StatusSnapshot) -> String {
         folder: Some(v1::FolderStatus {
             state: folder_state(snapshot).into(),
             failure: snapshot.failure.clone().unwrap_or_default(),
+            unread: snapshot.unread,
             ..v1::FolderStatus::default()
         }),
         peers: Some(peer_counts(snapshot)),

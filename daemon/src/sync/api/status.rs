@@ -37,6 +37,8 @@ pub struct StatusSnapshot {
     pub unreadable: Vec<(RelPath, String)>,
     /// The number of such paths.
     pub unreadable_count: u64,
+    /// The number of those that have data which would be sent if it could be read.
+    pub unread: u64,
     /// The failure after which the folder is not synchronised; `None` without one.
     pub failure: Option<String>,
     /// Directories of the group's folder that this device does not hold.
@@ -80,6 +82,7 @@ impl StatusSnapshot {
             watcher_degraded: None,
             unreadable: Vec::new(),
             unreadable_count: 0,
+            unread: 0,
             failure: None,
             left_out: Vec::new(),
             warnings: Vec::new(),

@@ -91,6 +91,17 @@ impl Monitor {
             .send_if_modified(|markers| std::mem::replace(&mut markers.halt, halt) != halt);
     }
 
+    pub(super) fn announce_unread(&self, paths: u64) {
+        self.markers
+            .send_if_modified(|markers| std::mem::replace(&mut markers.unread, paths) != paths);
+    }
+
+    /// Returns the number of paths that a member cannot read and send.
+    pub(super) fn unread_on(&self, device: DeviceId) -> u64 {
+        let identity = unchecked_peer_of(&device).and_then(|peer| self.dials.identity(peer));
+        identity.map_or(0, |it| it.unread)
+    }
+
     fn save(&mut self, is_stopping: bool) {
         if self.saving.as_ref().is_none_or(JoinHandle::is_finished)
             && let Some(text) = self.presence.take_unsaved(Instant::now(), is_stopping)

@@ -6,11 +6,10 @@ mod upgrades;
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _, SyncEngine};
+use p2p_sync_core::engine::{FolderState, Input, Lacks, StateView as _, Status, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
-use p2p_sync_proto::words::counted;
 use tracing::info;
 
 use super::{EventLoop, IgnoreState, LoopError, Services, Transfers};
@@ -34,16 +33,11 @@ fn shared() -> Warning {
     )
 }
 
-/// Only the unit `m` gives less than an hour, and it is easily taken for months.
-fn short_retention(keep: Duration) -> Option<Warning> {
-    let minutes = keep.as_secs() / 60;
-    (1..60).contains(&minutes).then(|| {
-        warning!(
-            SHORT_RETENTION,
-            "Old versions are kept for only {}. For months, set [versions] keep = \"{minutes}mo\"",
-            counted(minutes, "minute", "minutes")
-        )
-    })
+fn ambiguous(why: &str) -> Warning {
+    warning!(
+        SETTING_AMBIGUOUS,
+        "{why}. Until then, the reading that keeps more versions applies"
+    )
 }
 
 fn closed(dir: &RelPath) -> Warning {
@@ -122,8 +116,8 @@ impl EventLoop {
             let (files, needed, conflicts) = (engine.files_total, engine.files_needed, engine.conflicts);
             info!(state = ?engine.state, files, needed, conflicts, "Folder state changed");
         }
-        let problems = &self.scan_problems.0;
-        let unreadable = problems.iter().take(MAX_UNREADABLE).cloned().collect();
+        let unread = self.scan_problems.unread_paths(&self.engine).len() as u64;
+        self.services.monitor.announce_unread(unread);
         let releases = self.engine.upgrade_status();
         let failure = self
             .publish_failure()
@@ -136,35 +130,8 @@ impl EventLoop {
         let vault = super::vault::observe(self, &engine, failure.is_some(), &author_bytes);
         let connections = self.update_health(&engine);
         let view = Some(&self.services.view).filter(|_| self.fatal.is_none());
-        let warnings = self
-            .ignore
-            .pattern_warnings()
-            .chain(self.ignore.warnings(self.engine.waits_for_group_rules()))
-            .chain(self.ignore.deleted_rules_warning(&self.engine))
-            .chain(IgnoreState::withheld_warning(&self.engine))
-            .chain(self.services.monitor.recorded_warning(&self.engine))
-            .chain(self.services.monitor.undelivered_warning())
-            .chain(self.ignore.hidden_warnings(&self.engine))
-            .chain(self.notices.mode_warnings(&self.engine, &engine))
-            .chain(self.local_only_warning())
-            .chain(self.ignore.stignore_warnings())
-            .chain(self.repositories.warnings())
-            .chain(self.notices.displaced_warnings(view))
-            .chain(self.notices.closed_dirs.iter().map(closed))
-            .chain(self.purge_warning())
-            .chain(self.services.saves.warning())
-            .chain(self.healing_warnings())
-            .chain(self.device_warnings(&engine))
-            .chain(self.damage_warnings())
-            .chain(self.services.lock_files.warnings(self.engine.outdated_files()))
-            .chain(self.notices.fenced_warning(view))
-            .chain(self.approval_warning())
-            .chain(connections)
-            .chain(vault)
-            .chain(short_retention(self.services.changing.now.retention.keep))
-            .chain(self.services.is_shared.then(shared))
-            .chain(upgrades::warnings(&releases, &engine, &self.services))
-            .collect();
+        let mut warnings = self.warnings(&engine, connections.into_iter().chain(vault));
+        warnings.extend(upgrades::warnings(&releases, &engine, &self.services));
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
         let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),
@@ -176,7 +143,14 @@ impl EventLoop {
             failure,
             warnings,
             left_out: view.map_or_else(Vec::new, |view| self.ignore.left_out(&self.engine, view)),
-            unreadable,
+            unread,
+            unreadable: self
+                .scan_problems
+                .0
+                .iter()
+                .take(MAX_UNREADABLE)
+                .cloned()
+                .collect(),
             unreadable_count: self.scan_problems.0.len() as u64,
             bytes_in: self.transfers.stats.bytes_in(),
             bytes_out: self.transfers.stats.bytes_out(),
@@ -192,6 +166,43 @@ impl EventLoop {
             }
             changed
         });
+    }
+
+    fn warnings(&self, engine: &Status, of_services: impl Iterator<Item = Warning>) -> Vec<Warning> {
+        let view = Some(&self.services.view).filter(|_| self.fatal.is_none());
+        self.ignore
+            .pattern_warnings()
+            .chain(self.ignore.warnings(self.engine.waits_for_group_rules()))
+            .chain(self.ignore.deleted_rules_warning(&self.engine))
+            .chain(IgnoreState::withheld_warning(&self.engine))
+            .chain(self.services.monitor.recorded_warning(&self.engine))
+            .chain(self.services.monitor.undelivered_warning())
+            .chain(self.ignore.hidden_warnings(&self.engine))
+            .chain(self.notices.mode_warnings(&self.engine, engine))
+            .chain(self.local_only_warning())
+            .chain(self.ignore.stignore_warnings())
+            .chain(self.repositories.warnings())
+            .chain(self.notices.displaced_warnings(view))
+            .chain(self.notices.closed_dirs.iter().map(closed))
+            .chain(self.purge_warning())
+            .chain(self.services.saves.warning())
+            .chain(self.healing_warnings())
+            .chain(self.device_warnings(engine))
+            .chain(self.damage_warnings())
+            .chain(self.services.lock_files.warnings(self.engine.outdated_files()))
+            .chain(self.notices.fenced_warning(view))
+            .chain(self.approval_warning())
+            .chain(of_services)
+            .chain(
+                self.services
+                    .changing
+                    .now
+                    .ambiguous
+                    .iter()
+                    .map(|why| ambiguous(why)),
+            )
+            .chain(self.services.is_shared.then(shared))
+            .collect()
     }
 }
 
@@ -250,6 +261,7 @@ impl EventLoop {
             is_connected: peer.connected,
             has_all: peer.in_sync,
             leaves_out: peer.leaves_out,
+            unread: self.services.monitor.unread_on(peer.device),
             lacks: self.engine.lacked_by(&peer.device),
         });
         Sample {

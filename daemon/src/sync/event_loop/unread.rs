@@ -18,21 +18,24 @@ const MAX_NAMED: usize = 5;
 pub(super) struct ScanProblems(pub(super) Vec<(RelPath, String)>);
 
 impl ScanProblems {
-    /// Describes the paths that this device would publish if it could read them; `None` if there are none.
-    pub(super) fn unread(&self, engine: &SyncEngine) -> Option<String> {
-        let would_publish = |path: &RelPath| {
+    /// Returns the paths that this device would publish if it could read them.
+    pub(super) fn unread_paths(&self, engine: &SyncEngine) -> Vec<&RelPath> {
+        let would_publish = |path: &&RelPath| {
             !path.is_own()
                 && engine.may_write(path)
-                && !engine.withheld().any(|it| path == it || path.is_below(it))
+                && !engine.withheld().any(|it| *path == it || path.is_below(it))
         };
-        let problems = self.0.iter();
-        let unread: Vec<_> = problems
-            .filter(|(path, why)| is_unread(why) && would_publish(path))
-            .collect();
+        let problems = self.0.iter().filter(|(_, why)| is_unread(why));
+        problems.map(|(path, _)| path).filter(would_publish).collect()
+    }
+
+    /// Describes those paths; `None` if there are none.
+    pub(super) fn unread(&self, engine: &SyncEngine) -> Option<String> {
+        let unread = self.unread_paths(engine);
         let mut names: Vec<_> = unread
             .iter()
             .take(MAX_NAMED)
-            .map(|(path, _)| escape(path.as_bytes()))
+            .map(|path| escape(path.as_bytes()))
             .collect();
         names.extend((unread.len() > MAX_NAMED).then(|| "\u{2026}".to_owned()));
         let paths = counted(unread.len() as u64, "path", "paths");

@@ -21,6 +21,7 @@ fn peer(byte: u8, has_all: bool, lacks: Option<Lacks>) -> DeviceSample {
         is_connected: true,
         has_all,
         leaves_out: false,
+        unread: 0,
         lacks,
     }
 }
