@@ -114,6 +114,7 @@ pub(crate) fn only_lists(command: &Command) -> bool {
         Command::Exclude { .. }
         | Command::Invite { .. }
         | Command::Journal
+        | Command::Leftovers(_)
         | Command::Locks { .. }
         | Command::Member { .. }
         | Command::Peers { .. }
@@ -166,6 +167,7 @@ fn only_reads(command: &Command) -> bool {
         Command::Peers { command, .. } => matches!(command, None | Some(PeersCommand::List { .. })),
         Command::Policy { command } => matches!(command, PolicyCommand::List),
         Command::Quarantine { command } => matches!(command, QuarantineCommand::List),
+        Command::Leftovers(args) => args.answer.is_none(),
         Command::Purge(args) => args.only_lists(),
         Command::Vault { command } => matches!(command, None | Some(VaultCommand::Status)),
         Command::Versions { command } => command.is_none(),

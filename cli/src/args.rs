@@ -8,6 +8,7 @@ mod groups;
 mod help;
 mod ignore;
 mod ledger;
+mod leftovers;
 mod limit;
 mod members;
 mod on_demand;
@@ -38,6 +39,7 @@ pub(crate) use self::folder::{AllFolders, FolderCommand, Mode, NewFolder};
 pub(crate) use self::ignore::{IgnoreCommand, Patterns};
 use self::ledger::LOG_HELP;
 pub(crate) use self::ledger::{LedgerCommand, LogArgs};
+pub(crate) use self::leftovers::{Answer, LeftoversArgs};
 pub(crate) use self::limit::LimitArgs;
 pub(crate) use self::members::{
     DeviceCommand, InviteCommand, InviteRole, InviteWanted, MemberCommand, PersonWanted, RecoveryCommand,
@@ -480,6 +482,8 @@ Examples:
         #[arg(long, value_name = "DIR", requires = "restore")]
         only: Option<OsString>,
     },
+    /// Keep or discard deleted files that were found here
+    Leftovers(LeftoversArgs),
     /// Make the group match this send-only folder
     #[command(after_help = help::OVERRIDE)]
     Override {

@@ -14,6 +14,7 @@ pub(crate) mod join;
 pub(crate) mod journal;
 pub(crate) mod leave;
 pub(crate) mod ledger;
+pub(crate) mod leftovers;
 pub(crate) mod limit;
 pub(crate) mod locks;
 pub(crate) mod manual;

@@ -50,6 +50,7 @@ use crate::args::{
 use crate::client::{
     Ambiguity, CONNECT_PATIENCE, Channel, Client, Environment, LedgerClient, MAX_RESPONSE, Purpose,
 };
+use crate::cmds::choose;
 use crate::exit::{Exit, Failure};
 use crate::output::{Output, Stop, prose};
 
@@ -464,14 +465,12 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Locks { mine, theirs }) => {
             cmds::locks::list(session, (mine || theirs).then_some(mine)).await
         }
-        Some(Command::Choose { command }) => cmds::choose::run(session, command).await,
-        Some(Command::Exclude { paths }) if paths.is_empty() => cmds::choose::run(session, None).await,
+        Some(Command::Choose { command }) => choose::run(session, command).await,
+        Some(Command::Exclude { paths }) if paths.is_empty() => choose::run(session, None).await,
         Some(Command::Exclude { paths }) => {
-            cmds::choose::run(session, Some(ChooseCommand::Without { paths })).await
+            choose::run(session, Some(ChooseCommand::Without { paths })).await
         }
-        Some(Command::Include { paths }) => {
-            cmds::choose::run(session, Some(ChooseCommand::With { paths })).await
-        }
+        Some(Command::Include { paths }) => choose::run(session, Some(ChooseCommand::With { paths })).await,
         Some(Command::Ignore { command }) => cmds::ignore::run(session, command).await,
         Some(Command::Policy { command }) => cmds::policy::run(session, command).await,
         Some(Command::Voters { command }) => cmds::voters::run(session, command).await,
@@ -482,6 +481,7 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
             only,
         }) => guard::undo::run(session, device.unwrap_or_default(), only, dry_run).await,
         Some(Command::ConfirmDeletes { device, .. }) => guard::run(session, device.unwrap_or_default()).await,
+        Some(Command::Leftovers(args)) => cmds::leftovers::run(session, args).await,
         Some(Command::Override { dry_run, yes }) => cmds::overriding::run(session, dry_run, yes).await,
         Some(Command::Why { path }) => cmds::why::run(session, path).await,
         Some(Command::Pause {
@@ -502,8 +502,8 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         Some(Command::Resume { scope, .. }) => all_folders::run(session, scope, cmds::pause::resume).await,
         Some(Command::Leave { yes, to, force }) => cmds::leave::run(session, yes, to, force).await,
         Some(Command::Version) => cmds::version::run(session).await,
-        Some(Command::Completions { shell }) => cmds::manual::completions(session, shell),
-        Some(Command::Manual { dir }) => cmds::manual::write(session, &dir),
+        Some(Command::Completions { shell }) => cmds::manual::completions(&mut session.out, shell),
+        Some(Command::Manual { dir }) => cmds::manual::write(&mut session.out, &dir),
     }
 }
 

@@ -283,8 +283,7 @@ impl Settings {
         environment: &Environment,
         states: Option<&Path>,
     ) -> Result<Self, ConfigError> {
-        let named = layer.folder.path.clone();
-        let named = named.unwrap_or_else(|| environment.default_folder());
+        let named = (layer.folder.path.clone()).unwrap_or_else(|| environment.default_folder());
         let mut mistakes = Mistakes::default();
         let places = mistakes.take(Places::find(&layer, &named, environment, states));
         let values = Values::read(&layer, environment, &mut mistakes);
@@ -294,6 +293,7 @@ impl Settings {
         merge_with::check_outside(&places.folder, &values.merge_with, environment)?;
         web::check(&values.web)?;
         let ambiguous = ambiguous::find(&layer);
+        let listen = Some(values.listen).filter(|listen| !listen.is_empty());
         let (log, passed_over) = log(layer.daemon.log, environment);
         Ok(Self {
             name: values.name,
@@ -319,10 +319,8 @@ impl Settings {
             socket: places.socket,
             group: layer.control.group.filter(|g| !g.is_empty()),
             read_only_group: layer.control.read_only_group.filter(|g| !g.is_empty()),
-            listen_is_default: values.listen.is_empty(),
-            listen: Some(values.listen)
-                .filter(|listen| !listen.is_empty())
-                .unwrap_or_else(|| listen_on(DEFAULT_PORT)),
+            listen_is_default: listen.is_none(),
+            listen: listen.unwrap_or_else(|| listen_on(DEFAULT_PORT)),
             mdns: layer.network.mdns.unwrap_or(true),
             peers: values.peers,
             lan_pairing: layer.network.lan_pairing.unwrap_or(true),

@@ -80,6 +80,7 @@ mod tests {
         "RefuseJoin",
         "ReleaseLock",
         "ReleaseWithheld",
+        "ResolveLeftovers",
         "RemoveFolder",
         "RemoveMember",
         "RemoveVault",

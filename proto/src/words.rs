@@ -193,6 +193,19 @@ pub fn state(status: &v1::Status) -> String {
     }
 }
 
+/// Reports an answer about leftovers.
+#[must_use]
+pub fn leftovers_answered(keep: bool, resolved: u64, remaining: u64) -> String {
+    let [files, rest] = [resolved, remaining].map(|count| counted(count, "file", "files"));
+    match (keep, remaining) {
+        (false, _) => format!("Removing {files} to the old versions."),
+        (true, 0) => format!("Published {files} again."),
+        (true, _) => format!(
+            "Published {files} again. Omitted {rest}: purged, withdrawn, or not writable by this device."
+        ),
+    }
+}
+
 /// Replaces "in sync" and "up to date" for a device that cannot read these many paths.
 #[must_use]
 pub fn unread(paths: u64) -> String {

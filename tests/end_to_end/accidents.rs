@@ -1,6 +1,7 @@
 //! Files stay when a folder moves, returns or is deleted by mistake, and ordinary work needs no answer.
 
 mod edits;
+mod leftovers;
 mod modes;
 mod moved;
 mod rights;

@@ -277,10 +277,12 @@ fn a_folder_is_as_it_was_before_another_device_overwrote_everything() -> Result<
 #[test]
 fn bytes_that_are_not_here_come_from_another_device_or_are_named_as_missing() -> Result<()> {
     let mut group = Group::of(2)?;
+    group[0].configure("[versions]\nown_saves = '0'\n")?;
+    group[0].restart()?;
     group[0].write("plan.dwg", "first")?;
     settle_as_left(&group, 0)?;
     let time = between()?;
-    // Whoever overwrites a file that cannot be merged keeps nothing of it; the other device does.
+    // Without own saves, whoever overwrites a file that cannot be merged keeps nothing of it; the other device does.
     group[0].write("plan.dwg", "second")?;
     settle_as_left(&group, 0)?;
     let first = files(&group[0], "plan.dwg")?.remove(0);

@@ -27,6 +27,7 @@ fn old_copy_of_the_folder_resurrects_nothing() -> Result<()> {
     group[0].write("edited-later.txt", "version 2")?;
     let expected = settle_as_left(&group, 0)?;
     join(&mut group, late)?;
+    crate::answer_leftovers(&group[2], "discard")?;
     group.settle_as(&expected)?;
     settle_without_conflict(&group)?;
     Ok(())

@@ -230,10 +230,11 @@ fn three_voters_take_over_what_is_locked_and_grant_without_one_of_them() -> Resu
         })
     })?;
     let said = group[0].ctl_ok(["member", "remove", &names[1], "--yes"])?;
-    ensure!(said.contains("syncctl voters set"), "{said}");
-    let voters = group[0].ctl_ok(["voters", "list"])?;
-    ensure!(voters.contains("removed from the group"), "{voters}");
-    Ok(())
+    ensure!(!said.contains("still a lock voter"), "{said}");
+    wait_until("the removed voter to lose its vote", PATIENCE, || {
+        let voters = group[0].ctl_ok(["voters", "list"])?;
+        Ok((!voters.contains(&names[1])).then_some(()).ok_or(voters))
+    })
 }
 
 #[test]

@@ -106,6 +106,14 @@ fn confirm_mass_changes(device: &Device) -> Result<()> {
     })
 }
 
+/// Waits until a device has compared its folder and asks about deleted files, and answers `keep` or `discard`.
+fn answer_leftovers(device: &Device, answer: &str) -> Result<()> {
+    wait_until("an answer about leftovers", PATIENCE, || {
+        let ctl = device.ctl(["leftovers", answer])?;
+        Ok((ctl.code == Some(0)).then_some(()).ok_or(ctl.stderr))
+    })
+}
+
 /// Settles the group and checks that no conflict copy came about.
 fn settle_without_conflict(group: &Group) -> Result<Tree> {
     let tree = group.settle()?;

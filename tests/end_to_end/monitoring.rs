@@ -79,6 +79,7 @@ fn an_offline_member_keeps_its_last_seen_time_and_backlog_across_a_restart() -> 
     ensure!(last_seen.is_string());
     group[0].write("new", "new")?;
     fs::remove_file(group[0].path("gone"))?;
+    group[0].ctl_ok(["wait", "--for", "in-sync"])?;
 
     group[0].restart()?;
     let why = |path| group[0].ctl_ok(["why", path]);

@@ -116,6 +116,7 @@ fn put_back(backup: Backup) -> Result<()> {
         let status = group[1].status()?.0.to_string();
         ensure!(status.contains("FOLDER_PUT_BACK"), "{status}");
     }
+    crate::answer_leftovers(&group[1], "discard")?;
     let tree = settle_without_conflict(&group)?;
     for device in &group.devices {
         for gone in ["deleted", "dir/deleted too"] {
@@ -234,6 +235,7 @@ fn a_device_that_lost_its_state_joins_as_a_new_one_and_brings_nothing_back() -> 
     let ticket = group[0].invite()?;
     group[1].join(&ticket)?;
     ensure!(!says_so(&group[1])?, "{}", group[1].status()?.0);
+    crate::answer_leftovers(&group[1], "discard")?;
     let tree = settle_without_conflict(&group)?;
     for device in &group.devices {
         ensure!(!device.path("deleted").exists(), "It is back: {tree:?}");

@@ -166,6 +166,7 @@ fn a_device_that_lost_its_database_and_has_its_key_finds_its_group_by_itself() -
     group[0].write("changed", "second")?;
     fs::remove_file(group[0].path("deleted"))?;
     group[1].start()?;
+    crate::answer_leftovers(&group[1], "discard")?;
     group[1].wait_in_sync()?;
     settle_as_left(&group, 0)?;
     Ok(())

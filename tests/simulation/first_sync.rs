@@ -1,8 +1,8 @@
-//! A device holds deletions during its first sync, and keeps the files that its user has moved along with the folder.
+//! A device holds deletions during its first sync, and asks about the deleted files that a comparison finds.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
-use p2p_sync_core::engine::{Command, CommandId, Input, RemovedCopies};
+use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, leftovers};
 use p2p_sync_sim::world::World;
 
 use crate::losing::{assert_synced, files, played};
@@ -82,18 +82,85 @@ fn a_stuck_or_excluded_path_does_not_prolong_it() {
     }
 }
 
+/// Device 1 compares a folder that has `d/own`, `d/s/deep` and `other`, all deleted, and `before`, which was moved.
+fn with_leftovers(script: &str) -> World {
+    let made = "write d/own own & 1 write d/s/deep deep & 1 write other other & 1 write before moved & 1 mkdir empty";
+    let gone = "1 rm d & 1 rm empty; 0 rm other; 0 mv before after";
+    let mut world = played(2, &format!("1 {made}; rest; {gone}; rest"));
+    world.answers_holds = false;
+    world
+        .play(&format!(
+            "1 stop; 1 {made} & 1 rebind; 1 start; rest; {script}; rest"
+        ))
+        .unwrap();
+    world
+}
+
 #[test]
-fn a_moved_folder_keeps_only_what_this_device_deleted() {
-    for (how, expected, removed) in [("moved", &["d/own=own"][..], 1), ("rebind", &[], 2)] {
-        let deleted = "0 write d/own own & 0 write other other; rest; 1 rm d; 0 rm other; rest";
-        let found = format!("1 stop; 1 write d/own own & 1 write other other & 1 {how}; 1 start");
-        let world = played(2, &format!("{deleted}; {found}; rest; 1 stop; 1 start"));
-        assert_synced(&world, expected);
-        let device = &world.devices[1];
-        let report = |ms| {
-            let wall_ms = device.now(world.time_ms()).wall_ms + ms;
-            RemovedCopies::of(device.engine.as_ref().unwrap(), wall_ms).map(|it| it.files)
-        };
-        assert_eq!([0, 25 * 3_600_000].map(report), [Some(removed), None]);
+fn deleted_files_stay_unpublished_until_an_answer() {
+    const HERE: [&str; 4] = ["after=moved", "d/own=own", "d/s/deep=deep", "other=other"];
+    for script in [
+        "rest",
+        "1 stop; 1 start",
+        "1 stop; 1 rebind; 1 start",
+        "1 pause; 1 resume",
+    ] {
+        for (answer, expected) in [("keep", &HERE[..]), ("discard", &HERE[..1])] {
+            let mut world = with_leftovers(script);
+            assert_eq!(files(&world, 0), HERE[..1], "{script}");
+            assert_eq!(files(&world, 1), HERE, "{script}");
+            let (device, status) = (&world.devices[1], world.devices[1].status());
+            assert_eq!(leftovers(device.engine.as_ref().unwrap()).len(), 3, "{script}");
+            assert_eq!((status.state, status.stuck_count), (FolderState::InSync, 0));
+            world.play(&format!("1 {answer}; 1 stop; 1 start; rest")).unwrap();
+            assert_synced(&world, expected);
+            let entries = world.devices[1].disk.tree().iter().count();
+            assert_eq!(entries, if answer == "keep" { 7 } else { 1 }, "{script}");
+        }
     }
+}
+
+#[test]
+fn work_goes_on_beside_leftovers() {
+    for (script, expected) in [
+        (
+            "1 rm d/s & 1 rm other; rest; 1 keep",
+            &["after=moved", "d/own=own"][..],
+        ),
+        ("1 rm d/own & 1 rm d/s/deep & 1 rm other", &["after=moved"]),
+        (
+            "1 write other edited; rest; 1 discard",
+            &["after=moved", "other=edited"],
+        ),
+        ("1 mv other mine; rest; 1 discard", &["after=moved", "mine=other"]),
+        (
+            "1 write d/new new; rest; 1 discard",
+            &["after=moved", "d/new=new"],
+        ),
+        ("0 write d file; rest; 1 discard", &["after=moved", "d=file"]),
+        (
+            "0 write other other; rest; 1 discard",
+            &["after=moved", "other=other"],
+        ),
+    ] {
+        let world = with_leftovers(script);
+        assert_synced(&world, expected);
+        assert!(
+            leftovers(world.devices[1].engine.as_ref().unwrap()).is_empty(),
+            "{script}"
+        );
+    }
+}
+
+#[test]
+fn a_device_that_merely_returns_asks_nothing() {
+    let mut world = played(2, "0 write x x & 0 write d/y y & 0 write d/z z; rest");
+    world.answers_holds = false;
+    world
+        .play("1 stop; 0 rm x; 1 rm d/y; 0 offline; 1 start; rest")
+        .unwrap();
+    let status = world.devices[1].status();
+    assert_eq!((status.state, status.deletions_held), (FolderState::InSync, 0));
+    world.play("0 mv d e; 0 online; rest").unwrap();
+    assert_synced(&world, &["e/z=z"]);
 }

@@ -109,6 +109,7 @@ fn a_device_that_joins_again_brings_back_no_resolved_conflict() {
     peers.devices[1].next_scan = vec![(resolved, file(1)), (edited.clone(), file(3))];
     peers.command(1, Command::Join { ticket });
     peers.pass(20_000);
+    assert_eq!(peers.discard_leftovers(1), 1);
     for device in &peers.devices {
         let paths: Vec<_> = device.store.durable().installed.keys().collect();
         assert_eq!(paths, [&path("a"), &edited]);

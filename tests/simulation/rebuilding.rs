@@ -80,6 +80,7 @@ fn a_rebuild_publishes_nothing_whichever_event_is_damaged() {
             rebuild(&mut peers, index, damaged, &[file("a", 1), file("b", 2)]);
             peers.connect(0, 1);
             peers.pass(60_000);
+            assert_eq!(peers.discard_leftovers(index), 1);
             for device in &peers.devices {
                 let status = device.engine.status();
                 assert_eq!(
@@ -114,6 +115,7 @@ fn a_member_that_is_behind_does_not_end_the_rebuild() {
         }
         peers.connect(1, 2);
         peers.pass(120_000);
+        assert_eq!(peers.discard_leftovers(1), 1);
         for device in &peers.devices {
             let status = device.engine.status();
             assert!(
@@ -153,6 +155,8 @@ fn a_held_mass_deletion_stays_held_and_a_confirmed_one_stays_confirmed() {
             peers.pass(60_000);
             rebuild(&mut peers, 1, damaged, &files);
             peers.connect(0, 1);
+            peers.pass(60_000);
+            assert_eq!(peers.discard_leftovers(1), 150);
             peers.pass(60_000);
             let questions = peers.devices[1].engine.status().mass_changes.len();
             assert_eq!(

@@ -14,7 +14,7 @@ const GROUPS: &[(&str, &str)] = &[
     ),
     (
         "Review and undo changes",
-        "log history undo rewind restore versions purge conflict confirm-deletes override quarantine",
+        "log history undo rewind restore versions purge conflict confirm-deletes leftovers override quarantine",
     ),
     (
         "Control syncing",

@@ -6,10 +6,9 @@ use clap::CommandFactory as _;
 use p2p_sync_manual::{Manual, Shell, write_completions};
 use serde::Serialize;
 
-use crate::Session;
 use crate::args::Cli;
 use crate::exit::{Exit, Failure};
-use crate::output::Stop;
+use crate::output::{Output, Stop};
 
 /// Sections of the program's page that its help does not have.
 const MORE: &str = "\
@@ -24,7 +23,7 @@ Files:
 Environment:
   P2P_SYNC_SOCKET  default for --socket";
 
-pub(crate) fn completions(session: &mut Session<'_>, shell: Shell) -> Result<(), Stop> {
+pub(crate) fn completions(out: &mut Output<'_>, shell: Shell) -> Result<(), Stop> {
     let mut text = Vec::new();
     write_completions(shell, Cli::command(), &mut text).map_err(|e| {
         Failure::new(
@@ -33,10 +32,10 @@ pub(crate) fn completions(session: &mut Session<'_>, shell: Shell) -> Result<(),
             format!("Cannot generate completions: {e}"),
         )
     })?;
-    session.out.bytes(&text)
+    out.bytes(&text)
 }
 
-pub(crate) fn write(session: &mut Session<'_>, dir: &Path) -> Result<(), Stop> {
+pub(crate) fn write(out: &mut Output<'_>, dir: &Path) -> Result<(), Stop> {
     #[derive(Serialize)]
     struct Json {
         schema: &'static str,
@@ -56,7 +55,7 @@ pub(crate) fn write(session: &mut Session<'_>, dir: &Path) -> Result<(), Stop> {
         files.len(),
         dir.join("man1").display()
     );
-    session.out.answer(
+    out.answer(
         &Json {
             schema: "p2psync.manual/1",
             files,

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::reason;
 use p2p_sync_proto::v1::rewind_service_client::RewindServiceClient;
 use p2p_sync_proto::v1::{self, RewindAction};
@@ -65,13 +66,10 @@ pub(crate) async fn rewind(session: &mut Session<'_>, args: RewindArgs) -> Resul
 
 pub(crate) async fn undo(session: &mut Session<'_>, UndoArgs { id, common }: UndoArgs) -> Result<(), Stop> {
     let is_latest = id.is_none() && common.device.is_none();
-    let is_held = is_latest
-        && queries::status(session)
-            .await?
-            .folder
-            .unwrap_or_default()
-            .deletions_held
-            > 0;
+    let is_held = is_latest && {
+        let status = queries::status(session).await?;
+        status.has_warning(Code::DELETIONS_HELD) || status.has_warning(Code::DELETIONS_WAITING)
+    };
     let id = if is_held {
         HELD.to_owned()
     } else {

@@ -45,11 +45,11 @@ pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use api::rewinding::Unsettled;
 pub use api::{
     callback::Callback, copies::CopiesInput, driving::EngineInput, driving::EngineOutput,
-    folder::FolderInput, folder::held_entries, mass_changes::MassInput, members::MemberInput,
-    merges::MergeInput, purges::PurgeInput, scrub::ScrubInput, selection::SelectionInput, vault::VaultInput,
+    folder::FolderInput, folder::held_entries, folder::leftovers, mass_changes::MassInput,
+    members::MemberInput, merges::MergeInput, purges::PurgeInput, scrub::ScrubInput,
+    selection::SelectionInput, vault::VaultInput,
 };
 pub use folder::follow::hidden::HiddenEdit;
-pub use folder::join_progress::removed::RemovedCopies;
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
 pub use folder::publish::lost::LostChanges;
@@ -213,7 +213,7 @@ impl SyncEngine {
         self.parts.folder.unpublished.queue().len()
     }
 
-    /// Returns the paths whose deletions are held until the user answers.
+    /// Returns the paths whose deletions are held until the user answers, or until a member confirms the log.
     #[must_use]
     pub const fn held_deletions(&self) -> &BTreeSet<RelPath> {
         self.parts.folder.unpublished.guard().held()

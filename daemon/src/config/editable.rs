@@ -46,6 +46,14 @@ const DAY: u64 = 24 * 3_600;
 /// The maximum length of a label in characters.
 pub(crate) const MAX_LABEL: usize = 64;
 
+/// Returns the cause of an error, without the key.
+fn explain(error: ConfigError) -> String {
+    match error {
+        ConfigError::Value { why, .. } => why,
+        other => other.to_string(),
+    }
+}
+
 impl Settings {
     /// Returns a folder's values. Equal settings have equal texts, and [`Self::edit`] reads them back exactly.
     pub(crate) fn editable(&self) -> BTreeMap<String, String> {
@@ -155,10 +163,6 @@ impl Settings {
     }
 
     pub(crate) fn edit(&mut self, key: &str, text: &str) -> Result<(), String> {
-        let explain = |error| match error {
-            ConfigError::Value { why, .. } => why,
-            other => other.to_string(),
-        };
         let flag = || text.parse().map_err(|_| format!("{key} must be true or false"));
         if self.editable().get(key).is_some_and(|value| value != text) {
             self.ambiguous.remove(key);

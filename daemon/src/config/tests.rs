@@ -461,7 +461,7 @@ fn the_configuration_in_force_is_shown_whole_and_reads_back_as_the_same() {
     let chosen = Case::new().file(
         "[folder]\nmodes = \"exec\"\nignore = [\"a b\", '\\#x\"']\nmin_free = \"2%\"\n[control]\nsocket = \"/s\"\n\
          group = \"adm\"\n[network]\nlisten = [\"/ip4/127.0.0.1/tcp/0\"]\nlan_pairing = false\n\
-         [versions]\nkeep = \"90m\"\nmax_size = \"1GiB\"\n[lock]\nautomatic = false\ndocuments = false\n\
+         [versions]\nkeep = \"90min\"\nmax_size = \"1GiB\"\n[lock]\nautomatic = false\ndocuments = false\n\
          [web]\nlisten = \"[::]:8443\"\ntls = true\ncert = \"c.pem\"\nkey = \"k.pem\"\nadd_folders = false\n\
          public_urls = [\"https://Sync.example.org/\"]\ntrusted_proxies = [\"::1\", \"10.0.0.0/8\"]\n\
          [folder.merge_with]\n\"*.x y\" = [\"merge\", \"{base} \\\"\"]\n",

@@ -13,12 +13,6 @@ use crate::sync::progress::Holds;
 use p2p_sync_daemon_network::{DialFailure, RelayState};
 
 impl Rpcs {
-    /// Returns the peers and relays of the newest snapshot.
-    pub(super) fn peer_list(&self) -> v1::ListPeersResponse {
-        let snapshot = self.client.status().clone();
-        peer_list(&snapshot, &self.health_report())
-    }
-
     pub(super) fn health_report(&self) -> Arc<Report> {
         self.health.as_ref().map(Health::report).unwrap_or_default()
     }

@@ -35,7 +35,8 @@ impl Queries for Rpcs {
     }
 
     fn last_peers(&self) -> v1::ListPeersResponse {
-        self.peer_list()
+        let snapshot = self.client.status().clone();
+        super::health::peer_list(&snapshot, &self.health_report())
     }
 
     fn failure(&self) -> Option<Failure> {

@@ -90,10 +90,11 @@ impl Follower {
 /// Returns how far everything is as a message.
 fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
     let progress = &snapshot.progress;
-    let local_only = snapshot
-        .warnings
-        .iter()
-        .find(|warning| warning.code == Code::LOCAL_ONLY || warning.code == Code::FILES_WITHHELD);
+    let local_only = snapshot.warnings.iter().find(|warning| {
+        [Code::LOCAL_ONLY, Code::FILES_WITHHELD, Code::LEFTOVERS]
+            .iter()
+            .any(|code| warning.code == *code)
+    });
     v1::Progress {
         state: convert::folder_state(snapshot).into(),
         folder: Some(amount(&progress.folder)),

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use futures::{FutureExt as _, TryStreamExt as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::v1::control_service_server::ControlService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, watch as latest};
@@ -65,7 +66,7 @@ impl ControlService for Rpcs {
         _request: Request<v1::ListPeersRequest>,
     ) -> Result<Response<v1::ListPeersResponse>, Status> {
         self.client.refresh().await;
-        Ok(Response::new(self.peer_list()))
+        Ok(Response::new(self.last_peers()))
     }
 
     async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {

@@ -51,6 +51,26 @@ impl GuardService for Rpcs {
         });
         Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
     }
+
+    async fn resolve_leftovers(
+        &self,
+        request: Request<v1::ResolveLeftoversRequest>,
+    ) -> Result<Response<v1::ResolveLeftoversResponse>, Status> {
+        let v1::ResolveLeftoversRequest { keep, dry_run } = request.into_inner();
+        let resolve = |reply| UndoCommand::ResolveLeftovers { keep, reply };
+        let resolved = if dry_run {
+            0
+        } else {
+            self.client.ask_undo(resolve).await?
+        };
+        let (paths, total) = self.client.ask_undo(UndoCommand::Leftovers).await?;
+        let paths = paths.iter().map(|path| path.as_bytes().to_vec()).collect();
+        Ok(Response::new(v1::ResolveLeftoversResponse {
+            resolved,
+            paths,
+            total,
+        }))
+    }
 }
 
 /// Finds, previews and restores mass changes.

@@ -12,9 +12,7 @@
 //! A folder restored from a backup or snapshot has the right id. The state records the journal's newest stamp
 //! ([`FolderStamp`]); a folder without that stamp is rebound automatically.
 //!
-//! So is a folder that was moved to another disk while the daemon ran, since its journal missed the last stamp. It keeps the
-//! files whose deletion this device published: all of them at another path, and otherwise those whose deletion its journal
-//! records, which a snapshot would not contain.
+//! So is a folder that was moved to another disk while the daemon ran, since its journal missed the last stamp.
 //!
 //! If `.p2p-sync` was deleted (`git clean -x`), the id is lost. The folder is rebound automatically if its
 //! inode and creation time show that it is still the same directory.
@@ -28,7 +26,7 @@
 
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{COMPARE, COMPARE_NOW, EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
+use p2p_sync_core::engine::{EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
 use p2p_sync_folder::root_dir::{RootDir, fingerprint_of};
 use p2p_sync_folder::stignore;
@@ -140,7 +138,7 @@ pub(super) enum Bound {
 pub(super) fn bind(
     options: &Options,
     root_id: &str,
-    (journal, stamp): (&JournalService, &FolderStamp),
+    stamp: &FolderStamp,
     store: &mut Store,
 ) -> Result<Bound, DaemonError> {
     let known = known(options)?;
@@ -161,12 +159,7 @@ pub(super) fn bind(
         warn!("The directory .p2p-sync was deleted, along with all old versions; comparing all files");
     }
     if options.rebind || is_old || is_bare {
-        let moved_after = match journal.last_own_log()? {
-            _ if is_moved => u64::MAX,
-            Some((_, size)) if is_old => size.events,
-            _ => 0,
-        };
-        forget_folder(options, is_old, moved_after, store)?;
+        forget_folder(options, is_old, store)?;
     }
     if is_unsynced
         || stamp.age()? == Some(Age::Newer)
@@ -200,14 +193,8 @@ pub(super) fn bind(
     })
 }
 
-/// Drops the records of the folder's entries, so that the engine compares every file. Those that this device deleted in its first
-/// `moved_after` events are published again.
-fn forget_folder(
-    options: &Options,
-    is_old: bool,
-    moved_after: u64,
-    store: &mut Store,
-) -> Result<(), DaemonError> {
+/// Drops the records of the folder's entries, so that the engine compares every file.
+fn forget_folder(options: &Options, is_old: bool, store: &mut Store) -> Result<(), DaemonError> {
     let unwritable = |source| DaemonError::MakeDir {
         path: options.state_dir.clone(),
         source,
@@ -216,19 +203,7 @@ fn forget_folder(
     if is_old {
         options.ignore.recover_patterns().map_err(unwritable)?;
     }
-    store.forget_folder(Compare::Now)?;
-    // An unfinished join or rebuild stays one.
-    if moved_after > 0
-        && store
-            .load()?
-            .settings
-            .get(COMPARE)
-            .is_some_and(|how| how == COMPARE_NOW)
-    {
-        let how = [COMPARE_NOW, &moved_after.to_le_bytes()].concat();
-        store.write(&[Write::Setting(COMPARE, Some(how))])?;
-    }
-    Ok(())
+    Ok(store.forget_folder(Compare::Now)?)
 }
 
 /// Makes the engine from the store. If the folder's journal knows of more own events than the store, the store is an

@@ -50,7 +50,7 @@ impl Opened {
             return Err(DaemonError::LaterRelease { state_dir, setting });
         }
         let stamp = FolderStamp::new(&options.state_dir, journal.clone());
-        let bound = binding::bind(options, installer.root_id(), (&journal, &stamp), &mut store)?;
+        let bound = binding::bind(options, installer.root_id(), &stamp, &mut store)?;
         installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.pooled_view()))));
         let recovery = installer.recover()?;
         for displaced in &recovery.displaced {

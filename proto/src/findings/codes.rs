@@ -116,6 +116,9 @@ codes! {
     /// Files disappeared while the daemon was not watching, or during the first sync. [Restore or
     /// confirm](#many-files-are-gone).
     DELETIONS_HELD: BLOCKING.button("/#questions", "Review").notify(),
+    /// Deletions from before the start wait for a member, which tells whether the device was restored from a backup. `syncctl
+    /// confirm-deletes` publishes them now, and `syncctl undo` takes them back.
+    DELETIONS_WAITING: RECOMMENDATION,
     /// A member has been offline for longer than `[notify] absent_after`. Connect or [remove it](members.md#removing-a-device).
     DEVICE_ABSENT: PROBLEM.button("/members", "Devices").notify(),
     /// Two machines use the same key, as after cloning or restoring a whole machine. Run `syncctl leave --force` on one and
@@ -143,9 +146,6 @@ codes! {
     /// Files that Samba shares are [read-only](two-offices.md#outdated-files) until their new versions are installed. If those
     /// cannot arrive, run `syncctl unlock --outdated PATH`.
     FILES_OUTDATED: RECOMMENDATION,
-    /// A joined or restored folder contained files that had been deleted, and they were removed in the last day. Run `syncctl
-    /// restore PATH`, or see **Files > Deleted** in the web UI.
-    FILES_REMOVED: RECOMMENDATION.button("/deleted", "Show deleted files"),
     /// A device returned many files to earlier contents. [Undo it](#many-files-are-gone), or accept it with `syncctl
     /// confirm-deletes DEVICE`.
     FILES_REVERTED: RECOMMENDATION.button("/#questions", "Review"),
@@ -207,6 +207,8 @@ codes! {
     LEAVE_UNFINISHED: PROBLEM.button("/leave-group", "Finish"),
     /// A member's events exceed the quota. Check `syncctl log --device NAME`, and remove it if necessary.
     LEDGER_QUOTA: PROBLEM,
+    /// A joined, moved or restored folder contains files that the group has deleted. [Keep or discard them](disks.md#leftovers).
+    LEFTOVERS: PROBLEM.button("/#questions", "Review").notify(),
     /// This device's role or receive-only mode forbids publishing the listed files; a `(local copy)` is an edit that was
     /// reverted. Move them out, ignore them, or change the role or mode.
     LOCAL_ONLY: PROBLEM.button("/files", "Show files"),

@@ -8,7 +8,7 @@ use p2p_sync_tests::harness::{Device, DeviceOptions, Group};
 use super::{count, fill, shell, wait_for_status};
 use crate::folders::{self, dir, names, text, until};
 use crate::monitoring::wait_for;
-use crate::settle_as_left;
+use crate::{answer_leftovers, settle_as_left};
 
 #[test]
 fn files_that_are_moved_to_another_disk_by_hand_stay() -> Result<()> {
@@ -28,6 +28,7 @@ fn files_that_are_moved_to_another_disk_by_hand_stay() -> Result<()> {
         wait_for_status(anna, &[sign])?;
         shell(&ben.folder(), "cp -a .p2p-sync ../disk; rm -r .p2p-sync")?;
         ben.ctl_ok(["folder", "move", "folder", text(&disk)])?;
+        answer_leftovers(ben, "keep")?;
         until("the files on anna", || Ok(anna.tree()? == before))?;
         for device in [anna, ben] {
             device.wait_in_sync()?;
@@ -54,12 +55,13 @@ fn files_stay_if_the_new_disk_takes_the_old_path() -> Result<()> {
     group[1].stop_with_any_code()?;
     fs::rename(dir(&group[1], "disk"), group[1].folder())?;
     group[1].start()?;
+    answer_leftovers(&group[1], "keep")?;
     group.settle_as(&before)
 }
 
 #[test]
-fn joining_again_with_an_old_copy_revives_nothing_and_says_what_it_removed() -> Result<()> {
-    let mut group = Group::of(2)?;
+fn joining_again_with_an_old_copy_revives_nothing_and_asks_before_it_removes() -> Result<()> {
+    let group = Group::of(2)?;
     fill(&group[0], "docs", 5, "text")?;
     group.settle()?;
     let copy = dir(&group[1], "copy");
@@ -71,12 +73,11 @@ fn joining_again_with_an_old_copy_revives_nothing_and_says_what_it_removed() -> 
     let expected = settle_as_left(&group, 0)?;
     group[1].ctl_ok(["folder", "remove", "folder"])?;
     group[1].ctl_ok(["join", &group[0].invite()?, "--path", text(&copy)])?;
+    wait_for_status(&group[1], &["LEFTOVERS", "3 files"])?;
+    group[1].wait_in_sync()?;
+    ensure!(count(&copy.join("docs")) == 5);
+    answer_leftovers(&group[1], "discard")?;
     until("the removals", || Ok(count(&copy.join("docs")) == 2))?;
-    group[1].restart()?;
-    wait_for_status(
-        &group[1],
-        &["FILES_REMOVED", "Removed 3 files", "syncctl restore PATH"],
-    )?;
     group[1].wait_in_sync()?;
     ensure!(group[0].tree()? == expected);
     group[1].ctl_ok(["restore", text(&copy.join("docs/0"))])?;

@@ -14,6 +14,13 @@ fn pair(role: &str) -> Result<(Device, Device)> {
     pair_with(Device::started("anna")?, role)
 }
 
+fn without_own_saves() -> Result<Device> {
+    let mut anna = Device::new("anna")?;
+    anna.configure("[versions]\nown_saves = '0'\n")?;
+    anna.start()?;
+    Ok(anna)
+}
+
 fn pair_with(anna: Device, role: &str) -> Result<(Device, Device)> {
     let nas = Device::started("nas")?;
     fs::create_dir_all(anna.path("photos/empty"))?;
@@ -85,7 +92,7 @@ fn restore_keeps_unrelated_work() -> Result<()> {
 
 #[test]
 fn restore_fails_while_the_viewer_is_offline_and_then_fetches_from_it() -> Result<()> {
-    let (mut anna, mut nas) = pair("viewer")?;
+    let (mut anna, mut nas) = pair_with(without_own_saves()?, "viewer")?;
     let before = anna.tree()?;
     fs::remove_dir_all(anna.path("photos"))?;
     wait_for_question(&mut nas)?;
@@ -115,10 +122,7 @@ fn restore_fails_while_the_viewer_is_offline_and_then_fetches_from_it() -> Resul
 
 #[test]
 fn restore_lists_files_that_no_device_has() -> Result<()> {
-    let mut anna = Device::new("anna")?;
-    anna.configure("[versions]\nown_saves = '0'\n")?;
-    anna.start()?;
-    let (mut anna, nas) = pair_with(anna, "editor")?;
+    let (mut anna, nas) = pair_with(without_own_saves()?, "editor")?;
     nas.ctl_ok(["choose", "without", "photos"])?;
     fs::remove_dir_all(anna.path("photos"))?;
     wait_for_question(&mut anna)?;

@@ -108,6 +108,7 @@ fn an_old_state_of_a_removed_device_brings_nothing_back_and_can_be_admitted_agai
     devices[1].join(&devices[0].invite()?)?;
     wait_role(&devices[2], "ben", Some("editor"))?;
     wait_file(&mut devices[2], "offline", "of ben")?;
+    crate::answer_leftovers(&devices[1], "discard")?;
     settle_all(&devices)?;
     let copies = devices[0].tree()?;
     let mut texts = copies.conflict_copies().into_iter().map(|copy| {

@@ -90,6 +90,7 @@ pub struct Device {
     pub guarded: BTreeMap<RelPath, Installed>,
     /// Whether its user has noticed that deletions are held.
     pub(crate) has_seen_hold: bool,
+    pub(crate) has_seen_leftovers: bool,
     /// What its user ever had in his folder by his own doing; `None`: nobody can say any more.
     pub stood: Option<BTreeSet<Node>>,
     /// The files that have rotted on this disk, with their intact versions.
@@ -196,6 +197,7 @@ impl Device {
             skew_ms: plan.devices[index].skew_ms,
             guarded: BTreeMap::new(),
             has_seen_hold: false,
+            has_seen_leftovers: false,
             stood: Some(BTreeSet::new()),
             rotten: BTreeMap::new(),
             undoes: false,
@@ -544,9 +546,10 @@ impl Device {
             .for_each(|stood| stood.extend(stand.clone()));
     }
 
-    /// Notes whose deletion is held.
+    /// Notes the deletions that the user is asked about.
     pub fn note_held(&mut self) {
-        let held = self.engine.iter().flat_map(SyncEngine::held_deletions);
+        let asking = self.engine.iter().filter(|it| it.status().deletions_held > 0);
+        let held = asking.flat_map(SyncEngine::held_deletions);
         let rows = held.filter_map(|path| {
             let row = self.store.durable().installed.get(path)?;
             Some((path.clone(), row.clone()))

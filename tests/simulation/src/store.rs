@@ -142,14 +142,6 @@ impl MemoryStore {
         self.durable.settings.insert(COMPARE.to_owned(), how);
     }
 
-    /// Records that the folder is to be compared because its user has moved it.
-    pub fn note_moved(&mut self) {
-        self.durable.settings.insert(
-            COMPARE.to_owned(),
-            [COMPARE_NOW, &u64::MAX.to_le_bytes()].concat(),
-        );
-    }
-
     /// Takes these tables instead of its own.
     pub fn restore(&mut self, tables: Tables) {
         self.durable = tables;

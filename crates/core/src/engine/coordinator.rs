@@ -220,7 +220,7 @@ impl Parts {
             peers: self.peers.peer_statuses(&self.global),
             former_members: super::peers::former_members(&self.global),
             join_held: self.folder.unpublished.waiting(WaitsFor::JoinChoice).len() as u64,
-            deletions_held: self.folder.unpublished.guard().held().len() as u64,
+            deletions_held: self.folder.unpublished.guard().asked() as u64,
             mass_changes: self.folder.mass.questions(&self.global),
             stuck: locked_out()
                 .chain(self.folder.work.stuck())
@@ -249,6 +249,11 @@ impl Parts {
     /// Publishes and schedules everything that the last input made possible.
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
         self.settle_unsent(cx);
+        if self.folder.unpublished.guard().awaits_member()
+            && (self.peers.has_read_vault() || self.global.replica.other_members().next().is_none())
+        {
+            self.log_checked(true, cx);
+        }
         if self.folder.end_timed_pause(cx) {
             self.peers.announce_again();
         }

@@ -18,6 +18,7 @@ pub(super) mod follow;
 mod ignoring;
 pub(super) mod join_progress;
 pub(super) mod leases;
+pub(super) mod leftovers;
 mod lifecycle;
 pub(super) mod local_only;
 pub(super) mod locks;
@@ -80,6 +81,7 @@ pub(super) struct Folder {
     vanished: Vanished,
     pub(super) local_only: LocalOnly,
     pub(super) unaccepted: UnacceptedFiles,
+    pub(super) leftovers: leftovers::Leftovers,
     pub(super) join: JoinProgress,
     pub(super) mass: MassChanges,
     pub(super) work: Work,
@@ -148,6 +150,7 @@ impl Folder {
             rejected: 0,
             reverted_edits: Vec::new(),
             unaccepted: UnacceptedFiles::default(),
+            leftovers: leftovers::Leftovers::default(),
             utc_offset: 0,
         }
     }

@@ -42,10 +42,7 @@ pub(super) const GROUP: &str = "group";
 /// Setting: present until the folder has been compared with the group's ledger: after a join, or when the state was bound to
 /// another folder ([`COMPARE_NOW`]).
 pub const COMPARE: &str = "joining";
-/// The value of [`COMPARE`] when the ledger need not be completed first; otherwise it is empty.
-///
-/// A little-endian `u64` may follow. Files that this device deleted in earlier events than that were moved along with the folder,
-/// and are published again.
+/// The value of [`COMPARE`] when the ledger need not be completed first; otherwise it is empty. Bytes that follow are disregarded.
 pub const COMPARE_NOW: &[u8] = &[1];
 /// Setting: devices that proved their membership before their Grant arrived in the ledger, 32 bytes each.
 pub(super) const PRESENTED: &str = "presented";

@@ -44,7 +44,7 @@ pub(super) const INSTALL_RETRY_MAX: Duration = Duration::from_secs(60);
 pub(super) const IN_USE_RETRY: Duration = Duration::from_secs(3);
 /// A file counts as being written for this long after its last save.
 pub(super) const WRITER_PAUSE: Duration = Duration::from_secs(5);
-/// How long the status reports that copies of deleted files were removed, or that an edit went into a hidden directory.
+/// How long the status reports that an edit went into a hidden directory.
 pub(super) const FILE_NOTICE: Duration = Duration::from_hours(24);
 /// The first delay before peers are asked again for a content that none of them had, with no sign that one has it now; doubles up
 /// to 64 times that.

@@ -1,6 +1,7 @@
 //! Prompts that need a decision: join requests, held deletions and files, and conflicts.
 
 pub(crate) mod conflicts;
+pub(crate) mod leftovers;
 pub(crate) mod mass_change;
 pub(crate) mod withheld;
 
@@ -41,16 +42,13 @@ fn has_applied(now: &Now) -> bool {
 
 fn fingerprint(site: &Site, now: &Now) -> String {
     let (folder, mut hasher) = (now.folder(), DefaultHasher::new());
-    let withheld = now
-        .status
-        .warnings
-        .iter()
-        .find(|it| it.code == Code::FILES_WITHHELD);
+    let warnings = now.status.warnings.iter();
+    let listed = warnings.filter(|it| it.code == Code::FILES_WITHHELD || it.code == Code::LEFTOVERS);
     (folder.deletions_held, folder.join_held, folder.conflicts).hash(&mut hasher);
     (
         site.rpcs.joining_devices(),
         has_applied(now),
-        withheld.map(|it| &it.message),
+        listed.map(|it| &it.message).collect::<Vec<_>>(),
     )
         .hash(&mut hasher);
     for change in folder.mass_changes.iter().chain(&folder.applied_mass_changes) {
@@ -76,6 +74,7 @@ async fn list(site: &Site, now: &Now, visitor: &Visitor) -> Result<Markup, Statu
         @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
+        @if now.status.has_warning(Code::LEFTOVERS) { (leftovers::question(site, visitor).await?) }
         @if now.status.has_warning(Code::FILES_WITHHELD) { section { (crate::sections::withheld::table(site, visitor).await?) } }
         @if folder.conflicts > 0 { (conflicts::view(site, visitor).await?) }
         @if has_applied(now) { (applied) }

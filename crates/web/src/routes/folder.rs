@@ -129,6 +129,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         "/approve" => ("/".to_owned(), pending::approve(site, form).await),
         "/refuse" => ("/".to_owned(), pending::refuse(site, form).await),
         "/deletions" => ("/".to_owned(), pending::confirm(site, form).await),
+        "/leftovers" => ("/".to_owned(), pending::leftovers::answer(site, form).await),
         "/mass" => ("/".to_owned(), pending::review(site, form).await),
         "/conflict" => ("/".to_owned(), conflicts::settle(site, form).await),
         "/held" => ("/".to_owned(), pending::choose(site, form).await),

@@ -54,6 +54,41 @@ pub(crate) struct Standing {
     lists: Vec<Markup>,
 }
 
+/// Returns the state of a member in a few words.
+fn summary(now: &Now, progress: &v1::DeviceProgress, is_connected: bool) -> (Mood, &'static str) {
+    let is_it = |other: &v1::Device| progress.device.iter().any(|it| it.id == other.id);
+    let changes = now.status.folder.iter().flat_map(|folder| &folder.mass_changes);
+    let is_questioned = changes.flat_map(|change| &change.device).any(is_it);
+    let details = now.details(progress);
+    match progress.holds() {
+        _ if details.is_some_and(|it| it.paused) => (Mood::Look, "Paused"),
+        _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused on that device"),
+        _ if is_connected && now.progress.state() == v1::FolderState::Paused => (Mood::Idle, PAUSED_HERE),
+        Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Waiting for your decision"),
+        Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Has different files"),
+        _ if details.is_some_and(|it| it.folder_blocked)
+            && now.finding(Code::IGNORED_BUT_QUEUED).is_some() =>
+        {
+            (Mood::Look, "Waiting for files ignored here")
+        }
+        _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
+        _ if progress.unread > 0 => (Mood::Look, UNREAD),
+        Holds::All | Holds::Chosen if now.progress.unread > 0 => {
+            (Mood::Look, "Lacks files that cannot be read here")
+        }
+        Holds::Chosen if details.is_none_or(|it| it.omitted_files.is_none()) => {
+            (Mood::Well, "Up to date, except some directories")
+        }
+        Holds::All | Holds::Chosen => (Mood::Well, UP_TO_DATE),
+        Holds::Lacks => (Mood::Busy, "Syncing"),
+        Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Checking"),
+        Holds::Away if details.is_some_and(|it| it.online_elsewhere) => {
+            (Mood::Idle, "Not syncing this folder")
+        }
+        Holds::Away => (Mood::Idle, "Offline"),
+    }
+}
+
 impl Standing {
     /// Lists the other members. A removed device has none: it does not sync with them, even while they are connected.
     /// `folder` labels the lists of changes.
@@ -76,38 +111,9 @@ impl Standing {
         let is_it = |other: &v1::Device| other.id == device.id;
         let peer = now.peers.iter().find(|peer| peer.device.iter().any(is_it));
         let connected = peer.filter(|peer| peer.state() == v1::PeerState::Connected);
-        let changes = now.status.folder.iter().flat_map(|folder| &folder.mass_changes);
-        let is_questioned = changes.flat_map(|change| &change.device).any(is_it);
         let details = now.details(progress);
         let omitted = details.and_then(|it| Some((it.omitted_files?, it.omitted_bytes)));
-        let (mood, state) = match progress.holds() {
-            _ if details.is_some_and(|it| it.paused) => (Mood::Look, "Paused"),
-            _ if details.is_some_and(|it| it.folder_paused) => (Mood::Look, "Paused on that device"),
-            _ if connected.is_some() && now.progress.state() == v1::FolderState::Paused => {
-                (Mood::Idle, PAUSED_HERE)
-            }
-            Holds::All | Holds::Chosen if is_questioned => (Mood::Look, "Waiting for your decision"),
-            Holds::All | Holds::Chosen if now.progress.differing > 0 => (Mood::Look, "Has different files"),
-            _ if details.is_some_and(|it| it.folder_blocked)
-                && now.finding(Code::IGNORED_BUT_QUEUED).is_some() =>
-            {
-                (Mood::Look, "Waiting for files ignored here")
-            }
-            _ if details.is_some_and(|it| it.folder_blocked) => (Mood::Look, BLOCKED),
-            _ if progress.unread > 0 => (Mood::Look, UNREAD),
-            Holds::All | Holds::Chosen if now.progress.unread > 0 => {
-                (Mood::Look, "Lacks files that cannot be read here")
-            }
-            Holds::Chosen if omitted.is_none() => (Mood::Well, "Up to date, except some directories"),
-            Holds::All | Holds::Chosen => (Mood::Well, UP_TO_DATE),
-            Holds::Lacks => (Mood::Busy, "Syncing"),
-            Holds::NotKnown | Holds::Unspecified => (Mood::Busy, "Checking"),
-            Holds::Away if details.is_some_and(|it| it.online_elsewhere) => {
-                (Mood::Idle, "Not syncing this folder")
-            }
-            Holds::Away => (Mood::Idle, "Offline"),
-        };
-
+        let (mood, state) = summary(now, progress, connected.is_some());
         let backlog = match progress.holds() {
             Holds::All | Holds::Chosen if state != PAUSED_HERE => Some(Backlog::default()),
             _ => now.backlog(|all| all.members.get(&device.id)),

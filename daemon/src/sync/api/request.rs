@@ -85,6 +85,12 @@ pub(crate) enum UndoCommand {
         dry_run: bool,
         reply: ReplyTo<OverrideReport>,
     },
+    /// List the first leftovers, and count all.
+    Leftovers(ReplyTo<(Vec<RelPath>, u64)>),
+    ResolveLeftovers {
+        keep: bool,
+        reply: ReplyTo<u64>,
+    },
     /// Report the folder's mode.
     Mode(ReplyTo<FolderMode>),
 }

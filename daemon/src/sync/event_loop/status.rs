@@ -186,7 +186,7 @@ impl EventLoop {
             .chain(self.notices.closed_dirs.iter().map(closed))
             .chain(self.purge_warning())
             .chain(self.services.saves.warning())
-            .chain(self.healing_warnings())
+            .chain(self.healing_warnings(engine))
             .chain(self.device_warnings(engine))
             .chain(self.damage_warnings())
             .chain(self.services.lock_files.warnings(self.engine.outdated_files()))
@@ -279,6 +279,7 @@ impl EventLoop {
                 .engine
                 .local_only()
                 .chain(self.engine.withheld())
+                .chain(p2p_sync_core::engine::leftovers(&self.engine))
                 .next()
                 .is_some(),
             held: status.join_held,

@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    CommandError, CommandId, MassInput, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
+    CommandError, CommandId, FolderInput, MassInput, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
+    leftovers,
 };
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{ControlError, ReplyTo, UndoCommand, UndoTarget, other_members};
+
+/// With the longest paths, a list stays below gRPC's limit of 4 MiB.
+const MAX_LISTED: usize = 1000;
 
 impl EventLoop {
     pub(super) fn undo(&mut self, command: UndoCommand) -> Result<(), LoopError> {
@@ -20,6 +24,17 @@ impl EventLoop {
             } => self.preview_undo(target, reply),
             UndoCommand::Restore { target, reply, .. } => self.begin_undo(target, reply)?,
             UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply)?,
+            UndoCommand::Leftovers(reply) => {
+                let all = leftovers(&self.engine);
+                let _ = reply.send(Ok((
+                    all.iter().take(MAX_LISTED).cloned().collect(),
+                    all.len() as u64,
+                )));
+            }
+            UndoCommand::ResolveLeftovers { keep, reply } => self
+                .report_when_durable(reply, |this, id, result| {
+                    this.input(FolderInput::ResolveLeftovers { id, keep, result })
+                })?,
             UndoCommand::Mode(reply) => drop(reply.send(Ok(self.engine.mode()))),
         }
         Ok(())

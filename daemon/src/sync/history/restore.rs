@@ -103,6 +103,14 @@ impl History {
     }
 
     async fn restore_one(self: &Arc<Self>, path: RelPath, pick: Pick) -> Result<RestoreStep, ControlError> {
+        let (this, at) = (Arc::clone(self), path.clone());
+        let is_missing =
+            self.query(move |view| view.installed(&at).is_some() && !this.installer.is_taken(&at));
+        // The ledger does not show a deletion that is held.
+        let pick = match pick {
+            Pick::Newest if is_missing.await? => Pick::Before(SystemTime::now()),
+            pick => pick,
+        };
         let version = self.picked(path.clone(), pick).await?;
         let mut total = RestoreStep::default();
         if let Some(entry) = version.entry.clone() {

@@ -16,13 +16,14 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const LINES_MAX: usize = 4;
 
 /// The notices that need a person, most urgent first, with their titles.
-const TITLES: [(Code, &str); 13] = [
+const TITLES: [(Code, &str); 14] = [
     (Code::FOLDER_FAILED, "Sync has stopped"),
     (Code::SAVED_UNDER_LOCK, "You saved a locked file"),
     (Code::LOCK_BROKEN, "Your lock was broken"),
     (Code::MASS_CHANGES, "Changes await your decision"),
     (Code::DELETIONS_HELD, "Deletions await your decision"),
     (Code::JOIN_HELD, "Differing files await your decision"),
+    (Code::LEFTOVERS, "Deleted files await your decision"),
     (Code::PURGES_HELD, "A purge awaits your decision"),
     (Code::MASS_CHANGE_APPLIED, "Many files were changed"),
     (Code::DAMAGE_UNREPAIRED, "A file is damaged"),

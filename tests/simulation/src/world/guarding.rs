@@ -1,7 +1,7 @@
 //! Users who empty their folders unobserved, and their answers to the mass-delete guard.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Batch, Command, FolderState, Write};
+use p2p_sync_core::engine::{Batch, Command, CommandId, FolderInput, FolderState, Write, leftovers};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::Item;
 
@@ -59,10 +59,41 @@ impl World {
         let is_held = here
             .engine
             .as_ref()
-            .is_some_and(|it| !it.held_deletions().is_empty());
+            .is_some_and(|it| !it.held_deletions().is_empty() && it.status().deletions_held > 0);
         if !std::mem::replace(&mut here.has_seen_hold, is_held) && is_held && self.answers_holds {
             self.at(self.time_ms + ANSWER_MS, Event::AnswerHeld(device));
         }
+        let here = &mut self.devices[device];
+        if self.answers_holds
+            && asks_about_leftovers(here)
+            && !std::mem::replace(&mut here.has_seen_leftovers, true)
+        {
+            self.at(self.time_ms + ANSWER_MS, Event::AnswerLeftovers(device));
+        }
+    }
+
+    /// The user wants deleted files to stay deleted.
+    pub(super) fn answer_leftovers(&mut self, device: usize) -> Result<(), String> {
+        self.devices[device].has_seen_leftovers = false;
+        if self.answers_holds && asks_about_leftovers(&self.devices[device]) {
+            self.last_activity_ms = self.time_ms;
+            self.resolve_leftovers(device, false)?;
+        }
+        Ok(())
+    }
+
+    /// Runs `syncctl leftovers keep` or `discard`; returns the number of files that it settled.
+    pub(super) fn resolve_leftovers(&mut self, device: usize, keep: bool) -> Result<u64, String> {
+        self.next_command += 1;
+        let (id, mut settled) = (CommandId(self.next_command), Ok(0));
+        let result = &mut settled;
+        self.give(device, FolderInput::ResolveLeftovers { id, keep, result });
+        self.trace.line(format_args!(
+            "{:>8} {device} keeps leftovers: {keep}, {settled:?}",
+            self.time_ms
+        ));
+        self.drain(device)?;
+        settled.map_err(|error| error.to_string())
     }
 
     /// Many files were deleted or rewritten by one device: some day somebody says whether that was meant.
@@ -188,4 +219,11 @@ impl World {
             others.any(same)
         })
     }
+}
+
+fn asks_about_leftovers(device: &Device) -> bool {
+    device.engine.as_ref().is_some_and(|engine| {
+        !leftovers(engine).is_empty()
+            && matches!(engine.status().state, FolderState::Syncing | FolderState::InSync)
+    })
 }

@@ -16,7 +16,7 @@ impl World {
     /// (the new path last), `mv-quiet FROM TO` (neither), `mkdir PATH`, `rm PATH`, `ln PATH TARGET`,
     /// `chmod PATH MODE`, `lock PATH`, `unlock PATH`, `open PATH`,
     /// `close PATH`, `offline`, `online`, `stop`, `start`, `remove DEVICE`, `exclude PATH`, `lose PATH` (its next report), `hold PATH` and
-    /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `rebind` and `moved` (while
+    /// `release PATH` (a program's lock, which keeps installs away), `pause`, `resume`, `keep` and `discard` (leftovers), `rebind` (while
     /// stopped). The group gets a few seconds after each step, unless `&` joins the next one to it.
     ///
     /// # Errors
@@ -62,10 +62,7 @@ impl World {
             ["stop"] => self.crash(device, false)?,
             ["start"] => self.start(device)?,
             ["rebind"] => self.devices[device].rebind(),
-            ["moved"] => {
-                self.devices[device].rebind();
-                self.devices[device].store.note_moved();
-            }
+            [verb @ ("keep" | "discard")] => drop(self.resolve_leftovers(device, verb == "keep")?),
             [verb @ ("pause" | "resume")] => {
                 let (id, paused) = (CommandId(1 << 42), verb == "pause");
                 let command = Command::SetPaused { paused };

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
-use crate::engine::folder::join_progress::removed::RemovedCopies;
 use crate::engine::folder::publish::lost::LostChanges;
 use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView};
 use crate::engine::peers::holders::Scope;
@@ -115,14 +114,6 @@ impl LostChanges {
     #[must_use]
     pub const fn of(engine: &SyncEngine) -> Option<&Self> {
         engine.parts.folder.lost.as_ref()
-    }
-}
-
-impl RemovedCopies {
-    /// Returns the copies of deleted files that a device has recently removed from its folder.
-    #[must_use]
-    pub fn of(engine: &SyncEngine, wall_ms: u64) -> Option<&Self> {
-        engine.parts.folder.join.removed(wall_ms)
     }
 }
 

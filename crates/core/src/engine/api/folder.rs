@@ -46,6 +46,12 @@ pub enum FolderInput<'a> {
         accept: bool,
         result: &'a mut Result<Vec<RelPath>, CommandError>,
     },
+    /// Keeps or discards the [`leftovers`]. The result is the number of files that this has settled. Replies once that is durable.
+    ResolveLeftovers {
+        id: CommandId,
+        keep: bool,
+        result: &'a mut Result<u64, CommandError>,
+    },
     /// Makes the [outdated files](SyncEngine::outdated_files) at and below a path writable; `None`: all.
     UnlockOutdated {
         path: Option<&'a RelPath>,
@@ -106,6 +112,12 @@ impl FolderInput<'_> {
                     cx.reply(id, Ok(Reply::Done));
                 }
             }),
+            Self::ResolveLeftovers { id, keep, result } => engine.with(now, view, |parts, cx| {
+                *result = parts.resolve_leftovers(keep, cx);
+                if result.is_ok() {
+                    cx.reply(id, Ok(Reply::Done));
+                }
+            }),
             Self::UnlockOutdated { path, files } => engine.with(now, view, |parts, cx| {
                 *files = match parts.folder.state.is_suspended() {
                     true => Err(CommandError::Invalid(
@@ -124,6 +136,13 @@ impl FolderInput<'_> {
 #[must_use]
 pub const fn held_entries(engine: &SyncEngine) -> &BTreeSet<RelPath> {
     &engine.parts.folder.unaccepted.held
+}
+
+/// Returns the files that a comparison found although the group has deleted them. They stay in place, unpublished, until
+/// [`FolderInput::ResolveLeftovers`].
+#[must_use]
+pub const fn leftovers(engine: &SyncEngine) -> &BTreeSet<RelPath> {
+    &engine.parts.folder.leftovers.files
 }
 
 impl SyncEngine {

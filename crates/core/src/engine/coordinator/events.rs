@@ -20,6 +20,9 @@ impl Parts {
         let checked = self.global.replica.check_event(event, cx.store())?;
         let (name, seq) = (checked.log.name, checked.log.size());
         let late = self.global.replica.is_late(&checked.log);
+        if checked.log.author == self.global.replica.me {
+            self.log_checked(false, cx);
+        }
         self.apply(checked, cx);
         if late {
             self.judge_again(&[(name, seq, seq + 1)], cx);

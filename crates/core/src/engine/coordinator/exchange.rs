@@ -110,6 +110,7 @@ impl Parts {
             Asked::Recall | Asked::Lacking => {}
             Asked::Holds(command) => self.peers.holders_answered(command, from, result, cx),
             Asked::Heads => {
+                self.check_own_log(&result, cx);
                 if self
                     .peers
                     .heads_answered(from, result, &mut self.global, &self.folder, cx)
@@ -220,6 +221,20 @@ impl Parts {
         }
         self.peers.end_intake(&intake, &self.global, cx);
         true
+    }
+
+    /// Learns from a member's heads whether it has events of this device that are missing here.
+    fn check_own_log(&mut self, answer: &Result<Response, RequestFailed>, cx: &mut Context<'_>) {
+        let heads = match answer {
+            Ok(Response::Same) => &[][..],
+            Ok(Response::Heads(heads)) => heads,
+            _ => return,
+        };
+        let (me, replica) = (self.global.replica.me.short(), &mut self.global.replica);
+        let is_behind = heads
+            .iter()
+            .any(|head| head.device == me && replica.lacks(head, cx.store()));
+        self.log_checked(!is_behind, cx);
     }
 
     /// Handles that a peer has no events that this device lacks.

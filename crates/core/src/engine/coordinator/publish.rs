@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::drafts::MAX_OVERRIDE_PASSES;
+use crate::engine::folder::leftovers::Answer;
 use crate::engine::folder::publish::decisions::Decisions;
 use crate::engine::folder::publish::drafting::Drafting;
 use crate::engine::folder::publish::overriding::OverrideReport;
@@ -173,6 +174,38 @@ impl Parts {
             Decisions::new(&mut self.folder, &self.global).drop_held(&path, cx);
         }
         Ok(origins.into_iter().collect())
+    }
+
+    /// Keeps or discards the leftovers; returns the number of files that this has settled.
+    pub(in crate::engine) fn resolve_leftovers(
+        &mut self,
+        keep: bool,
+        cx: &mut Context<'_>,
+    ) -> Result<u64, CommandError> {
+        let before = self.folder.leftovers.files.len();
+        let (folder, global) = (&mut self.folder, &self.global);
+        let mut answer = Answer { folder, global };
+        let mut paths = answer.paths(keep, &self.purges, cx.store())?;
+        paths
+            .extract_if(.., |_| !keep)
+            .for_each(|path| answer.discard(&path, cx));
+        while !paths.is_empty() {
+            let (folder, global) = (&mut self.folder, &self.global);
+            let draft = Answer { folder, global }.draft(&mut paths, cx);
+            self.publish_draft(draft, cx);
+        }
+        Ok(before.saturating_sub(self.folder.leftovers.files.len()) as u64)
+    }
+
+    /// Publishes the deletions that the first scan found, or asks about them if this device's log is not current.
+    pub(super) fn log_checked(&mut self, is_current: bool, cx: &mut Context<'_>) {
+        let released = (self.folder.unpublished).log_checked(is_current, &self.folder.state, cx);
+        if !released.is_empty() {
+            self.folder.pace.hurry();
+        }
+        for path in released {
+            self.folder.update_need(&path, &self.global, cx);
+        }
     }
 
     /// Overrides every path that is not skipped; returns `false` if nothing was published.

@@ -11,6 +11,9 @@ use crate::time::Now;
 /// Why a path keeps its entry that is among the mass changes of a device.
 const MASS_HELD: &str =
     "it is part of a mass deletion or rewrite that awaits confirmation: syncctl confirm-deletes";
+/// Why a deletion that a start has found is not published yet.
+const AWAITS_MEMBER: &str =
+    "it was deleted before the daemon started, which is published when a member connects";
 /// Why a damaged file is not in sync.
 const DAMAGED: &str = "damaged on this device and not repaired yet";
 
@@ -26,22 +29,20 @@ impl Folder {
             Cause::Starting
         } else if self.unpublished.awaits_join_choice(path) {
             Cause::JoinHeld
+        } else if self.unpublished.guard().holds(path) && self.unpublished.guard().awaits_member() {
+            parked(AWAITS_MEMBER)
         } else if self.unpublished.guard().holds(path) {
             Cause::DeletionHeld
+        } else if self.leftovers.contains(path) {
+            parked(super::leftovers::LEFTOVER)
         } else if self.mass.is_waiting(path) {
-            Cause::Parked {
-                reason: Some(MASS_HELD.to_owned()),
-                retry_in: None,
-            }
+            parked(MASS_HELD)
         } else if let Some(reason) = self
             .renames
             .why_held(path)
             .or_else(|| self.followers.blocked().get(path))
         {
-            Cause::Parked {
-                reason: Some(reason.clone()),
-                retry_in: None,
-            }
+            parked(reason)
         } else if let Some(retry_in) = self.leasing.waits_for_other(path, now.boot) {
             Cause::Leased { retry_in }
         } else if self.leasing.is_barred(path) {
@@ -51,10 +52,7 @@ impl Folder {
                 Some(RestoreFailure::Disk(why)) => format!("{DAMAGED}: {why}"),
                 _ => format!("{DAMAGED}; a device with an intact copy must be online; see: syncctl scrub"),
             };
-            Cause::Parked {
-                reason: Some(reason),
-                retry_in: None,
-            }
+            parked(&reason)
         } else if self.unpublished.is_waiting(path) {
             Cause::Publishing
         } else if let Some(cause) = self.work.cause(path, now.boot) {
@@ -65,10 +63,7 @@ impl Folder {
             } else {
                 RECEIVE_ONLY_LOCAL
             };
-            Cause::Parked {
-                reason: Some(reason.to_owned()),
-                retry_in: None,
-            }
+            parked(reason)
         } else if store.installed(path).is_some() || global.want(path, store).is_some() {
             Cause::InSync
         } else if store.has_history(path) {
@@ -76,5 +71,12 @@ impl Folder {
         } else {
             Cause::Unknown
         }
+    }
+}
+
+fn parked(reason: &str) -> Cause {
+    Cause::Parked {
+        reason: Some(reason.to_owned()),
+        retry_in: None,
     }
 }

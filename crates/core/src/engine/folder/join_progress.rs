@@ -1,16 +1,13 @@
 //! Counts a joining device's files, until those of unknown origin are published.
 
-pub(in crate::engine) mod removed;
-
 use std::collections::BTreeMap;
 
-use self::removed::RemovedCopies;
 use super::run_state::{Phase, RunState};
 use super::unpublished::change::Change;
 use super::unpublished::{Unpublished, WaitsFor};
 use crate::engine::context::Context;
 use crate::engine::io::JoinCounts;
-use crate::engine::replica::{COMPARE, COMPARE_NOW, PRESENTED};
+use crate::engine::replica::{COMPARE, PRESENTED};
 
 /// Setting: the counts so far, [`JoinCounts::same`], `old` and `new` as u64, little-endian.
 const JOIN_COUNTS: &str = "join_counts";
@@ -21,9 +18,6 @@ pub(in crate::engine) struct JoinProgress {
     pub(in crate::engine) counts: JoinCounts,
     /// Whether files that awaited the choice may still be unpublished.
     is_releasing: bool,
-    /// The number of own events whose deletions do not apply to the files that are compared; see [`COMPARE_NOW`].
-    pub(super) moved_after: u64,
-    removed: Option<RemovedCopies>,
 }
 
 impl JoinProgress {
@@ -34,11 +28,6 @@ impl JoinProgress {
                 .map(|bytes| read_counts(bytes))
                 .unwrap_or_default(),
             is_releasing: false,
-            moved_after: settings
-                .get(COMPARE)
-                .and_then(|how| how.strip_prefix(COMPARE_NOW)?.try_into().ok())
-                .map_or(0, u64::from_le_bytes),
-            removed: removed::recover(settings),
         }
     }
 
@@ -76,7 +65,7 @@ impl JoinProgress {
         let has_import = |reason| unpublished.waiting(reason).values().any(Change::is_import);
         let waits = || has_import(WaitsFor::Event) || has_import(WaitsFor::Install);
         if self.is_releasing && (state.phase == Phase::Removed || !waits()) {
-            (self.is_releasing, self.moved_after) = (false, 0);
+            self.is_releasing = false;
             for name in [COMPARE, JOIN_COUNTS, PRESENTED] {
                 cx.pending.set_setting(name, None);
             }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::Folder;
 use super::follow::Followers;
 use super::join_progress::JoinProgress;
+use super::leftovers::Leftovers;
 use super::local_only::LocalOnly;
 use super::pace::Pace;
 use super::reconcile::Reconciler;
@@ -84,6 +85,7 @@ impl Folder {
     pub(in crate::engine) fn forget_folder(&mut self, cx: &mut Context<'_>) {
         self.work.forget();
         self.unaccepted = UnacceptedFiles::default();
+        self.leftovers = Leftovers::default();
         self.reconciler = Reconciler::default();
         self.unpublished.clear();
         self.unsent.clear(cx);
@@ -109,7 +111,7 @@ impl Folder {
     /// Deletions that await confirmation do not count: the group loses nothing without them.
     pub(in crate::engine) fn has_unpublished_changes(&self) -> bool {
         let is_queued = !self.unpublished.queue().is_empty()
-            || self.unpublished.guard().held().is_empty() && !self.is_all_published();
+            || self.unpublished.guard().asked() == 0 && !self.is_all_published();
         is_queued || self.state.phase != Phase::Running || self.unpublished.has_unfinished()
     }
 

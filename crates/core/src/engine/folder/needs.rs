@@ -92,7 +92,11 @@ impl Folder {
         let unaccepted = (have.as_ref())
             .and_then(|have| global.unaccepted(path, have, &self.unaccepted.lost_here, cx.store()));
         self.unaccepted.note(path, unaccepted, &mut self.work);
-        let is_outdated = have.is_some() && !self.unaccepted.holds(path);
+        let is_doomed = matches!(need, Some(Need::Remove { .. })) && global.replica.mode.receives();
+        let doomed = have.as_ref().filter(|_| is_doomed && unaccepted.is_none());
+        self.leftovers.note(path, doomed, &mut self.work, cx.store());
+        let is_held = self.unaccepted.holds(path) || self.leftovers.contains(path);
+        let is_outdated = have.is_some() && !is_held;
         self.outdated
             .note(path, is_outdated && matches!(need, Some(Need::Put { .. })));
         match (have, unaccepted) {
@@ -100,7 +104,7 @@ impl Folder {
             (Some(have), _) if global.may_claim(path, &have, cx.store()) => {
                 self.wait_to_claim(path, have, cx);
             }
-            _ if self.unaccepted.holds(path) => self.set_need(path, need.map(Need::without_content), cx),
+            _ if is_held => self.set_need(path, need.map(Need::without_content), cx),
             _ => self.set_need(path, need, cx),
         }
         if needed && !self.work.needs(path) {

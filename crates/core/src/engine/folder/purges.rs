@@ -117,6 +117,14 @@ fn split_contents(
 }
 
 impl Purges {
+    /// Returns the contents that the known purges erase, unless they were rejected here.
+    pub(super) fn contents(&self, store: Store<'_>) -> BTreeSet<ContentHash> {
+        let orders = self.orders.iter().filter(|it| it.stage != PurgeStage::Rejected);
+        orders
+            .flat_map(|it| split_contents(&it.purge, it.hlc, store).0)
+            .collect()
+    }
+
     /// Returns whether a purge is carried out on this device, but not yet in its vault.
     pub(in crate::engine) fn awaits_vault(&self, order: &Order, global: &GlobalState) -> bool {
         order.stage == PurgeStage::Erased
@@ -218,7 +226,7 @@ impl Purges {
 
 impl Folder {
     pub(in crate::engine) fn has_mass_change(&self, global: &GlobalState) -> bool {
-        !self.mass.questions(global).is_empty() || !self.unpublished.guard().held().is_empty()
+        !self.mass.questions(global).is_empty() || self.unpublished.guard().asked() > 0
     }
 }
 

@@ -1,8 +1,10 @@
-//! Warnings about a rebuilt database, lost changes, held files, removed copies, hidden edits and a recovering lock voter.
+//! Warnings about a rebuilt database, lost changes, held files, leftovers, hidden edits and a recovering lock voter.
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use p2p_sync_core::engine::{HiddenEdit, LostChanges, RemovedCopies, SyncEngine, held_entries};
+use p2p_sync_core::engine::{
+    FolderState, HiddenEdit, LostChanges, Status, SyncEngine, held_entries, leftovers,
+};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
@@ -14,11 +16,11 @@ use crate::sync::event_loop::EventLoop;
 const REPORT_FOR: Duration = Duration::from_secs(24 * 3600);
 
 impl EventLoop {
-    pub(super) fn healing_warnings(&self) -> Vec<Warning> {
+    pub(super) fn healing_warnings(&self, status: &Status) -> Vec<Warning> {
         let mut list = Vec::new();
         let mut warn = |code, message| list.push(Warning::new(code, message));
         if self.engine.is_rebuilding() {
-            let alone = if self.engine.status().role.is_some() {
+            let alone = if status.role.is_some() {
                 "start the daemon once with --rebind"
             } else {
                 "start a new group with: syncctl leave --yes"
@@ -71,7 +73,8 @@ impl EventLoop {
             );
         }
         list.extend(held(&self.engine));
-        list.extend(RemovedCopies::of(&self.engine, clock::now().wall_ms).map(removed_copies));
+        list.extend(left_over(&self.engine));
+        list.extend(waiting_deletions(&self.engine, status));
         if self.fatal.is_none() {
             let edits = HiddenEdit::all(&self.engine, clock::now().wall_ms, &self.services.view);
             list.extend(edits.iter().map(hidden_edit));
@@ -98,15 +101,31 @@ fn held(engine: &SyncEngine) -> Option<Warning> {
     ))
 }
 
-fn removed_copies(removed: &RemovedCopies) -> Warning {
-    let files = counted(removed.files, "file", "files");
-    let example = escape(removed.example.as_bytes());
-    let more = if removed.files > 1 { ", \u{2026}" } else { "" };
-    warning!(
-        FILES_REMOVED,
-        "Removed {files} from this folder that had been deleted earlier ({example}{more}). To bring one back: \
-         syncctl restore PATH. The web UI lists them all, under Files > Deleted"
-    )
+fn left_over(engine: &SyncEngine) -> Option<Warning> {
+    let paths = leftovers(engine);
+    let example = escape(paths.first()?.as_bytes());
+    let files = counted(
+        paths.len() as u64,
+        "file that had been deleted is",
+        "files that had been deleted are",
+    );
+    let more = if paths.len() > 1 { ", \u{2026}" } else { "" };
+    Some(warning!(
+        LEFTOVERS,
+        "{files} only in this folder ({example}{more}). To share again: syncctl leftovers keep. To remove: syncctl leftovers discard"
+    ))
+}
+
+/// A member usually connects before the folder is in sync.
+fn waiting_deletions(engine: &SyncEngine, status: &Status) -> Option<Warning> {
+    let count = engine.held_deletions().len() as u64;
+    (count > status.deletions_held && status.state == FolderState::InSync).then(|| {
+        warning!(
+            DELETIONS_WAITING,
+            "{} while the daemon was stopped. That is published when a member connects",
+            counted(count, "entry was deleted", "entries were deleted")
+        )
+    })
 }
 
 fn hidden_edit(edit: &HiddenEdit) -> Warning {

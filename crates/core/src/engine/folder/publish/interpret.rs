@@ -200,7 +200,7 @@ impl Folder {
             have.entry == after.entry
                 || global.has_bits_back(path, have, &after.entry, cx.store())
                 // A new date or mode is no decision about a held entry.
-                || (self.unaccepted.holds(path) && have.entry.node == after.entry.node)
+                || ((self.unaccepted.holds(path) || self.leftovers.contains(path)) && have.entry.node == after.entry.node)
         };
         if let Some(have) = have.filter(is_same) {
             if have.entry.node.is_dir() && have.fingerprint.ino != after.fingerprint.ino {

@@ -6,13 +6,12 @@ use super::move_sources::source_of;
 use crate::engine::context::path_map::below;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::folder::leftovers::{origin_of_old_copy, was_deleted};
 use crate::engine::folder::unpublished::change::Change;
 use crate::engine::folder::unpublished::{Unpublished, WaitsFor};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::Observed;
-use crate::fold::names::origin_by_name;
-use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
@@ -43,14 +42,6 @@ pub(super) fn has_inode_elsewhere(path: &RelPath, after: &Observed, store: Store
         .recorded_elsewhere(path, after)
         .and_then(|from| store.installed(&from));
     row.is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
-}
-
-/// Returns the versions that have deleted the entry at a path, rather than moved it.
-fn deletions(path: &RelPath, store: Store<'_>) -> impl Iterator<Item = Dot> {
-    let heads = store.path_state(path).unwrap_or_default().heads_with(None);
-    heads
-        .into_iter()
-        .filter(move |dot| store.moved_to(*dot).is_none())
 }
 
 /// Returns some of a joiner's entries in a directory that are queued, or recorded but not durable yet.
@@ -85,35 +76,24 @@ impl Folder {
                 .withdrawal_of(&path, &after.entry.node)
                 .is_some_and(|dot| global.replica.is_own(dot.device))
         };
-        // Moving the files out of a running folder looked like their deletion.
-        let moved_after = if joining { self.join.moved_after } else { 0 };
-        let is_by_move = |dot: Dot| global.replica.is_own(dot.device) && dot.seq < moved_after;
-        let is_brought = || deletions(&path, cx.store()).any(is_by_move);
-        let is_new = want.is_none()
-            && (!cx.store().has_history(&path) || cx.store().was_never_sent(&path) || is_brought());
-        let (dots, copy_of) = match same {
+        let is_new = want.is_none() && (!cx.store().has_history(&path) || cx.store().was_never_sent(&path));
+        let (mut dots, copy_of) = match same {
             Some(want) => (want.dots.clone(), want.copy_of.clone()),
             None if is_new || is_withdrawn() => (Vec::new(), None),
             None => (cx.store().versions_with(&path, &after.entry.node), None),
         };
         // A conflict that was resolved or moved while this device was no member. Moving the copy away resolves it too.
         let is_old_conflict_copy = || {
-            let origin =
-                origin_by_name(&path).filter(|_| joining && moved_after != u64::MAX && want.is_none());
-            after.entry.node.size() > 0
-                && origin
-                    .is_some_and(|origin| !cx.store().versions_with(&origin, &after.entry.node).is_empty())
+            joining && want.is_none() && origin_of_old_copy(&path, &after.entry.node, cx.store()).is_some()
         };
         if same.is_some() || !dots.is_empty() || is_old_conflict_copy() {
             if !after.entry.node.is_dir() {
                 self.join.counts.same += u64::from(same.is_some());
                 self.join.counts.old += u64::from(same.is_none());
-                if want.is_none()
-                    && global.replica.mode.receives()
-                    && deletions(&path, cx.store()).next().is_some()
-                {
-                    self.join.note_removed(&path, cx);
-                }
+            }
+            if want.is_none() && was_deleted(&path, &after.entry.node, cx.store()) {
+                // A leftover.
+                dots.clear();
             }
             cx.keep_manifest(&after);
             let installed = Installed {

@@ -8,6 +8,7 @@ use super::last_copies::{LastCopies, left_out_target};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::connections::Connections;
+use crate::engine::folder::leftovers::LEFTOVER;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unaccepted::QUARANTINE_HELD;
 use crate::engine::folder::work::explain::{DELETION_HELD, JOIN_HELD};
@@ -131,6 +132,9 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         if folder.unaccepted.obstructs(&path, Some(&want), store) {
             return work.hold_back(&path);
         }
+        if !want.entry.node.is_dir() && folder.leftovers.is_any_below(&path) {
+            return work.wait_for_answer(path, LEFTOVER);
+        }
         if !global.may_install(&path, store) {
             return work.wait_for_answer(path, SEND_ONLY_DIFFERS);
         }
@@ -207,6 +211,10 @@ impl<'a, C: Connections> Scheduler<'a, C> {
                 continue;
             }
             let work = &mut folder.work;
+            if folder.leftovers.contains(&path) || folder.leftovers.is_any_below(&path) {
+                work.set_lingering(&path, true);
+                continue;
+            }
             if folder.unaccepted.holds(&path) {
                 work.wait_for_answer(path, QUARANTINE_HELD);
                 continue;

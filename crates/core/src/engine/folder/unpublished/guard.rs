@@ -8,6 +8,9 @@
 //! Once some are held, all deletions that scans find are held until the answer, however few they are by then. So
 //! are all that the first scan after a [gap](super::gap) finds, and those of a [first sync](super::first_sync).
 //!
+//! The other deletions of a start are held without a question until a member confirms that this device's log is current. If it is
+//! not, the folder was restored together with its state, and that counts as a gap.
+//!
 //! A directory is held together with its entries: if its deletion were published while they are still wanted, it would be created
 //! again.
 //!
@@ -63,6 +66,8 @@ pub(in crate::engine) struct DeletionGuard {
     limit: Option<usize>,
     /// Whether held deletions wait for an answer; durable.
     unanswered: bool,
+    /// Whether no member has said since the start whether this device's log is current.
+    is_unchecked: bool,
     /// The time without syncing whose missing entries are not dealt with yet; durable.
     gap: Option<Gap>,
     /// Paths that the current scan found missing, and when it looked.
@@ -95,6 +100,7 @@ impl DeletionGuard {
         Self {
             limit,
             unanswered,
+            is_unchecked: true,
             gap,
             ..Self::default()
         }
@@ -103,6 +109,16 @@ impl DeletionGuard {
     /// Returns the paths whose deletions are held.
     pub(in crate::engine) const fn held(&self) -> &BTreeSet<RelPath> {
         &self.held
+    }
+
+    /// Returns the number of held deletions that wait for the user.
+    pub(in crate::engine) fn asked(&self) -> usize {
+        if self.unanswered { self.held.len() } else { 0 }
+    }
+
+    /// Returns whether deletions wait for a member to confirm this device's log.
+    pub(in crate::engine) fn awaits_member(&self) -> bool {
+        !self.unanswered && !self.held.is_empty()
     }
 
     pub(in crate::engine::folder) fn holds(&self, path: &RelPath) -> bool {
@@ -130,7 +146,7 @@ impl DeletionGuard {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.found.is_empty() && self.held.is_empty() && self.confirmed.is_empty()
+        self.found.is_empty() && self.asked() == 0 && self.confirmed.is_empty()
     }
 
     /// Returns whether a full scan has reported something and has not ended.
@@ -327,16 +343,15 @@ impl Unpublished {
         }
         let count = doubtful.len();
         // Nothing is installed during a first scan, so any further entries are ones that a program created and removed meanwhile.
-        let lost = match deps.state.phase {
-            Phase::Scanning { .. } => before.min(count as u64),
-            _ => count as u64,
-        };
+        let is_first = matches!(deps.state.phase, Phase::Scanning { .. });
+        let lost = (count as u64).min(if is_first { before } else { u64::MAX });
         let many = limit.is_some_and(|limit| lost > limit as u64) && lost * 2 > before;
         // While any deletion is unsettled, a question that was asked stays open.
         let any = count > 0 || !unsettled.is_empty();
         // Without other members there are no copies to protect, and none to download.
-        let is_after_gap = self.guard.gap.is_some() && global.replica.other_members().next().is_some();
-        let hold = (count > 0 && many) || (any && (self.guard.unanswered || is_after_gap));
+        let is_shared = global.replica.other_members().next().is_some();
+        let hold = (count > 0 && many)
+            || (any && (self.guard.unanswered || (self.guard.gap.is_some() && is_shared)));
         if hold {
             // A rescan by name would count as an observed deletion, so these paths are marked as unsettled.
             rescan(deps.work, &unsettled, cx);
@@ -345,6 +360,12 @@ impl Unpublished {
             hold_above(&mut sure, &mut doubtful);
             self.guard.held = doubtful.into_iter().map(|(path, _)| path).collect();
         } else {
+            if self.guard.is_unchecked && is_shared {
+                // A path with a need has a newer version, which its deletion leaves in place.
+                let may_wait =
+                    |path: &RelPath| (is_first && !deps.work.needs(path)) || was_held.contains(path);
+                self.guard.held = take_unchecked(&sure, &mut doubtful, may_wait);
+            }
             sure.append(&mut doubtful);
             sure.append(&mut unsettled);
             self.guard.set_gap(None, cx);
@@ -364,6 +385,36 @@ impl Unpublished {
             .chain(confirmed)
             .chain(self.guard.held.clone())
             .collect()
+    }
+
+    /// Handles a member's word on whether this device's log is current. Returns the paths whose deletions it releases.
+    pub(in crate::engine) fn log_checked(
+        &mut self,
+        is_current: bool,
+        state: &RunState,
+        cx: &mut Context<'_>,
+    ) -> BTreeSet<RelPath> {
+        self.guard.is_unchecked = false;
+        let waits = self.guard.awaits_member();
+        if !is_current && (waits || state.phase == (Phase::Scanning { joining: false })) {
+            self.note_gap(cx);
+            self.guard.set_unanswered(self.guard.unanswered || waits, cx);
+        }
+        if !self.guard.awaits_member() {
+            return BTreeSet::new();
+        }
+        let held = std::mem::take(&mut self.guard.held);
+        for path in &held {
+            self.guard.found.remove(path);
+            self.add(
+                path.clone(),
+                Change::seen(None, Some(cx.now.boot)),
+                None,
+                cx.now.boot,
+            );
+        }
+        self.release_in_place(cx.now);
+        held
     }
 
     /// Queues the files that replaced directories, except where deletions of the directory's entries still wait.
@@ -489,6 +540,18 @@ impl Unpublished {
 fn hold_above(sure: &mut Vec<(RelPath, BootInstant)>, doubtful: &mut Vec<(RelPath, BootInstant)>) {
     let above: BTreeSet<RelPath> = doubtful.iter().flat_map(|(path, _)| path.ancestors()).collect();
     doubtful.extend(sure.extract_if(.., |(path, _)| above.contains(path)));
+}
+
+/// Takes the deletions of a start that wait for a member. Those in a renamed directory go with the rename: a restore renames nothing.
+fn take_unchecked(
+    sure: &[(RelPath, BootInstant)],
+    doubtful: &mut Vec<(RelPath, BootInstant)>,
+    may_wait: impl Fn(&RelPath) -> bool,
+) -> BTreeSet<RelPath> {
+    let renamed: BTreeSet<&RelPath> = sure.iter().map(|(path, _)| path).collect();
+    let waits = |path: &RelPath| may_wait(path) && !path.ancestors().any(|dir| renamed.contains(&dir));
+    let held = doubtful.extract_if(.., |(path, _)| waits(path));
+    held.map(|(path, _)| path).collect()
 }
 
 /// Returns whether a path was scanned while an install was changing it, so that it has to be scanned again.

@@ -52,13 +52,13 @@ impl Work {
     /// fetched part for the others.
     fn bytes_at_hand(&self) -> u64 {
         let blocked = self.blocked.iter().map(|blocked| &blocked.queued.path);
+        let is_complete =
+            |path: &RelPath| matches!(self.stage(path), Some(NeedStage::Queued | NeedStage::Installing));
         let complete = self.installs.paths().chain(blocked);
-        let complete = complete.filter(|path| self.is_complete(path));
+        let complete = complete.filter(|path| is_complete(path));
         let complete: u64 = complete.map(|path| self.bytes_needed(path)).sum();
         let parts = self.parts.iter().flat_map(|(content, here)| {
-            let paths = self
-                .paths_lacking(content)
-                .filter(move |path| !self.is_complete(path));
+            let paths = self.paths_lacking(content).filter(move |path| !is_complete(path));
             paths.map(move |path| self.bytes_needed(path).min(*here))
         });
         complete.saturating_add(parts.sum())
@@ -66,11 +66,6 @@ impl Work {
 
     pub(super) fn bytes_needed(&self, path: &RelPath) -> u64 {
         self.need(path).map_or(0, bytes_of)
-    }
-
-    /// Returns whether the content of a path is complete.
-    fn is_complete(&self, path: &RelPath) -> bool {
-        matches!(self.stage(path), Some(NeedStage::Queued | NeedStage::Installing))
     }
 
     /// Returns how much is lacking. Content that was fetched but not installed counts as a path, but not as bytes.

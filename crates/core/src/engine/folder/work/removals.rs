@@ -1,4 +1,4 @@
-//! Deleted directories that hold unsynced files. Their removal fails, but this device lacks nothing.
+//! Deleted entries that stay: leftovers, and directories that hold unsynced files. This device lacks nothing because of them.
 
 use super::Work;
 use crate::rel_path::RelPath;
@@ -11,7 +11,18 @@ impl Work {
         self.removes(dir) && (is_final || self.is_stuck(dir)) && self.lingering.insert(dir.clone())
     }
 
-    /// Returns the number of paths with a need, without the directories that only wait to become empty.
+    /// Suspends a removal without counting it, or resumes it.
+    pub(in crate::engine::folder) fn set_lingering(&mut self, path: &RelPath, lingers: bool) {
+        if lingers {
+            self.hold_back(path);
+            self.lingering.insert(path.clone());
+        } else {
+            self.lingering.remove(path);
+            self.resume(path);
+        }
+    }
+
+    /// Returns the number of paths with a need, without those that linger.
     pub(in crate::engine) fn outstanding(&self) -> usize {
         (self.needs.len() + self.backlog.len()).saturating_sub(self.lingering.len())
     }
