@@ -78,10 +78,10 @@ need_linters() {
 }
 
 need_web_tools() {
-  { has npm && printf '%s\n' v18.18 "$(node --version)" | sort -CV; } || skip "needs npm and Node.js 18.18 or later"
+  { has npm && printf '%s\n' v26 "$(node --version)" | sort -CV; } || skip "needs npm and Node.js 26 or later"
   mkdir -p "$WEB_TOOLS"
   npm install --prefix "$WEB_TOOLS" --loglevel error --no-audit --no-fund --ignore-scripts --engine-strict --save-exact \
-    axe-core@4.14.1 eslint@9.39.5 @eslint/js@9.39.5 typescript@7.1.2
+    axe-core@4.14.2 eslint@10.17.0 @eslint/js@10.0.1 typescript@7.1.2
 }
 
 need_filesystems() {
@@ -112,7 +112,7 @@ needs() {
       has smbd || [ ! -d /run/systemd/system ] || skip "needs samba"
       need smbd:samba smbclient
       [ -e "$(smbd -b | sed -n 's/^ *MODULESDIR: //p')/vfs/catia.so" ] || install_packages samba-vfs-modules
-      need_venv "$SMB_CLIENT" smbprotocol==1.17.0
+      need_venv "$SMB_CLIENT" smbprotocol==1.18.0
       ;;
     vault)
       need_venv "$VAULT_READER" -r tests/system/read_vault.txt
@@ -174,7 +174,7 @@ needs() {
       need git python3
       git cat-file -e "$LAST_RELEASE^{commit}" || skip "needs the git history"
       ;;
-    licences) need_tool cargo-deny 0.19.0 ;;
+    licences) need_tool cargo-deny 0.22.3 ;;
     notices) need python3 dpkg-deb:dpkg rpmbuild:rpm bsdtar:libarchive-tools jq readelf:binutils ;;
     fuzz) need c++:g++ ;;
   esac

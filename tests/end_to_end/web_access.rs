@@ -64,6 +64,10 @@ impl Client {
             Some(certificate) => {
                 let mut roots = RootCertStore::empty();
                 roots.add(certificate.clone())?;
+                #[expect(
+                    deprecated,
+                    reason = "the post-quantum provider needs a second crypto library"
+                )]
                 let provider = Arc::new(rustls::crypto::ring::default_provider());
                 let config = ClientConfig::builder_with_provider(provider)
                     .with_safe_default_protocol_versions()?
@@ -355,7 +359,7 @@ fn a_reload_renews_the_certificate_without_ending_sessions_and_moves_the_listene
     let issue = || -> Result<CertificateDer<'static>> {
         let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
         fs::write(&cert, issued.cert.pem())?;
-        fs::write(&key, issued.key_pair.serialize_pem())?;
+        fs::write(&key, issued.signing_key.serialize_pem())?;
         device.reload()?;
         wait_for_access(&device, &fingerprint(issued.cert.der()))?;
         Ok(issued.cert.der().clone())

@@ -1,7 +1,5 @@
 //! A device holds deletions during its first sync, and asks about the deleted files that a comparison finds.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, leftovers};
 use p2p_sync_sim::world::World;
 

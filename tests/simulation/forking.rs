@@ -329,12 +329,8 @@ fn a_group_knows_which_device_has_a_twin() {
     peers.connect(0, 2);
     peers.pass(70_000);
     let forked = vec![peers.devices[1].id()];
-    for index in 0..3 {
-        assert_eq!(
-            peers.devices[index].engine.status().forked,
-            forked,
-            "device {index}"
-        );
+    for (index, device) in peers.devices[..3].iter().enumerate() {
+        assert_eq!(device.engine.status().forked, forked, "device {index}");
     }
 }
 

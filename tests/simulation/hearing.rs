@@ -161,8 +161,8 @@ fn an_old_copy_of_a_removed_devices_store_hears_that_it_is_out() {
     let status = peers.devices[2].engine.status();
     assert!(status.state == FolderState::InSync, "{status:?}");
     assert_eq!(status.own_events_missing, 0);
-    for index in 0..3 {
-        let installed = &peers.devices[index].store.durable().installed;
+    for (index, device) in peers.devices[..3].iter().enumerate() {
+        let installed = &device.store.durable().installed;
         assert!(installed.contains_key(&path("b")), "on {index}");
     }
 }

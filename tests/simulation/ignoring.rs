@@ -1,8 +1,6 @@
 //! Ignore rules: two devices, of which the second changes its rules. Each case runs twice, with rules that
 //! change while the daemon runs and with rules that change while it is down.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod stuck;
 mod unsent;
 mod withdrawing;

@@ -1,7 +1,5 @@
 //! History, purges and the repair of git repositories trace files through renames.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use p2p_sync_core::engine::lineage::former_versions;
 use p2p_sync_core::engine::{Command, CommandId, Input, StateView};
 use p2p_sync_core::file_set::git::GitDir;

@@ -1,7 +1,5 @@
 //! The cost and safety of cached directory listings on case-insensitive disks. The clock stands still, so no listing expires.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

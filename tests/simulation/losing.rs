@@ -1,7 +1,5 @@
 //! A device that has lost the only copy of its changes cancels them, and takes nothing that another device has.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;

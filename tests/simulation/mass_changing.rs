@@ -268,10 +268,10 @@ fn what_others_wrote_is_nowhere_lost_by_bringing_files_back() {
     assert_eq!(asked(&peers, 1).len(), 1);
     answer(&mut peers, 1, true);
     let later = files("d", COUNT, 9)[299].1;
-    for index in 0..3 {
+    for (index, device) in peers.devices[..3].iter().enumerate() {
         for file in [text, before[0].1, later] {
             let node = file.map(|file| file.observed().entry.node);
-            let mut nodes = peers.devices[index].folder.0.values();
+            let mut nodes = device.folder.0.values();
             assert!(
                 nodes.any(|there| Some(there) == node.as_ref()),
                 "{index} {file:?}"

@@ -1,7 +1,5 @@
 //! Send-only and receive-only folders (I41).
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::FolderMode::{self, ReceiveOnly, SendOnly, SendReceive};
 use p2p_sync_core::engine::{

@@ -1,7 +1,5 @@
 //! A move is one operation: everything attached to a directory follows it, and a forbidden move deletes nothing.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod conflicts;
 mod expected_place;
 mod narrowed_scope;

@@ -1,7 +1,5 @@
 //! Disks that refuse, alter or confuse names (I46): such a name is stuck on that device, and the group's tree stays as it was.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::BTreeMap;
 
 use p2p_sync_core::rel_path::RelPath;

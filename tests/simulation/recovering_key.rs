@@ -165,8 +165,8 @@ fn only_an_owner_creates_a_replacement_phrase_and_its_key_is_never_a_member() {
     assert_eq!(peers.use_words(2, &first), Err(CommandError::WrongRecovery));
     peers.use_words(2, &second).expect("an owner");
     peers.pass(10_000);
-    for index in 0..3 {
-        let members = peers.devices[index].engine.status().peers;
+    for device in &peers.devices[..3] {
+        let members = device.engine.status().peers;
         assert_eq!(
             members.iter().map(|it| it.role).collect::<Vec<_>>(),
             [Some(Role::Owner); 3]

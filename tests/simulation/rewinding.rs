@@ -1,7 +1,5 @@
 //! A rewind gives the past tree on every device, and rewinding it gives the present one again.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_core::engine::rewind::{Facts, Plan as Steps, Reason, RewindRequest};

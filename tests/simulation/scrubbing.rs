@@ -1,7 +1,5 @@
 //! Bytes that changed with no sign of a write are never published as an edit, and never dropped (I34).
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod moved;
 
 use std::time::Duration;

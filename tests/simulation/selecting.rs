@@ -1,7 +1,5 @@
 //! Selective sync, anchored ignore patterns and local-only files, each under several timings.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod last_copies;
 mod opt_in;
 mod withholding;

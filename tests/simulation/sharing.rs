@@ -1,7 +1,5 @@
 //! Folders that a file server shares: outdated files, and saves in several steps.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{Command, CommandId, Editor, EngineInput, FolderInput, Input};

@@ -249,7 +249,6 @@ fn in_turns(
         match measured.with_context(|| format!("{work:?} with {program:?}")) {
             Ok(measured) => rows.extend(measured),
             // Another program's failure must not cost the rows that are already measured.
-            #[expect(clippy::print_stderr, reason = "the benchmark's own warning")]
             Err(error) if matches!(program, Program::OneShot(_) | Program::Syncthing) => {
                 eprintln!("bench: no result: {error:#}");
             }

@@ -55,7 +55,7 @@ impl ConflictJson {
     fn of(conflict: &v1::Conflict) -> Self {
         let versions = conflict.versions.iter().map(|each| StandingJson {
             version: VersionJson::of(&version(each)),
-            copy: Some(JsonPath::new(&each.copy)).filter(|_| is_copy(each)),
+            copy: is_copy(each).then(|| JsonPath::new(&each.copy)),
             ancestor: each.ancestor.as_ref().map(VersionJson::of),
         });
         Self {

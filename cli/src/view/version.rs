@@ -37,7 +37,7 @@ fn null_if_empty<S: serde::Serializer>(text: &str, to: S) -> Result<S::Ok, S::Er
 
 impl VersionJson {
     pub(crate) fn of(version: &v1::PathVersion) -> Self {
-        let bytes = |bytes: &[u8]| Some(JsonPath::new(bytes)).filter(|_| !bytes.is_empty());
+        let bytes = |bytes: &[u8]| (!bytes.is_empty()).then(|| JsonPath::new(bytes));
         Self {
             id: version.id.clone(),
             author: version.author.clone().map(DeviceJson::from),

@@ -97,23 +97,33 @@ macro_rules! byte_name {
 
 byte_name!(
     /// The Ed25519 public key of a device, 32 bytes; libp2p's PeerId is derived from it.
-    DeviceId, 32, "device id"
+    DeviceId,
+    32,
+    "device id"
 );
 byte_name!(
     /// The first 8 bytes of a [`DeviceId`]; unique within a group (a Grant that would break this is void).
-    ShortId, 8, "short device id"
+    ShortId,
+    8,
+    "short device id"
 );
 byte_name!(
     /// The id of the Genesis event: SHA-256(0x00 ‖ genesis header).
-    GroupId, 32, "group id"
+    GroupId,
+    32,
+    "group id"
 );
 byte_name!(
     /// SHA-256(0x00 ‖ header bytes): the RFC 6962 leaf hash of an event.
-    EventId, 32, "event id"
+    EventId,
+    32,
+    "event id"
 );
 byte_name!(
     /// The BLAKE3 hash of a file's bytes (what `b3sum` prints).
-    ContentHash, 32, "content hash"
+    ContentHash,
+    32,
+    "content hash"
 );
 
 impl DeviceId {

@@ -80,7 +80,7 @@ impl Hlc {
     /// [`Self::LAST_DATE`].
     #[must_use]
     pub fn next(self, wall_ms: u64) -> Self {
-        let date = Some(wall_ms << Self::COUNTER_BITS).filter(|_| wall_ms <= Self::LAST_DATE.wall_ms());
+        let date = (wall_ms <= Self::LAST_DATE.wall_ms()).then_some(wall_ms << Self::COUNTER_BITS);
         Self(date.unwrap_or(0).max(self.0.saturating_add(1)))
     }
 

@@ -1,5 +1,10 @@
 //! Configures the libp2p behaviours. This is the only place that lists the protocols open to non-members.
 
+#![expect(
+    unreachable_code,
+    reason = "the derived `NetworkBehaviour` wraps events of type `Infallible`"
+)]
+
 use std::num::NonZeroU32;
 use std::time::Duration;
 

@@ -1,5 +1,10 @@
 //! A standalone relay: it belongs to no group and only forwards connections between any devices, within limits.
 
+#![expect(
+    unreachable_code,
+    reason = "the derived `NetworkBehaviour` wraps events of type `Infallible`"
+)]
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;

@@ -83,10 +83,7 @@ impl Promise {
     /// Records that so many of the bytes were written.
     pub(super) fn wrote(&self, bytes: u64) {
         let taken = |left: u64| Some(left.saturating_sub(bytes));
-        if let Ok(left) = self
-            .left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, taken)
-        {
+        if let Ok(left) = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, taken) {
             self.folder.promised.fetch_sub(left.min(bytes), Ordering::Relaxed);
         }
     }

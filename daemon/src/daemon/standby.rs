@@ -36,7 +36,7 @@ impl DaemonError {
             let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
             let code = error
                 .downcast_ref::<rusqlite::ffi::Error>()
-                .map(|error| error.extended_code);
+                .map(|error| error.extended_code.get());
             matches!(kind, Some(ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
                 || matches!(
                     code,

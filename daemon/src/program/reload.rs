@@ -42,7 +42,7 @@ impl Reloader {
                 if !waiting.is_empty() {
                     warn!("Restart the daemon to apply these settings: {waiting}");
                 }
-                Some(format!("needs a restart for {waiting}")).filter(|_| !waiting.is_empty())
+                (!waiting.is_empty()).then(|| format!("needs a restart for {waiting}"))
             }
             Err(why) => {
                 error!("Cannot reload the configuration; keeping the previous settings: {why}");

@@ -1,7 +1,5 @@
 //! Only an answer or the file's return ends a hold, whatever happens to the directories around it.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;

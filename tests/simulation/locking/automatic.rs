@@ -19,8 +19,8 @@ impl TestGroup {
     fn automatic(roles: &[Role]) -> Self {
         let count = roles.len() + 1;
         let mut peers = Self::new(u8::try_from(count).expect("few"), false);
-        for index in 0..count {
-            peers.devices[index].engine.manage_voters(PROBATION);
+        for device in &mut peers.devices {
+            device.engine.manage_voters(PROBATION);
         }
         for (index, role) in (1..).zip(roles) {
             let ticket = peers.invite(0, *role);

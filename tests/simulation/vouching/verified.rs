@@ -1,7 +1,5 @@
 //! `exclude`, `leave` and `wait --for others` rely only on copies that another device has hashed (I27).
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use p2p_sync_core::engine::{Command, CommandId, Input};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::device::rules;

@@ -6,11 +6,6 @@ use anyhow::Context;
 use clap::Parser;
 use p2p_sync_tests::bench::{self, Options};
 
-#[expect(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "the program's answer and its error"
-)]
 fn main() -> ExitCode {
     let options = Options::parse();
     let run = bench::run(&options).and_then(|report| {

@@ -410,11 +410,6 @@ fn count(path: &Path, keep: bool, say: &mut dyn FnMut(&str)) -> Result<()> {
     Ok(())
 }
 
-#[expect(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "the program's answer and its error"
-)]
 fn main() -> ExitCode {
     match run(&Options::parse(), &mut |line| println!("{line}")) {
         Ok(()) => ExitCode::SUCCESS,

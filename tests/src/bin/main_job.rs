@@ -5,11 +5,6 @@ use std::process::ExitCode;
 use clap::Parser;
 use p2p_sync_tests::main_job::{self, Options};
 
-#[expect(
-    clippy::print_stdout,
-    clippy::print_stderr,
-    reason = "the program's answer and its error"
-)]
 fn main() -> ExitCode {
     match main_job::run(&Options::parse(), &mut |line| println!("{line}")) {
         Ok(()) => ExitCode::SUCCESS,

@@ -62,7 +62,7 @@ fn locate() -> Result<Binaries> {
     let program = std::env::current_exe().context("Finding the running test")?;
     let profile_dir = program
         .ancestors()
-        .find(|dir| dir.join(".fingerprint").is_dir())
+        .find(|dir| dir.join(".cargo-lock").exists())
         .with_context(|| format!("{} is not in a cargo target directory", program.display()))?;
     build(profile_dir)?;
     Binaries::in_dir(profile_dir)

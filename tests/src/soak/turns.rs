@@ -113,7 +113,7 @@ impl Turns<'_> {
         let next = |left: u64| left.checked_sub(1);
         while self
             .left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, next)
             .is_ok()
         {
             let number = random.below(FILES as u64) as usize;

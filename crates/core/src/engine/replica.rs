@@ -138,6 +138,5 @@ pub(super) fn member_set(group: &Group, presented: &BTreeSet<DeviceId>, me: &Dev
 /// Returns the stored devices that had presented an admission which the ledger did not contain yet.
 fn presented(settings: &BTreeMap<String, Vec<u8>>) -> BTreeSet<DeviceId> {
     let bytes = settings.get(PRESENTED).map_or(&[][..], Vec::as_slice);
-    let ids = bytes.chunks_exact(DeviceId::LEN);
-    ids.filter_map(|id| DeviceId::from_slice(id).ok()).collect()
+    bytes.as_chunks().0.iter().copied().map(DeviceId::new).collect()
 }

@@ -91,13 +91,17 @@ impl Wal {
     fn checksum(&self, start: (u32, u32), bytes: &[u8]) -> (u32, u32) {
         let is_big_endian = self.header[3] & 1 == 1;
         let ordered = |word: u32| if is_big_endian { word } else { word.swap_bytes() };
-        bytes.chunks_exact(8).fold(start, |(first, second), pair| {
-            let first = first.wrapping_add(ordered(word(pair, 0))).wrapping_add(second);
-            (
-                first,
-                second.wrapping_add(ordered(word(pair, 4))).wrapping_add(first),
-            )
-        })
+        bytes
+            .as_chunks::<8>()
+            .0
+            .iter()
+            .fold(start, |(first, second), pair| {
+                let first = first.wrapping_add(ordered(word(pair, 0))).wrapping_add(second);
+                (
+                    first,
+                    second.wrapping_add(ordered(word(pair, 4))).wrapping_add(first),
+                )
+            })
     }
 }
 

@@ -25,12 +25,14 @@ pub(super) struct Gateway(igd_next::aio::Gateway<Tokio>);
 impl Gateway {
     /// Searches the network of the address `local`.
     pub(super) async fn search(local: Ipv4Addr, ssdp: SocketAddrV4) -> Option<Self> {
-        let options = SearchOptions {
-            bind_addr: (local, 0).into(),
-            broadcast_address: ssdp.into(),
-            timeout: Some(TIMEOUT),
-            ..SearchOptions::default()
-        };
+        let mut options = SearchOptions::default();
+        options.bind_addr = (local, 0).into();
+        options.broadcast_address = ssdp.into();
+        options.timeout = Some(TIMEOUT);
+        // The library distrusts an answer from loopback, even if the search was sent there.
+        if ssdp.ip().is_loopback() {
+            options.allowed_gateway_ips.push((*ssdp.ip()).into());
+        }
         search_gateway(options).await.ok().map(Self)
     }
 

@@ -55,6 +55,10 @@ impl Tls {
         aes: SupportedCipherSuite,
         fast_aes: bool,
     ) -> Result<Self, Error> {
+        #[expect(
+            deprecated,
+            reason = "the post-quantum provider needs a second crypto library"
+        )]
         let mut provider = ring::default_provider();
         provider.cipher_suites = vec![aes, TLS13_CHACHA20_POLY1305_SHA256];
         if !fast_aes {

@@ -60,9 +60,9 @@ pub fn set_permissions(fd: impl AsFd, mode: u32) -> Result<(), Errno> {
     let list = match rustix::fs::fgetxattr(&fd, NAME, &mut list[..]) {
         Ok(len) => {
             list.truncate(len);
-            let entries = list.get_mut(4..).unwrap_or_default();
-            let has_mask = entries.chunks_exact(8).any(|entry| tag(entry) == TAG_MASK);
-            for entry in entries.chunks_exact_mut(8) {
+            let entries = list.get_mut(4..).unwrap_or_default().as_chunks_mut::<8>().0;
+            let has_mask = entries.iter().any(|entry| tag(entry) == TAG_MASK);
+            for entry in entries {
                 let permissions = match tag(entry) {
                     TAG_OWNER => owner,
                     TAG_MASK => group,
@@ -96,8 +96,8 @@ fn encode(entries: impl IntoIterator<Item = (u16, u16, u32)>) -> Vec<u8> {
 
 /// Returns the entries of a list that `chmod` does not change.
 pub(super) fn beyond_mode(list: &[u8]) -> Vec<u8> {
-    let entries = list.get(4..).unwrap_or_default().chunks_exact(8);
-    let kept = entries.filter(|entry| ![TAG_OWNER, TAG_MASK, TAG_OTHERS].contains(&tag(entry)));
+    let entries = list.get(4..).unwrap_or_default().as_chunks::<8>().0.iter();
+    let kept = entries.filter(|entry| ![TAG_OWNER, TAG_MASK, TAG_OTHERS].contains(&tag(*entry)));
     kept.flatten().copied().collect()
 }
 
@@ -111,7 +111,7 @@ pub fn names(path: &Path, group: u32) -> bool {
     let Ok(len) = rustix::fs::lgetxattr(path, NAME, &mut list[..]) else {
         return false;
     };
-    let entries = list.get(4..len).unwrap_or_default().chunks_exact(8);
+    let entries = list.get(4..len).unwrap_or_default().as_chunks::<8>().0.iter();
     let wanted = [TAG_GROUP.to_le_bytes().as_slice(), &group.to_le_bytes()].concat();
     let mut named = entries.map(|entry| [&entry[..2], &entry[4..]].concat());
     named.any(|entry| entry == wanted)

@@ -71,6 +71,7 @@ mod tests {
             index: None,
             oper_status: IfOperStatus::Up,
             is_p2p,
+            mac_addr: None,
         }
     }
 

@@ -207,12 +207,7 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
         let len = ask.request.payload_len();
         let payload = &mut buffer.spare()[..len];
         self.exact(payload).await?;
-        let mut hashes = Vec::with_capacity(len / 32);
-        for bytes in payload.chunks_exact(32) {
-            let mut hash = [0; 32];
-            hash.copy_from_slice(bytes);
-            hashes.push(hash);
-        }
+        let hashes = payload.as_chunks::<32>().0.to_vec();
         self.pending.pop();
         self.send(ask, Outcome::Page(hashes));
         Ok(())

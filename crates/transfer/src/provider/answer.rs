@@ -274,7 +274,7 @@ impl Answerer {
                     let page = &manifest.chunks()[at..];
                     for (hash, out) in page
                         .iter()
-                        .zip(payload[..request.payload_len()].chunks_exact_mut(32))
+                        .zip(payload[..request.payload_len()].as_chunks_mut::<32>().0)
                     {
                         out.copy_from_slice(hash);
                     }

@@ -141,10 +141,8 @@ impl Request {
     pub(crate) fn read_pieces(&self, payload: &[u8]) -> Result<Vec<Piece>, WireError> {
         let mut pieces = Vec::with_capacity(payload.len() / Piece::ENCODED_LEN);
         let mut total = 0;
-        for bytes in payload.chunks_exact(Piece::ENCODED_LEN) {
-            let mut word = [0; Piece::ENCODED_LEN];
-            word.copy_from_slice(bytes);
-            let piece = Piece::decode(word);
+        for word in payload.as_chunks().0 {
+            let piece = Piece::decode(*word);
             if piece.is_empty() {
                 return Err(WireError::Mismatch);
             }

@@ -106,6 +106,10 @@ impl Tls {
         let validity = chain.first().and_then(|cert| validity(cert));
         let key = PrivateKeyDer::from_pem_slice(key)
             .map_err(|_| "found no unencrypted private key in PEM format")?;
+        #[expect(
+            deprecated,
+            reason = "the post-quantum provider needs a second crypto library"
+        )]
         let mut config =
             ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
                 .with_protocol_versions(&[&rustls::version::TLS13])

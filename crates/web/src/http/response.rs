@@ -93,7 +93,7 @@ pub(crate) fn to(view: &str) -> Answer {
 }
 
 pub(crate) fn header(text: &str) -> Result<HeaderValue, Refusal> {
-    HeaderValue::from_str(text).map_err(|error| internal(&error))
+    HeaderValue::from_bytes(text.as_bytes()).map_err(|error| internal(&error))
 }
 
 pub(crate) fn internal(error: &dyn std::error::Error) -> Refusal {

@@ -6,7 +6,7 @@ use std::fmt;
 use p2p_sync_proto::findings::Kind;
 use p2p_sync_proto::v1::{self, FolderState, PeerState, RelayState};
 use p2p_sync_proto::words::{escape, folder_state, is_relayed, short};
-use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::encoding::prometheus_text::encode;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -57,7 +57,9 @@ pub(super) fn render<'a>(
             }
         }
     }
-    series.encode()
+    let mut text = String::new();
+    encode(&mut text, &series.registry)?;
+    Ok(text)
 }
 
 struct Series {
@@ -270,20 +272,6 @@ impl Series {
         family
             .get_or_create(&vec![("folder", self.folder.clone())])
             .inc_by(value);
-    }
-
-    /// The library writes OpenMetrics, where a counter's metadata omits `_total`. The older format, which every scraper and
-    /// `promtool` read, requires it and is otherwise the same for gauges and counters.
-    fn encode(self) -> Result<String, fmt::Error> {
-        let mut text = String::new();
-        encode_registry(&mut text, &self.registry)?;
-        for name in self.counters.keys() {
-            for keyword in ["HELP", "TYPE"] {
-                let line = format!("\n# {keyword} {PREFIX}_{name}");
-                text = text.replace(&format!("{line} "), &format!("{line}_total "));
-            }
-        }
-        Ok(text)
     }
 }
 

@@ -129,7 +129,7 @@ impl EventLoop {
         };
         let vault = super::vault::observe(self, &engine, failure.is_some(), &author_bytes);
         let connections = self.update_health(&engine);
-        let view = Some(&self.services.view).filter(|_| self.fatal.is_none());
+        let view = self.fatal.is_none().then_some(&self.services.view);
         let mut warnings = self.warnings(&engine, connections.into_iter().chain(vault));
         warnings.extend(upgrades::warnings(&releases, &engine, &self.services));
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
@@ -169,7 +169,7 @@ impl EventLoop {
     }
 
     fn warnings(&self, engine: &Status, of_services: impl Iterator<Item = Warning>) -> Vec<Warning> {
-        let view = Some(&self.services.view).filter(|_| self.fatal.is_none());
+        let view = self.fatal.is_none().then_some(&self.services.view);
         self.ignore
             .pattern_warnings()
             .chain(self.ignore.warnings(self.engine.waits_for_group_rules()))

@@ -323,7 +323,7 @@ fn hex_or_null(bytes: &[u8]) -> Option<String> {
 }
 
 fn path_or_null(bytes: &[u8]) -> Option<JsonPath> {
-    Some(JsonPath::new(bytes)).filter(|_| !bytes.is_empty())
+    (!bytes.is_empty()).then(|| JsonPath::new(bytes))
 }
 
 /// Returns a kind as JSON spells it.

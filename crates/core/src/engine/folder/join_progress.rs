@@ -75,11 +75,7 @@ impl JoinProgress {
 
 /// Reads what [`JoinProgress::save`] wrote.
 fn read_counts(bytes: &[u8]) -> JoinCounts {
-    let mut numbers = bytes.chunks_exact(8).map(|chunk| {
-        let mut eight = [0; 8];
-        eight.copy_from_slice(chunk);
-        u64::from_le_bytes(eight)
-    });
+    let mut numbers = bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes);
     let mut next = || numbers.next().unwrap_or_default();
     JoinCounts {
         same: next(),

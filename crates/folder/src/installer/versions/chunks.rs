@@ -64,7 +64,7 @@ impl Recipe {
             .first_chunk()
             .map_or(0, |len| u32::from_le_bytes(*len) as usize);
         let entries = bytes.get(record_len.saturating_add(8)..).unwrap_or_default();
-        let chunks = entries.chunks_exact(ENTRY).filter_map(|entry| {
+        let chunks = entries.as_chunks::<ENTRY>().0.iter().filter_map(|entry| {
             Some((
                 ContentHash::new(*entry.first_chunk()?),
                 u32::from_le_bytes(*entry.last_chunk()?),

@@ -93,6 +93,10 @@ impl Client {
         shaper: Option<Shaper>,
         timing: Timing,
     ) -> Result<Self, Error> {
+        #[expect(
+            deprecated,
+            reason = "the post-quantum provider needs a second crypto library"
+        )]
         let tls =
             rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let tls = tls

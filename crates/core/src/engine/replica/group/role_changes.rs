@@ -26,7 +26,7 @@ impl KnownItem {
                     GrantVia::Author => None,
                     GrantVia::Invite { key, sig } => {
                         let signed = signature::holds(key, sig, &grant_message(group, &grant.device));
-                        Some(*key).filter(|_| signed)
+                        signed.then_some(*key)
                     }
                 };
                 if invite.is_none() && grant.via != GrantVia::Author {

@@ -260,7 +260,7 @@ fn of_key(folder: &str, key: &'static str, value: &str) -> Option<Entry> {
         .find(|topic| topic.keys.iter().any(|start| key.starts_with(start)))?;
     let (example, description) = reference(key).unwrap_or_default();
     let field = sync_settings::describe(key, value);
-    let settings = Some(base_of(folder) + SETTINGS).filter(|_| !folder.is_empty());
+    let settings = (!folder.is_empty()).then(|| base_of(folder) + SETTINGS);
     let (label, url) = match (OF_DEVICE.iter().find(|(known, ..)| *known == key), &field) {
         (Some((_, label, id)), _) => (*label, Some(format!("{DEVICE}#{id}"))),
         (_, Some(field)) => (field.label, settings.map(|page| format!("{page}#{key}"))),
