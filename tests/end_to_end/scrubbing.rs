@@ -1,7 +1,8 @@
 //! Damage on one device's disk is reported and repaired, and never spreads (I34).
 
-use std::fs::{self, File};
+use std::fs::{self, File, FileTimes};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
+use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use p2p_sync_tests::harness::{Device, DeviceOptions, Group};
@@ -46,6 +47,37 @@ pub(crate) fn rot_at(device: &Device, name: &str) -> Result<Vec<u8>> {
     row[at.context("The row has another change time")?..][..8].copy_from_slice(&ctime(&file.metadata()?));
     store.execute("UPDATE installed SET data = ?1 WHERE content NOT NULL", [row])?;
     Ok(fs::read(device.path(name))?)
+}
+
+/// Sets both times of a file, as `touch` does. The kernel reports a change of only the modification time as a write.
+fn touch(device: &Device, name: &str) -> Result<()> {
+    let now = SystemTime::now();
+    let times = FileTimes::new().set_accessed(now).set_modified(now);
+    Ok(File::open(device.path(name))?.set_times(times)?)
+}
+
+#[test]
+fn an_edit_of_the_same_size_that_is_touched_before_its_scan_is_an_edit() -> Result<()> {
+    for is_stopped in [false, true] {
+        let (mut group, _) = pair()?;
+        if is_stopped {
+            group[1].stop()?;
+        } else {
+            group[1].ctl_ok(["pause"])?;
+        }
+        let file = File::options().write(true).open(group[1].path("photo"))?;
+        file.write_all_at(&[255], 3_000_000)?;
+        drop(file);
+        touch(&group[1], "photo")?;
+        let expected = group[1].tree()?;
+        if is_stopped {
+            group[1].start()?;
+        } else {
+            group[1].ctl_ok(["resume"])?;
+        }
+        group.settle_as(&expected)?;
+    }
+    Ok(())
 }
 
 fn scrub(device: &Device, code: i32) -> Result<Value> {
@@ -139,7 +171,12 @@ fn edits_that_keep_the_date_while_the_daemon_is_off_are_synced_unless_a_link_exp
 
 #[test]
 fn rot_does_not_spread_with_a_mode_change_a_move_or_a_rebuild() -> Result<()> {
-    for (case, name) in [("chmod", "photo"), ("move", "new/photo"), ("rebuild", "photo")] {
+    for (case, name) in [
+        ("chmod", "photo"),
+        ("touch", "photo"),
+        ("move", "new/photo"),
+        ("rebuild", "photo"),
+    ] {
         let (mut group, bytes) = pair()?;
         group[1].stop()?;
         let rotten = rot(&group[1])?;
@@ -150,6 +187,8 @@ fn rot_does_not_spread_with_a_mode_change_a_move_or_a_rebuild() -> Result<()> {
         wait_for_status(&mut group[1], &[IN_SYNC])?;
         if case == "chmod" {
             fs::set_permissions(group[1].path(name), fs::Permissions::from_mode(0o600))?;
+        } else if case == "touch" {
+            touch(&group[1], name)?;
         } else if case == "move" {
             fs::create_dir(group[1].path("new"))?;
             fs::rename(group[1].path("photo"), group[1].path(name))?;

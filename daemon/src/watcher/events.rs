@@ -116,6 +116,8 @@ impl State {
             .note(path, kind, self.coalescer.open().contains(path));
         if kind == Kind::Written {
             self.evidence.written(path, SystemTime::now());
+        } else if kind == Kind::Touched {
+            self.evidence.touches.insert(path.clone(), SystemTime::now());
         } else if kind == Kind::Closed {
             self.closed
                 .insert(path.clone(), p2p_sync_platform::clock::since_boot());

@@ -1,5 +1,5 @@
-//! What the watcher knows about a file beyond its timestamps: when it was written, and that it was moved. The engine uses
-//! this to distinguish an edit that preserved the modification time from damage.
+//! What the watcher knows about a file beyond its timestamps: when it was written or touched, and that it was moved. The
+//! engine uses this to distinguish an edit that preserved the modification time from damage.
 
 use std::ffi::OsStr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -19,6 +19,8 @@ pub(super) struct Evidence {
     /// The latest time of an evicted write; it stands in for all of them, so that a bulk edit is not taken for damage.
     forgotten: Option<SystemTime>,
     moves: Recent<Departure>,
+    /// When the metadata of a file was last set.
+    pub(super) touches: Recent<SystemTime>,
 }
 
 /// The move of an entry away from a path.
@@ -76,7 +78,15 @@ impl FileWatcher {
         let file = self.root.join(OsStr::from_bytes(path.as_bytes()));
         let created = file.symlink_metadata().and_then(|meta| meta.created()).ok();
         let written = self.shared.lock().evidence.last_write(path, from);
-        i64::try_from(written.max(created)?.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()
+        nanoseconds(written.max(created)?)
+    }
+
+    /// Returns when a file's metadata was last set, unless the file was written after `since_ns` or events were lost.
+    pub(crate) fn touched_at(&self, path: &RelPath, since_ns: i64) -> Option<i64> {
+        let state = self.shared.lock();
+        let written = state.evidence.writes.get(path).copied().and_then(nanoseconds);
+        let is_unwritten = written <= Some(since_ns) && !state.coalescer.has_overflowed();
+        nanoseconds(*state.evidence.touches.get(path).filter(|_| is_unwritten)?)
     }
 
     /// Returns whether a file has several hard links.
@@ -96,6 +106,10 @@ impl FileWatcher {
             |path: &&RelPath| is_blind || was_moved(path) || path.ancestors().any(|dir| was_moved(&dir));
         missing.iter().filter(is_doubtful).collect()
     }
+}
+
+fn nanoseconds(time: SystemTime) -> Option<i64> {
+    time.duration_since(UNIX_EPOCH).ok()?.as_nanos().try_into().ok()
 }
 
 #[cfg(test)]

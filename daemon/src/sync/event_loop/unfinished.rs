@@ -38,6 +38,7 @@ impl EventLoop {
         self.input(ScrubInput::Changes {
             changes,
             written_at: Callback(&|path, from| watcher.written_at(path, from)),
+            touched_at: Callback(&|path, since| watcher.touched_at(path, since)),
             is_linked: Callback(&|path| watcher.is_linked(path)),
         })?;
         self.set_unfinished(now)

@@ -105,6 +105,7 @@ impl World {
                 handle(EngineInput::Scrub(ScrubInput::Changes {
                     changes,
                     written_at: Callback(&born),
+                    touched_at: Callback(&|_, _| None),
                     is_linked: Callback(&|_| false),
                 }));
             }

@@ -12,14 +12,20 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 type WrittenAt<'a> = dyn Fn(&RelPath, &RelPath) -> Option<i64> + 'a;
+type TouchedAt<'a> = dyn Fn(&RelPath, i64) -> Option<i64> + 'a;
 
 /// Local changes with the evidence that tells edits from damage, and the steps of a scrub.
 #[derive(Debug)]
 pub enum ScrubInput<'a> {
-    /// See [`SyncEngine::handle_changes_with_writes`].
+    /// Like [`SyncEngine::handle_fs_event`], with evidence of writes that timestamps may hide. Times are in nanoseconds since 1970.
     Changes {
         changes: Vec<LocalChange>,
+        /// Returns when a suspect file was last known to be written or created. It gets the file's present path and the one at
+        /// which it is recorded, so that it can leave out the writes to another file that has taken the latter.
         written_at: Callback<'a, WrittenAt<'a>>,
+        /// Returns when the watcher last saw a file's metadata set, unless it saw a write to the file after the given time.
+        touched_at: Callback<'a, TouchedAt<'a>>,
+        /// Returns whether a file has several hard links, which may account for a new change time.
         is_linked: Callback<'a, dyn Fn(&RelPath) -> bool + 'a>,
     },
     /// See [`SyncEngine::start_scrub`].
@@ -44,18 +50,16 @@ impl ScrubInput<'_> {
             Self::Changes {
                 changes,
                 written_at,
+                touched_at,
                 is_linked,
             } => {
-                let (written_at, is_linked) = (written_at.0, is_linked.0);
+                let evidence = Evidence {
+                    written_at: written_at.0,
+                    touched_at: touched_at.0,
+                    is_linked: is_linked.0,
+                };
                 engine.with(now, view, |parts, cx| {
-                    parts.folder.local_changes(
-                        changes,
-                        Evidence {
-                            written_at,
-                            is_linked,
-                        },
-                        cx,
-                    );
+                    parts.folder.local_changes(changes, evidence, cx);
                 });
             }
             Self::Start { paths, result } => {
@@ -91,26 +95,6 @@ impl SyncEngine {
     /// [`Input::Start`](crate::engine::Input::Start).
     pub const fn configure_scrub(&mut self, timestamps: Timestamps, interval: Option<Duration>) {
         self.parts.folder.scrub.configure(timestamps, interval);
-    }
-
-    /// Like [`Self::handle_fs_event`], with evidence of writes that timestamps may hide. `written_at` returns when a suspect file was
-    /// last known to be written or created, in nanoseconds since 1970. It gets the file's present path and the one at which it is
-    /// recorded, so that it can leave out the writes to another file that has taken the latter. `is_linked` returns whether a file
-    /// has several hard links, which may account for a new change time.
-    pub fn handle_changes_with_writes(
-        &mut self,
-        changes: Vec<LocalChange>,
-        written_at: &dyn Fn(&RelPath, &RelPath) -> Option<i64>,
-        is_linked: &dyn Fn(&RelPath) -> bool,
-        now: Now,
-        view: &dyn StateView,
-    ) {
-        let input = ScrubInput::Changes {
-            changes,
-            written_at: Callback(written_at),
-            is_linked: Callback(is_linked),
-        };
-        self.handle(input, now, view);
     }
 
     /// Starts a scrub of these files and directories, or of the whole folder if there are none. It ends, with a report from

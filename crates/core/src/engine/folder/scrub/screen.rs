@@ -14,7 +14,9 @@ mod identity;
 
 use std::collections::BTreeMap;
 
-use self::evidence::{Evidence, classify, has_unexplained_change_time, may_hide_write, unmatched};
+use self::evidence::{
+    Evidence, classify, has_unexplained_change_time, is_only_redated, may_hide_write, unmatched,
+};
 use self::identity::{former_fingerprint, recorded_file};
 use super::findings::{Finding, FindingStage};
 use super::{Scrub, ScrubDeps};
@@ -184,13 +186,25 @@ impl Scrub {
         } else {
             matches!(deps.state.phase, Phase::Scanning { .. })
         };
+        // The watcher misses writes on a network share, and those through another hard link.
+        let is_redated = !was_unwatched
+            && timestamps == Timestamps::Reliable
+            && *from == change.path
+            && is_only_redated((&before, &after.fingerprint), |since| {
+                (evidence.touched_at)(from, since)
+            })
+            && !(evidence.is_linked)(from);
+        let mut now = after.fingerprint;
+        if is_redated {
+            now.mtime_ns = before.mtime_ns;
+        }
         let shows_write = was_unwatched
             && *from == change.path
             && earlier.is_none()
             && has_unexplained_change_time(&before, &after.fingerprint, timestamps)
             && !(evidence.is_linked)(from);
         Some(Finding {
-            kind: classify((&before, &after.fingerprint), timestamps, now_ns, written_at)?,
+            kind: classify((&before, &now), timestamps, now_ns, written_at)?,
             stage: if shows_write {
                 FindingStage::Published
             } else {

@@ -16,6 +16,8 @@ pub(in crate::engine) struct Evidence<'a> {
     /// Returns when a file was last known to be written or created, in nanoseconds since 1970. It gets the file's present path
     /// and its recorded one.
     pub(in crate::engine) written_at: &'a dyn Fn(&RelPath, &RelPath) -> Option<i64>,
+    /// Returns when the watcher last saw a file's metadata set, unless it saw a write to the file after the given time.
+    pub(in crate::engine) touched_at: &'a dyn Fn(&RelPath, i64) -> Option<i64>,
     /// Returns whether a file has several hard links. Adding one sets the change time.
     pub(in crate::engine) is_linked: &'a dyn Fn(&RelPath) -> bool,
 }
@@ -23,6 +25,7 @@ pub(in crate::engine) struct Evidence<'a> {
 impl Evidence<'_> {
     pub(in crate::engine) const NONE: Self = Self {
         written_at: &|_, _| None,
+        touched_at: &|_, _| None,
         is_linked: &|_| false,
     };
 }
@@ -65,6 +68,19 @@ pub(super) fn classify(
         is_stamped || written_at().is_some_and(explains)
     };
     (!is_written).then_some(DamageKind::Uncertain)
+}
+
+/// Returns whether a file's new modification time was set by a call such as `utimes`, with no write seen since its row was made.
+/// Such a time says nothing about the bytes.
+pub(super) fn is_only_redated(
+    (before, after): (&Fingerprint, &Fingerprint),
+    touched_at: impl FnOnce(i64) -> Option<i64>,
+) -> bool {
+    // The watcher learns of the recorded write shortly after it happened.
+    let recorded_ns = before.ctime_ns.saturating_add(SECOND_NS);
+    before.mtime_ns != after.mtime_ns
+        && (before.ino, before.size, before.mode) == (after.ino, after.size, after.mode)
+        && touched_at(recorded_ns).is_some_and(|at| at >= after.ctime_ns)
 }
 
 /// Returns whether a write may have left a fingerprint as it was: the file's times are coarse, and as a write sets them, and
@@ -133,6 +149,22 @@ mod tests {
         for (number, (before, after, timestamps, written_at, expected)) in cases.into_iter().enumerate() {
             let kind = classify((&before, &after), timestamps, NOW, || written_at);
             assert_eq!(kind, expected, "case {number}");
+        }
+    }
+
+    #[test]
+    fn a_new_time_is_no_sign_of_a_write_only_if_it_was_seen_being_set() {
+        let (old, new) = (file(THEN, THEN), file(NOW, NOW));
+        let cases = [
+            (new, Some(NOW + 5), true),
+            (new, None, false),
+            // A write through a memory mapping came after the last call.
+            (new, Some(NOW - 5), false),
+            // The event is that of the new mode.
+            (Fingerprint { mode: 0o600, ..new }, Some(NOW + 5), false),
+        ];
+        for (after, touched_at, expected) in cases {
+            assert_eq!(is_only_redated((&old, &after), |_| touched_at), expected);
         }
     }
 }
