@@ -163,6 +163,57 @@ fn a_file_that_a_lost_directory_replaced_returns() -> Result<()> {
 }
 
 #[test]
+fn downloading_again_takes_back_the_deletions_with_which_the_loss_began() -> Result<()> {
+    let mut group = Group::of(2)?;
+    fill(&group[0], "photos/may", 30, "may")?;
+    fill(&group[0], "photos/june", 30, "june")?;
+    group[0].write("unwanted", "unwanted")?;
+    group.settle()?;
+    fs::remove_file(group[0].path("unwanted"))?;
+    group.settle()?;
+    group[0].write("later", "later")?;
+    let before = group.settle()?;
+    // A slow `rm -r` has come this far when its deletions are synced.
+    fs::remove_dir_all(group[0].path("photos/may"))?;
+    until("The deletions arrive", || {
+        Ok(!group[1].path("photos/may").exists())
+    })?;
+    // It reaches the folder's id. A rename stands in for the rest, so that no further deletion is synced.
+    fs::remove_file(group[0].path(".p2p-sync/root-id"))?;
+    fs::rename(group[0].folder(), group[0].folder().with_file_name("trash"))?;
+    wait_for_status(&group[0], &["If it was deleted, choose Download again"])?;
+    group[1].stop()?;
+    Browser::open(&group[0])?.answer("/download-again", "")?;
+    group[1].start()?;
+    group.settle_as(&before)
+}
+
+#[test]
+fn a_file_that_is_added_to_a_deleted_directory_is_reported_with_the_undo() -> Result<()> {
+    let group = Group::of(2)?;
+    fill(&group[0], "safe", 3, "key")?;
+    group.settle()?;
+    group[1].ctl_ok(["pause"])?;
+    group[1].write("safe/new", "new")?;
+    let expected = group[1].tree()?;
+    fs::remove_dir_all(group[0].path("safe"))?;
+    wait_for(&["delete safe"], || group[0].ctl_ok(["log"]))?;
+    group[1].ctl_ok(["resume"])?;
+    for device in [&group[0], &group[1]] {
+        wait_for_status(device, &["DIRECTORY_CONFLICT", "safe was deleted"])?;
+    }
+    let status = group[1].ctl_ok(["status", "--json"])?;
+    let (_, event) = status.split_once("syncctl undo ").context("No command")?;
+    group[1].ctl_ok(["undo", &event[..12], "--yes"])?;
+    group.settle_as(&expected)?;
+    until("The report ends", || {
+        Ok(!group[0]
+            .ctl_ok(["status", "--json"])?
+            .contains("DIRECTORY_CONFLICT"))
+    })
+}
+
+#[test]
 fn a_backup_that_is_copied_over_the_folder_is_listed_and_undone() -> Result<()> {
     let mut group = Group::of(2)?;
     fill(&group[0], "docs", 36, "old")?;

@@ -55,6 +55,7 @@ pub use folder::mass::report::{MassReport, RestorePreview};
 pub use folder::publish::lost::LostChanges;
 pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
 pub use folder::publish::withdrawing::WithdrawalReport;
+pub use folder::revived::RevivedDir;
 pub use folder::selection::SelectionError;
 pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
 pub use folder::unaccepted::QUARANTINE_HELD;

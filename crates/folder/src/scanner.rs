@@ -124,6 +124,9 @@ pub enum ScanError {
     /// The folder is not the one that was opened, or has moved, so nothing found in it is valid.
     #[error("The folder was moved, replaced or unmounted")]
     RootChanged,
+    /// Like [`Self::RootChanged`], but the former directory has lost its id: it was deleted, not moved or unmounted.
+    #[error("The folder was moved, replaced or unmounted")]
+    RootDeleted,
     /// The folder is in its place, but the daemon's own directory is missing.
     #[error(
         "The directory .p2p-sync was deleted. Confirm the folder's location to resume; restart the daemon to recreate it, or \
@@ -341,8 +344,7 @@ impl Scanner {
     /// Checks that the folder is the one that was opened, and still in its place.
     ///
     /// # Errors
-    /// [`ScanError::RootChanged`], [`ScanError::OwnDirGone`] or [`ScanError::Restored`] if not;
-    /// [`ScanError::Io`] if this cannot be determined now.
+    /// [`ScanError::Io`] if this cannot be determined now; any other error says why it is not.
     pub fn check_root(&self) -> Result<(), ScanError> {
         if self.root.is_root(&self.root_id)? {
             if (self.is_restored)() {
@@ -352,6 +354,9 @@ impl Scanner {
             }
         } else if self.root.is_bare() {
             Err(ScanError::OwnDirGone)
+        } else if (self.root.read_root_id()).is_err_and(|it| it.source.kind() == std::io::ErrorKind::NotFound)
+        {
+            Err(ScanError::RootDeleted)
         } else {
             Err(ScanError::RootChanged)
         }

@@ -26,7 +26,7 @@
 
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{EngineConfig, GAP, OwnLogSize, SyncEngine, Write};
+use p2p_sync_core::engine::{EngineConfig, GAP, LostChanges, OwnLogSize, SyncEngine, Write};
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
 use p2p_sync_folder::root_dir::{RootDir, fingerprint_of};
 use p2p_sync_folder::stignore;
@@ -231,6 +231,9 @@ pub(super) fn engine(
     if options.rebind {
         engine.rebuild_without_peers();
         journal.note_own_log(log, engine.own_log_size())?;
+        if let Some(wall_ms) = states::lost_at_ms(&options.state_dir) {
+            LostChanges::note_lost_folder(&mut engine, wall_ms);
+        }
     }
     let made = journal.own_log(&log)?;
     if made.events <= engine.own_seq() {

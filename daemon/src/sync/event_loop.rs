@@ -404,6 +404,7 @@ impl EventLoop {
                 self.progress.looks_ended(no);
                 self.drop_unfinished()?;
             }
+            ScanEvent::BeingDeleted => self.services.monitor.note_lost_folder(),
             ScanEvent::Failed(kind, reason) => {
                 self.failure = Some((kind, reason));
                 self.input(Input::ScanFailed)?;

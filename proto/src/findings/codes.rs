@@ -132,6 +132,9 @@ codes! {
     /// A directory that another device renamed lost its local group or ACL. [Set them again](moving.md#owners-and-acls). After
     /// a restart, only the log names it.
     DIRECTORY_CLOSED: PROBLEM,
+    /// A directory was deleted while another device changed a file in it, so it holds only such files. The command in the
+    /// warning restores the others. It is reported for a day, or until a restart.
+    DIRECTORY_CONFLICT: RECOMMENDATION.button("/log", "Show the log"),
     DISK_FULL: PROBLEM.button("/settings#tab-versions", "Free space"),
     DISK_LOW: PROBLEM.button("/settings#tab-versions", "Free space"),
     DISK_READ_ONLY: PROBLEM,

@@ -32,6 +32,7 @@ pub(super) mod purges;
 pub(super) mod reconcile;
 mod renames;
 mod repair;
+pub(super) mod revived;
 pub(super) mod run_state;
 mod scans;
 pub(super) mod scrub;
@@ -42,7 +43,7 @@ mod unsent;
 mod vanished;
 pub(super) mod work;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::auto_merge::AutoMerge;
 use self::follow::Followers;
@@ -100,6 +101,9 @@ pub(super) struct Folder {
     /// Ignored paths at which another device's change has met a withdrawn edit.
     overtaken: BTreeSet<RelPath>,
     pub(super) lost: Option<publish::lost::LostChanges>,
+    /// When the directory that this one replaces was found deleted, until its last deletions are taken back.
+    pub(super) lost_at_ms: Option<u64>,
+    pub(super) revived: BTreeMap<RelPath, revived::RevivedDir>,
     pub(super) installed_count: u64,
     pub(super) copies_count: u64,
     /// The newest full scan that was requested.
@@ -143,6 +147,8 @@ impl Folder {
             orphans: BTreeSet::new(),
             overtaken: BTreeSet::new(),
             lost: None,
+            lost_at_ms: None,
+            revived: BTreeMap::new(),
             installed_count: recovered.installed_count,
             copies_count: recovered.copies_count,
             scan_no: ScanNo::default(),

@@ -16,6 +16,8 @@ const DIRECTORY: &str = "folder-directory";
 const OWN_DIRECTORY: &str = "state-directory";
 /// The empty file that exists from the time a folder is taken out of the daemon until it runs again.
 const UNSYNCED: &str = "unsynced";
+/// The file with the time at which the running folder was last found deleted, in milliseconds since 1970.
+const LOST: &str = "folder-lost";
 /// The file with the folder's last path.
 const LAST_PATH: &str = "folder-path";
 
@@ -96,6 +98,14 @@ pub(crate) fn mark_unsynced(state_dir: &Path) -> std::io::Result<()> {
 
 pub(crate) fn is_unsynced(state_dir: &Path) -> bool {
     state_dir.join(UNSYNCED).exists()
+}
+
+pub(crate) fn mark_lost(state_dir: &Path, wall_ms: u64) -> std::io::Result<()> {
+    word_file::write(&state_dir.join(LOST), wall_ms.to_string())
+}
+
+pub(crate) fn lost_at_ms(state_dir: &Path) -> Option<u64> {
+    word_file::read(&state_dir.join(LOST)).ok()??.parse().ok()
 }
 
 pub(crate) fn last_path(state_dir: &Path) -> Option<PathBuf> {

@@ -55,6 +55,19 @@ struct Stamp {
 }
 
 impl Monitor {
+    /// Records the time at which the folder was deleted, so that a rebind can take back the deletions that led up to it.
+    pub(super) fn note_lost_folder(&self) {
+        let (state_dir, wall_ms) = (
+            self.path.with_file_name(""),
+            p2p_sync_folder::clock::now().wall_ms,
+        );
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = crate::config::paths::states::mark_lost(&state_dir, wall_ms) {
+                tracing::warn!(%error, "Cannot record when the folder was deleted");
+            }
+        });
+    }
+
     pub(crate) fn new(
         health: Health,
         dials: DialLog,

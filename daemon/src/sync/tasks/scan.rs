@@ -108,6 +108,8 @@ pub(crate) enum ScanEvent {
     LockFiles(Vec<RelPath>),
     /// From now on these paths cannot be synced or looked at, with the reasons.
     Problems(Vec<(RelPath, String)>),
+    /// The daemon's own files have gone from the folder, as when all of it is deleted.
+    BeingDeleted,
     /// The folder itself cannot be scanned.
     Failed(Option<Failure>, String),
 }
@@ -339,11 +341,11 @@ impl ScanWorker {
     fn failed(&mut self, error: &ScanError) {
         self.root_lost = matches!(
             error,
-            ScanError::RootChanged | ScanError::OwnDirGone | ScanError::Restored
+            ScanError::RootChanged | ScanError::RootDeleted | ScanError::OwnDirGone | ScanError::Restored
         );
         let chain = p2p_sync_folder::error_chain(error);
         let (kind, text) = match error {
-            ScanError::RootChanged => {
+            ScanError::RootChanged | ScanError::RootDeleted => {
                 let (kind, advice) = crate::sync::missing::advice(self.source.folder(), "NAME");
                 (Some(kind), format!("{error}. {advice}"))
             }
@@ -355,6 +357,9 @@ impl ScanWorker {
             debug!(error = %text, "Still cannot scan the folder");
         } else {
             error!(error = %text, "Cannot scan the folder");
+        }
+        if !self.failed && matches!(error, ScanError::RootDeleted | ScanError::OwnDirGone) {
+            let _ = self.events.blocking_send(ScanEvent::BeingDeleted);
         }
         self.failed = true;
         self.full_at = Instant::now() + FAILED_SCAN_INTERVAL;

@@ -6,6 +6,7 @@ use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::publish::lost::LostChanges;
+use crate::engine::folder::revived::RevivedDir;
 use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView};
 use crate::engine::peers::holders::Scope;
 use crate::ids::{ContentHash, DeviceId};
@@ -114,6 +115,19 @@ impl LostChanges {
     #[must_use]
     pub const fn of(engine: &SyncEngine) -> Option<&Self> {
         engine.parts.folder.lost.as_ref()
+    }
+
+    /// Tells an engine that starts in a new directory when the former one was found deleted, in milliseconds since 1970. The
+    /// deletions that led up to that are taken back.
+    pub const fn note_lost_folder(engine: &mut SyncEngine, wall_ms: u64) {
+        engine.parts.folder.lost_at_ms = Some(wall_ms);
+    }
+}
+
+impl RevivedDir {
+    /// Returns those that were noticed since the start, parents first.
+    pub fn all(engine: &SyncEngine) -> impl Iterator<Item = (&RelPath, &Self)> {
+        engine.parts.folder.revived.iter()
     }
 }
 

@@ -109,6 +109,12 @@ impl Parts {
 
     /// Publishes the deletions and versions that follow a move or a withdrawal; must run before installs are scheduled.
     pub(super) fn publish_followers(&mut self, cx: &mut Context<'_>) {
+        let may_publish = |_: &mut u64| withdrawing::check(&self.folder.state, &self.global).is_ok();
+        if let Some(lost_ms) = self.folder.lost_at_ms.take_if(may_publish) {
+            let drafts =
+                lost::emptied::draft(lost_ms, &*self.folder.ignoring.rules(), &self.global, cx.store());
+            self.publish_drafts(drafts, cx);
+        }
         let discards = withdrawing::draft_overtaken(&mut self.folder, &self.global, cx.store());
         self.publish_drafts(discards, cx);
         let (followers, deps) = self.folder.split_followers();

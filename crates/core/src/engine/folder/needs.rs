@@ -119,6 +119,10 @@ impl Folder {
 
     fn find_need(&mut self, path: &RelPath, global: &GlobalState, cx: &mut Context<'_>) -> Option<Need> {
         let want = global.want(path, cx.store());
+        // A joining device reads deletions that were settled long ago.
+        let is_implied =
+            want.as_ref().is_some_and(|it| it.dot.is_none()) && !self.unpublished.is_first_sync();
+        super::revived::note(&mut self.revived, path, is_implied, cx);
         if want.is_none() && self.unpublished.forget_held_deletion(path, cx.store()) {
             self.record_installed(path, None, cx);
         }

@@ -215,9 +215,8 @@ impl Subject<'_> {
                     li { "A send-only folder downloads nothing, so first " a href={ (self.visitor.at(SETTINGS)) "#folder.mode" } { "change its direction" } "." }
                 }
                 li {
-                    strong { "Files that were deleted while the folder was still syncing stay deleted" }
-                    ", also on devices that are offline or paused now. Restore them afterwards under Files > Deleted. "
-                    "Only those deleted within ten minutes after an unsent change return by themselves, since it may have replaced them."
+                    strong { "Files that were deleted together with the folder return on all devices." }
+                    " Files that were deleted earlier stay deleted, unless an unsent change may have replaced them. Restore them under Files > Deleted."
                 }
                 li { "Nothing else is deleted. What only this device had does not come back: ignored files, old versions and unsent changes. The Log names the changes that were lost." }
                 li { strong { "If its disk is only unplugged, connect that instead. " } "Afterwards, the original directory no longer counts as this folder." }

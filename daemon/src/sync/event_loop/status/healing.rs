@@ -1,9 +1,9 @@
-//! Warnings about a rebuilt database, lost changes, held files, leftovers, hidden edits and a recovering lock voter.
+//! Warnings about a rebuilt database, lost changes, held files, leftovers, revived directories, hidden edits and a recovering lock voter.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use p2p_sync_core::engine::{
-    FolderState, HiddenEdit, LostChanges, Status, SyncEngine, held_entries, leftovers,
+    FolderState, HiddenEdit, LostChanges, RevivedDir, Status, SyncEngine, held_entries, leftovers,
 };
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
@@ -74,6 +74,7 @@ impl EventLoop {
         }
         list.extend(held(&self.engine));
         list.extend(left_over(&self.engine));
+        list.extend(revived(&self.engine));
         list.extend(waiting_deletions(&self.engine, status));
         if self.fatal.is_none() {
             let edits = HiddenEdit::all(&self.engine, clock::now().wall_ms, &self.services.view);
@@ -113,6 +114,20 @@ fn left_over(engine: &SyncEngine) -> Option<Warning> {
     Some(warning!(
         LEFTOVERS,
         "{files} only in this folder ({example}{more}). To share again: syncctl leftovers keep. To remove: syncctl leftovers discard"
+    ))
+}
+
+/// Names the first revived directory. The next one follows when that is settled.
+fn revived(engine: &SyncEngine) -> Option<Warning> {
+    let is_recent =
+        |it: &RevivedDir| Duration::from_millis(clock::now().wall_ms.saturating_sub(it.wall_ms)) < REPORT_FOR;
+    let (path, dir) = RevivedDir::all(engine).find(|(_, it)| is_recent(it))?;
+    Some(warning!(
+        DIRECTORY_CONFLICT,
+        "{} was deleted on one device and changed on another, so only the changed files are left in it. To restore the \
+         others: syncctl undo {}",
+        escape(path.as_bytes()),
+        &dir.deletion.to_hex()[..12]
     ))
 }
 

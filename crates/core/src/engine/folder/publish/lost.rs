@@ -4,6 +4,7 @@
 //! returns to the newest version that one of them has, so no device loses a file or goes back to an older one.
 
 mod deletions;
+pub(in crate::engine) mod emptied;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -77,8 +78,11 @@ fn content(version: &Version) -> Option<ContentHash> {
 
 fn may_change(path: &RelPath, global: &GlobalState, store: Store<'_>) -> bool {
     // Members keep a repository's old objects for as long as a new pack is missing.
-    GitDir::member(path, |entry| store.is_live(entry)).is_none()
-        && global.replica.may_write(path)
+    GitDir::member(path, |entry| store.is_live(entry)).is_none() && may_write(path, global, store)
+}
+
+fn may_write(path: &RelPath, global: &GlobalState, store: Store<'_>) -> bool {
+    global.replica.may_write(path)
         && global.open_lock_of_other(path, store).is_none()
         && !global.lacks_lock(path, &store.path_state(path).unwrap_or_default())
 }
