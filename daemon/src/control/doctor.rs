@@ -35,6 +35,10 @@ impl DoctorService for Rpcs {
             .await
             .is_err();
         let (mut findings, _) = self.findings().await;
+        let report = self.health_report();
+        if report.is_live && report.vault.is_none() {
+            findings.push(Check("vault").skipped("This folder is not backed up to a vault"));
+        }
         findings.extend(is_hung.then(|| {
             Check("daemon").error(
                 Code::NOT_RESPONDING,
