@@ -206,7 +206,10 @@ impl History {
                 let mut versions = view.versions_of(&path);
                 versions.sort_by_key(|version| Reverse(version.order()));
                 let contents = versions.iter().filter_map(|it| content(it.entry.as_ref()?));
-                let contents: Vec<_> = contents.skip_while(|it| *it != missing).collect();
+                let contents: Vec<_> = contents
+                    .skip_while(|it| *it != missing)
+                    .filter(|(_, size)| *size > 0)
+                    .collect();
                 (path, contents)
             };
             missing.into_iter().map(earlier).collect::<Vec<_>>()

@@ -301,7 +301,9 @@ impl Replacement {
         let is_gone = |entry: &Entry| content_of(entry).is_some_and(|content| gone.contains(&content));
         let mut put = self.inverse(path, store);
         if is_gone(&self.before) {
-            let is_file = |entry: &Entry| entry.node.content().is_some() && !is_gone(entry);
+            // An empty version is usually the file before its first write.
+            let is_file =
+                |entry: &Entry| entry.node.content().is_some() && entry.node.size() > 0 && !is_gone(entry);
             let versions = store.versions_of(&self.before_path).into_values();
             let earlier = versions
                 .filter(|it| it.hlc < self.before_hlc && !it.standing.fenced && it.entry.iter().any(is_file));
