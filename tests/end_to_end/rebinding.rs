@@ -173,6 +173,11 @@ fn a_folder_without_the_daemons_own_directory_mends_itself() -> Result<()> {
     fs::remove_file(group[0].path("deleted"))?;
     group[1].stop_with_any_code()?;
     group[1].start()?;
+    // The file is a leftover only if its deletion arrives before the comparison.
+    crate::folders::until("The deleted file is removed", || {
+        group[1].ctl(["leftovers", "discard"])?;
+        Ok(!group[1].path("deleted").exists())
+    })?;
     let tree = settle_without_conflict(&group)?;
     ensure!(
         read(&group[0], "changed")? == "second",

@@ -115,6 +115,20 @@ impl History {
         let mut total = RestoreStep::default();
         if let Some(entry) = version.entry.clone() {
             let job = RestoreJob { path, entry };
+            let (at, node) = (job.path.clone(), job.entry.node.clone());
+            let is_unpublished = self.query(move |view| {
+                let is_deleted = view
+                    .path_state(&at)
+                    .is_some_and(|it| it.winner().is_some_and(|it| it.entry.is_none()));
+                is_deleted
+                    && view
+                        .installed(&at)
+                        .is_some_and(|row| row.dots.is_empty() && row.entry.node == node && !node.is_dir())
+            });
+            if is_unpublished.await? {
+                let why = "That version is already in this folder, but not published; see: syncctl leftovers";
+                return Err(ControlError::NoVersion(why.to_owned()));
+            }
             let stands = self.stands(&job).await?;
             if stands {
                 total.unchanged = 1;

@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use p2p_sync_core::engine::{
-    FolderState, HiddenEdit, LostChanges, RevivedDir, Status, SyncEngine, held_entries, leftovers,
+    HiddenEdit, LostChanges, RevivedDir, Status, SyncEngine, held_entries, leftovers,
 };
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
@@ -131,10 +131,9 @@ fn revived(engine: &SyncEngine) -> Option<Warning> {
     ))
 }
 
-/// A member usually connects before the folder is in sync.
 fn waiting_deletions(engine: &SyncEngine, status: &Status) -> Option<Warning> {
     let count = engine.held_deletions().len() as u64;
-    (count > status.deletions_held && status.state == FolderState::InSync).then(|| {
+    (count > status.deletions_held).then(|| {
         warning!(
             DELETIONS_WAITING,
             "{} while the daemon was stopped. That is published when a member connects",
