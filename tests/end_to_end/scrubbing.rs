@@ -49,11 +49,24 @@ pub(crate) fn rot_at(device: &Device, name: &str) -> Result<Vec<u8>> {
     Ok(fs::read(device.path(name))?)
 }
 
-/// Sets both times of a file, as `touch` does. The kernel reports a change of only the modification time as a write.
+/// Sets both times of a file without opening it for writing. The kernel reports a change of only the modification time as a write.
 fn touch(device: &Device, name: &str) -> Result<()> {
     let now = SystemTime::now();
     let times = FileTimes::new().set_accessed(now).set_modified(now);
     Ok(File::open(device.path(name))?.set_times(times)?)
+}
+
+#[test]
+fn a_file_that_is_dated_while_it_is_open_for_writing_counts_as_edited() -> Result<()> {
+    let (mut group, _) = pair()?;
+    group[1].stop()?;
+    // The new bytes stand in for a write through a memory mapping, which causes no event either.
+    rot(&group[1])?;
+    group[1].start()?;
+    wait_for_status(&mut group[1], &[IN_SYNC])?;
+    let _mapped = File::options().write(true).open(group[1].path("photo"))?;
+    touch(&group[1], "photo")?;
+    group.settle_as(&group[1].tree()?)
 }
 
 #[test]

@@ -5,7 +5,9 @@ use std::ffi::OsStr;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_platform::clock::since_boot;
 use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
+use p2p_sync_platform::process::open_for_writing;
 
 use super::FileWatcher;
 use super::recent::Recent;
@@ -81,12 +83,22 @@ impl FileWatcher {
         nanoseconds(written.max(created)?)
     }
 
-    /// Returns when a file's metadata was last set, unless the file was written after `since_ns` or events were lost.
+    /// Returns when a file's metadata was last set, unless events were lost or the file may have been written after `since_ns`.
+    /// A write through a memory mapping causes no event, so it is enough that the file was open for writing.
     pub(crate) fn touched_at(&self, path: &RelPath, since_ns: i64) -> Option<i64> {
-        let state = self.shared.lock();
-        let written = state.evidence.writes.get(path).copied().and_then(nanoseconds);
-        let is_unwritten = written <= Some(since_ns) && !state.coalescer.has_overflowed();
-        nanoseconds(*state.evidence.touches.get(path).filter(|_| is_unwritten)?)
+        let file = self.root.join(OsStr::from_bytes(path.as_bytes()));
+        let touched = *self.shared.lock().evidence.touches.get(path)?;
+        let is_open = open_for_writing(file.parent()?)
+            .iter()
+            .any(|it| Some(it.as_os_str()) == file.file_name());
+        let state = self.drained();
+        let closed = state
+            .closed
+            .get(path)
+            .map(|at| SystemTime::now() - since_boot().saturating_sub(*at));
+        let written = state.evidence.writes.get(path).copied().max(closed);
+        let is_written = is_open || written.and_then(nanoseconds) > Some(since_ns);
+        nanoseconds(touched).filter(|_| !is_written && !state.coalescer.has_overflowed())
     }
 
     /// Returns whether a file has several hard links.
