@@ -169,15 +169,15 @@ fn downloading_again_takes_back_the_deletions_with_which_the_loss_began() -> Res
     fill(&group[0], "photos/june", 30, "june")?;
     group[0].write("unwanted", "unwanted")?;
     group.settle()?;
-    fs::remove_file(group[0].path("unwanted"))?;
-    group.settle()?;
-    group[0].write("later", "later")?;
+    fs::remove_file(group[1].path("unwanted"))?;
     let before = group.settle()?;
     // A slow `rm -r` has come this far when its deletions are synced.
     fs::remove_dir_all(group[0].path("photos/may"))?;
     until("The deletions arrive", || {
         Ok(!group[1].path("photos/may").exists())
     })?;
+    group[0].write("saved", "meanwhile")?;
+    until("The save arrives", || Ok(group[1].path("saved").exists()))?;
     // It reaches the folder's id. A rename stands in for the rest, so that no further deletion is synced.
     fs::remove_file(group[0].path(".p2p-sync/root-id"))?;
     fs::rename(group[0].folder(), group[0].folder().with_file_name("trash"))?;
@@ -185,6 +185,11 @@ fn downloading_again_takes_back_the_deletions_with_which_the_loss_began() -> Res
     group[1].stop()?;
     Browser::open(&group[0])?.answer("/download-again", "")?;
     group[1].start()?;
+    until("The files return", || {
+        Ok(count(&group[0].path("photos/may")) == 30)
+    })?;
+    group.settle()?;
+    fs::remove_file(group[1].path("saved"))?;
     group.settle_as(&before)
 }
 

@@ -6,7 +6,7 @@ use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::publish::lost::LostChanges;
-use crate::engine::folder::revived::RevivedDir;
+use crate::engine::folder::revived::{self, RevivedDir};
 use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView};
 use crate::engine::peers::holders::Scope;
 use crate::ids::{ContentHash, DeviceId};
@@ -125,9 +125,13 @@ impl LostChanges {
 }
 
 impl RevivedDir {
-    /// Returns those that were noticed since the start, parents first.
-    pub fn all(engine: &SyncEngine) -> impl Iterator<Item = (&RelPath, &Self)> {
-        engine.parts.folder.revived.iter()
+    /// Returns those that were noticed since the start and still lack entries, parents first.
+    pub fn all<'a>(
+        engine: &'a SyncEngine,
+        view: &'a dyn StateView,
+    ) -> impl Iterator<Item = (&'a RelPath, &'a Self)> {
+        let is_open = move |(dir, _): &(&RelPath, _)| revived::deletion(dir, engine.store(view)).is_some();
+        engine.parts.folder.revived.iter().filter(is_open)
     }
 }
 

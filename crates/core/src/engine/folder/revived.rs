@@ -36,11 +36,11 @@ pub(super) fn note(
 }
 
 /// Returns the event that deleted a directory together with some of its entries. A repository is restored without a report.
-fn deletion(dir: &RelPath, store: Store<'_>) -> Option<EventId> {
+pub(in crate::engine) fn deletion(dir: &RelPath, store: Store<'_>) -> Option<EventId> {
     let dot = store.path_state(dir)?.winner()?.dot;
     let is_gone = |item: &Item| {
         matches!(item, Item::Del { path, moved_to: None, .. }
-            if path.is_below(dir) && !store.is_live(path) && GitDir::member(path, |it| store.is_live(it)).is_none())
+            if path.is_below(dir) && is_deleted_only(path, store) && GitDir::member(path, |it| store.is_live(it)).is_none())
     };
     // The entries of a directory may be deleted one event ahead of it.
     let mut events =
@@ -48,4 +48,10 @@ fn deletion(dir: &RelPath, store: Store<'_>) -> Option<EventId> {
     let is_deleted = matches!(store.item_at(dot)?, Item::Del { moved_to: None, .. });
     (is_deleted && events.any(|event| event.body.items.iter().any(is_gone)))
         .then_some(store.event_of(dot)?.id)
+}
+
+/// Returns whether an entry is gone, and no concurrent change has moved it.
+fn is_deleted_only(path: &RelPath, store: Store<'_>) -> bool {
+    let heads = store.path_state(path).unwrap_or_default().heads_with(None);
+    !store.is_live(path) && heads.into_iter().all(|dot| store.moved_to(dot).is_none())
 }

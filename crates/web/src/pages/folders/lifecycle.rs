@@ -215,7 +215,7 @@ impl Subject<'_> {
                     li { "A send-only folder downloads nothing, so first " a href={ (self.visitor.at(SETTINGS)) "#folder.mode" } { "change its direction" } "." }
                 }
                 li {
-                    strong { "Files that were deleted together with the folder return on all devices." }
+                    strong { "Files that were deleted in the folder's last seconds return on all devices, except conflict copies." }
                     " Files that were deleted earlier stay deleted, unless an unsent change may have replaced them. Restore them under Files > Deleted."
                 }
                 li { "Nothing else is deleted. What only this device had does not come back: ignored files, old versions and unsent changes. The Log names the changes that were lost." }

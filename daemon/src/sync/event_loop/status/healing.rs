@@ -3,8 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use p2p_sync_core::engine::{
-    HiddenEdit, LostChanges, RevivedDir, Status, SyncEngine, held_entries, leftovers,
+    HiddenEdit, LostChanges, RevivedDir, StateView, Status, SyncEngine, held_entries, leftovers,
 };
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::{counted, escape};
@@ -14,6 +15,7 @@ use crate::sync::event_loop::EventLoop;
 
 /// How long a rebuild or a loss is reported. Deleting the damaged database ends its report early.
 const REPORT_FOR: Duration = Duration::from_secs(24 * 3600);
+const MAX_REVIVED: usize = 5;
 
 impl EventLoop {
     pub(super) fn healing_warnings(&self, status: &Status) -> Vec<Warning> {
@@ -74,11 +76,11 @@ impl EventLoop {
         }
         list.extend(held(&self.engine));
         list.extend(left_over(&self.engine));
-        list.extend(revived(&self.engine));
         list.extend(waiting_deletions(&self.engine, status));
         if self.fatal.is_none() {
             let edits = HiddenEdit::all(&self.engine, clock::now().wall_ms, &self.services.view);
             list.extend(edits.iter().map(hidden_edit));
+            list.extend(revived(&self.engine, &self.services.view));
         }
         list
     }
@@ -117,18 +119,27 @@ fn left_over(engine: &SyncEngine) -> Option<Warning> {
     ))
 }
 
-/// Names the first revived directory. The next one follows when that is settled.
-fn revived(engine: &SyncEngine) -> Option<Warning> {
-    let is_recent =
-        |it: &RevivedDir| Duration::from_millis(clock::now().wall_ms.saturating_sub(it.wall_ms)) < REPORT_FOR;
-    let (path, dir) = RevivedDir::all(engine).find(|(_, it)| is_recent(it))?;
-    Some(warning!(
-        DIRECTORY_CONFLICT,
-        "{} was deleted on one device and changed on another, so only the changed files are left in it. To restore the \
-         others: syncctl undo {}",
-        escape(path.as_bytes()),
-        &dir.deletion.to_hex()[..12]
-    ))
+/// Names the first revived directories, without those inside another.
+fn revived(engine: &SyncEngine, view: &dyn StateView) -> Vec<Warning> {
+    let mut named: Vec<(&RelPath, &RevivedDir)> = Vec::new();
+    for (path, dir) in RevivedDir::all(engine, view) {
+        let age = Duration::from_millis(clock::now().wall_ms.saturating_sub(dir.wall_ms));
+        if named.len() == MAX_REVIVED {
+            break;
+        } else if age < REPORT_FOR && !named.iter().any(|(above, _)| path.is_below(above)) {
+            named.push((path, dir));
+        }
+    }
+    let warnings = named.into_iter().map(|(path, dir)| {
+        warning!(
+            DIRECTORY_CONFLICT,
+            "{} was deleted on one device and changed on another, so only the changed files are left in it. To restore the \
+             others: syncctl undo {}",
+            escape(path.as_bytes()),
+            &dir.deletion.to_hex()[..12]
+        )
+    });
+    warnings.collect()
 }
 
 fn waiting_deletions(engine: &SyncEngine, status: &Status) -> Option<Warning> {

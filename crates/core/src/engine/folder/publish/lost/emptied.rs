@@ -30,10 +30,12 @@ pub(in crate::engine) fn draft(
         let first = Dot { device, seq, item: 0 };
         let Some(event) = store.event_of(first) else { break };
         let (time, changes) = (event.header.hlc.wall_ms(), &event.body.items);
-        if time + PAUSE_MS < next_ms || changes.iter().any(|it| matches!(it, Item::Put(_))) {
+        let is_later = time > lost_ms + PAUSE_MS;
+        // A later save shows that the folder has survived.
+        if time + PAUSE_MS < next_ms || (is_later && changes.iter().any(|it| matches!(it, Item::Put(_)))) {
             break;
         }
-        for (item, change) in (0..).zip(changes).filter(|_| time <= next_ms + PAUSE_MS) {
+        for (item, change) in (0..).zip(changes).filter(|_| !is_later) {
             if let Item::Del {
                 path, moved_to: None, ..
             } = change
@@ -44,7 +46,12 @@ pub(in crate::engine) fn draft(
                 items.insert(path.clone(), revert(path.clone(), heads, Some(last)));
             }
         }
-        next_ms = next_ms.min(time);
+        if changes
+            .iter()
+            .any(|it| matches!(it, Item::Del { moved_to: None, .. }))
+        {
+            next_ms = next_ms.min(time);
+        }
     }
     Draft::split(items.into_values(), Draft::default)
 }
