@@ -27,6 +27,11 @@ fn files_that_a_user_brings_stay_and_a_button_shares_them() -> Result<()> {
         "{wait:?}"
     );
     ensure!(group[1].tree()? == before && !group[0].path("photos").exists());
+    let restore = group[1].ctl(["restore", "photos/0"])?;
+    ensure!(
+        restore.code != Some(0) && restore.stderr.contains("syncctl leftovers"),
+        "{restore:?}"
+    );
     let browser = Browser::open(&group[1])?;
     wait_for(&["Keep 22 files", "photos/0"], || browser.get("/"))?;
     browser.send("/leftovers", "answer=restore")?;
@@ -56,6 +61,27 @@ fn keeping_all_omits_a_purged_file() -> Result<()> {
     ensure!(group[1].path("passwords").exists() && !group[0].path("passwords").exists());
     answer_leftovers(&group[1], "discard")?;
     settle_as_left(&group, 0).map(drop)
+}
+
+#[test]
+fn an_override_omits_a_purged_file() -> Result<()> {
+    let mut group = Group::of(2)?;
+    shell(&group[0].folder(), "echo secret > passwords; echo text > letter")?;
+    group.settle()?;
+    shell(&group[1].folder(), "mkdir ../backup; cp -a * ../backup; rm *")?;
+    until("the deletions", || Ok(count(&group[0].folder()) == 1))?;
+    group[0].ctl_ok(["purge", "passwords", "--yes"])?;
+    group.settle()?;
+    group[1].stop()?;
+    shell(&group[1].folder(), "cp -a ../backup/* .")?;
+    group[1].configure("[folder]\nmode = 'send-only'\n")?;
+    group[1].start_with(&["--rebind"])?;
+    wait_for(&["content was purged"], || {
+        Ok(group[1].ctl(["override", "--yes"])?.stdout)
+    })?;
+    until("the letter", || Ok(group[0].path("letter").exists()))?;
+    ensure!(!group[0].path("passwords").exists());
+    Ok(())
 }
 
 #[test]
@@ -124,6 +150,9 @@ fn deletions_from_before_a_start_need_no_answer_and_can_be_restored_offline() ->
             .ctl_ok(["why", "junk"])?
             .contains("when a member connects")
     );
+    group[1].ctl_ok(["pause"])?;
+    wait_for_status(&group[1], &["paused", "DELETIONS_WAITING"])?;
+    group[1].ctl_ok(["resume"])?;
     group[1].ctl_ok(["restore", "letter"])?;
     ensure!(fs::read(group[1].path("letter"))? == b"second");
     group[0].start()?;

@@ -279,6 +279,6 @@ impl SyncEngine {
         Ok(self
             .parts
             .folder
-            .differences(&self.parts.global, self.store(view)))
+            .differences(&self.parts.purges, &self.parts.global, self.store(view)))
     }
 }

@@ -217,7 +217,9 @@ impl Parts {
     /// Overrides every path that is not skipped; returns `false` if nothing was published.
     fn override_pass(&mut self, cx: &mut Context<'_>) -> bool {
         let before = self.global.replica.own_seq();
-        let mut paths = self.folder.paths_to_override(&self.global, cx.store());
+        let mut paths = self
+            .folder
+            .paths_to_override(&self.purges, &self.global, cx.store());
         let ends = self.peers.end_leases_of_others(paths.keys(), &self.global, cx);
         self.publish_chunks(&ends, MAX_ITEMS, cx);
         while let Some(draft) = self.folder.draft_override(&mut paths, &self.global, cx) {
@@ -227,14 +229,14 @@ impl Parts {
     }
 
     pub(in crate::engine) fn override_group(&mut self, cx: &mut Context<'_>) -> OverrideReport {
-        let mut report = self.folder.differences(&self.global, cx.store());
+        let mut report = self.folder.differences(&self.purges, &self.global, cx.store());
         for _ in 0..MAX_OVERRIDE_PASSES {
             if !self.override_pass(cx) {
                 break;
             }
         }
         self.folder
-            .report_remaining(&mut report, &self.global, cx.store());
+            .report_remaining(&mut report, &self.purges, &self.global, cx.store());
         report
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Folder;
 use super::publish::overriding::{OverrideOutcome, OverrideReport};
+use super::purges::Purges;
 use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
@@ -59,10 +60,11 @@ impl Folder {
     /// Returns the differing paths that an override does not skip.
     pub(in crate::engine) fn paths_to_override(
         &self,
+        purges: &Purges,
         global: &GlobalState,
         store: Store<'_>,
     ) -> OverrideReport {
-        let mut paths = self.differences(global, store);
+        let mut paths = self.differences(purges, global, store);
         paths.retain(|_, outcome| !matches!(outcome, OverrideOutcome::Skipped(_)));
         paths
     }
@@ -97,10 +99,11 @@ impl Folder {
     pub(in crate::engine) fn report_remaining(
         &self,
         report: &mut OverrideReport,
+        purges: &Purges,
         global: &GlobalState,
         store: Store<'_>,
     ) {
-        for (path, outcome) in self.differences(global, store) {
+        for (path, outcome) in self.differences(purges, global, store) {
             let skipped = match outcome {
                 OverrideOutcome::Skipped(_) => outcome,
                 _ => OverrideOutcome::Skipped("it still differs; see syncctl why"),

@@ -3,16 +3,17 @@
 //! It uses ordinary Puts, Dels and Discards, so every release applies it, and the other devices keep what it replaces as old
 //! versions. A crash may leave it half done; the remaining paths still differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
+use crate::engine::folder::purges::Purges;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::work::Work;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
-use crate::ids::Dot;
+use crate::ids::{ContentHash, Dot};
 use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -35,7 +36,13 @@ pub type OverrideReport = BTreeMap<RelPath, OverrideOutcome>;
 
 impl Folder {
     /// Returns what an override does at a path that differs.
-    fn override_outcome(&self, path: &RelPath, global: &GlobalState, store: Store<'_>) -> OverrideOutcome {
+    fn override_outcome(
+        &self,
+        path: &RelPath,
+        purged: &BTreeSet<ContentHash>,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) -> OverrideOutcome {
         let (want, have) = (global.want(path, store), store.installed(path));
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_copy = origin.is_some() && (have.is_none() || path.is_own());
@@ -51,6 +58,8 @@ impl Folder {
             OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
         } else if content.is_some_and(|content| self.scrub.has_finding(path, content)) {
             OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
+        } else if content.is_some_and(|content| purged.contains(&content)) {
+            OverrideOutcome::Skipped("its content was purged; delete or edit it")
         } else if is_changing {
             OverrideOutcome::Skipped("a local change is not published yet; try again")
         } else if global
@@ -72,11 +81,16 @@ impl Folder {
     }
 
     /// Returns the paths at which a send-only folder differs from the group, and what an override does there.
-    pub(in crate::engine) fn differences(&self, global: &GlobalState, store: Store<'_>) -> OverrideReport {
-        let differing = self.work.all_needed();
+    pub(in crate::engine) fn differences(
+        &self,
+        purges: &Purges,
+        global: &GlobalState,
+        store: Store<'_>,
+    ) -> OverrideReport {
+        let (differing, purged) = (self.work.all_needed(), purges.contents(store));
         differing
             .filter(|path| !global.may_install(path, store))
-            .map(|path| (path.clone(), self.override_outcome(&path, global, store)))
+            .map(|path| (path.clone(), self.override_outcome(&path, &purged, global, store)))
             .collect()
     }
 
