@@ -85,6 +85,33 @@ fn an_override_omits_a_purged_file() -> Result<()> {
 }
 
 #[test]
+fn a_repository_that_was_packed_before_a_start_waits_for_no_member() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let commit = "git -c user.name=u -c user.email=u@example.org commit -qm one";
+    shell(
+        &group[0].folder(),
+        &format!("git init -q app; cd app; echo a > a; git add a; {commit}"),
+    )?;
+    fill(&group[0], "old", 3, "old")?;
+    group.settle()?;
+    group[1].stop()?;
+    group[0].stop()?;
+    shell(&group[0].folder(), "git -C app gc -q; rm old/0")?;
+    group[0].start()?;
+    wait_for_status(&group[0], &["DELETIONS_WAITING", "1 entry was deleted"])?;
+    // Deleting the directory settles the entry that waited.
+    shell(&group[0].folder(), "rm -r old")?;
+    until("no deletion waits", || {
+        Ok(!group[0]
+            .ctl_ok(["status", "--json"])?
+            .contains("DELETIONS_WAITING"))
+    })?;
+    group[0].wait_in_sync()?;
+    group[1].start()?;
+    settle_as_left(&group, 0).map(drop)
+}
+
+#[test]
 fn a_deleted_repository_is_kept_whole_and_a_packed_one_asks_nothing() -> Result<()> {
     let mut group = Group::of(2)?;
     let commit = "echo a > a; git add a; git -c user.name=u -c user.email=u@example.org commit -qm one";

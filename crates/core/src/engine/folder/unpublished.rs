@@ -15,6 +15,7 @@ mod gone;
 pub(super) mod guard;
 mod pairs;
 mod saves;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Index, IndexMut};

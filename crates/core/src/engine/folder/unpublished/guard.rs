@@ -24,6 +24,7 @@ use std::ops::Bound;
 
 use super::change::Change;
 use super::gap::{GAP, Gap};
+use super::waiting::take_unchecked;
 use super::{Unpublished, WaitsFor};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::{Phase, RunState};
@@ -268,7 +269,14 @@ impl Unpublished {
                 self.guard.arrived.remove(target);
             }
             self.release_deletion(path);
+            if self.guard.awaits_member() && self.guard.covers_below(path) {
+                // The user has deleted or moved the directory, whatever a member will say about its entries.
+                let below = self.guard.held.extract_if(.., |it| it.is_below(path)).collect();
+                self.release_waiting(&below, change.seen_at.unwrap_or_default());
+            }
             return Some(change);
+        } else if found_by != FoundBy::Scan && self.guard.awaits_member() && self.guard.holds(path) {
+            return None;
         }
         // No deletion was observed while the daemon was down, however the first scan comes to look at the path.
         if found_by == FoundBy::Look && !is_first_scan && !self.guard.covers_at_or_below(path) {
@@ -364,7 +372,7 @@ impl Unpublished {
                 // A path with a need has a newer version, which its deletion leaves in place.
                 let may_wait =
                     |path: &RelPath| (is_first && !deps.work.needs(path)) || was_held.contains(path);
-                self.guard.held = take_unchecked(&sure, &mut doubtful, may_wait);
+                self.guard.held = take_unchecked(&sure, &mut doubtful, may_wait, cx.store());
             }
             sure.append(&mut doubtful);
             sure.append(&mut unsettled);
@@ -404,17 +412,16 @@ impl Unpublished {
             return BTreeSet::new();
         }
         let held = std::mem::take(&mut self.guard.held);
-        for path in &held {
-            self.guard.found.remove(path);
-            self.add(
-                path.clone(),
-                Change::seen(None, Some(cx.now.boot)),
-                None,
-                cx.now.boot,
-            );
-        }
+        self.release_waiting(&held, cx.now.boot);
         self.release_in_place(cx.now);
         held
+    }
+
+    fn release_waiting(&mut self, paths: &BTreeSet<RelPath>, now: BootInstant) {
+        for path in paths {
+            self.guard.found.remove(path);
+            self.add(path.clone(), Change::seen(None, Some(now)), None, now);
+        }
     }
 
     /// Queues the files that replaced directories, except where deletions of the directory's entries still wait.
@@ -540,18 +547,6 @@ impl Unpublished {
 fn hold_above(sure: &mut Vec<(RelPath, BootInstant)>, doubtful: &mut Vec<(RelPath, BootInstant)>) {
     let above: BTreeSet<RelPath> = doubtful.iter().flat_map(|(path, _)| path.ancestors()).collect();
     doubtful.extend(sure.extract_if(.., |(path, _)| above.contains(path)));
-}
-
-/// Takes the deletions of a start that wait for a member. Those in a renamed directory go with the rename: a restore renames nothing.
-fn take_unchecked(
-    sure: &[(RelPath, BootInstant)],
-    doubtful: &mut Vec<(RelPath, BootInstant)>,
-    may_wait: impl Fn(&RelPath) -> bool,
-) -> BTreeSet<RelPath> {
-    let renamed: BTreeSet<&RelPath> = sure.iter().map(|(path, _)| path).collect();
-    let waits = |path: &RelPath| may_wait(path) && !path.ancestors().any(|dir| renamed.contains(&dir));
-    let held = doubtful.extract_if(.., |(path, _)| waits(path));
-    held.map(|(path, _)| path).collect()
 }
 
 /// Returns whether a path was scanned while an install was changing it, so that it has to be scanned again.
