@@ -80,10 +80,11 @@ class Group:
 
     @contextmanager
     def alone(self, number: int) -> Iterator[Path]:
-        """Runs only this device's daemon, and yields its folder."""
+        """Runs only this device's daemon, and yields its folder after the first scan."""
         self.stop()
         device = self.devices[number]
         self.start(number)
+        wait_until_published(device)
         yield Path(device.folder)
         wait_until_published(device)
 
