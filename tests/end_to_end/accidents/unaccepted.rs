@@ -82,6 +82,9 @@ fn a_removed_devices_synced_work_stays_until_it_is_accepted_or_dropped() -> Resu
     has(&group[2], "marker", "marker")?;
     group[2].restart()?;
     let (anna, cleo) = (&group[0], &group[2]);
+    // Nothing is installed or decided before the first scan has ended.
+    anna.write("marker", "again")?;
+    has(cleo, "marker", "again")?;
     wait_for_status(cleo, &["QUARANTINE_HELD", "6 entries"])?;
     has(cleo, "moved", "old")?;
     for (name, text) in [
