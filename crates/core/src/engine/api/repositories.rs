@@ -84,7 +84,7 @@ impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
         let tables = view.path_state(&table_path).unwrap_or_default();
         let tables: Vec<_> = tables
             .standing()
-            .map(|table| original(view, &table_path, table))
+            .map(|table| as_written(view, &table_path, table))
             .collect();
         places.extend(tables.iter().map(|(path, table)| (table.dot, path.clone())));
         let had_not = |later: &Version, (path, earlier): (&RelPath, &Version)| {
@@ -146,6 +146,28 @@ impl FileHistory for (&GitDir, &dyn StateView, DeviceId) {
     }
 }
 
+/// Like [`original`], but also looks behind a write that lost to a lock and was published again when the lock ended. By then
+/// its author has seen the holder's events, which git had not.
+fn as_written(view: &dyn StateView, path: &RelPath, version: &Version) -> (RelPath, Version) {
+    let (path, version) = original(view, path, version);
+    let file = |it: &Version| {
+        it.entry
+            .as_ref()
+            .map(|entry| (entry.node.clone(), entry.mtime_ns))
+    };
+    let is_same_write = |it: &Version| {
+        it.standing.fenced
+            && it.dot.device == version.dot.device
+            && it.dot < version.dot
+            && file(it) == file(&version)
+    };
+    let first = version
+        .entry
+        .as_ref()
+        .and_then(|_| view.versions_of(&path).into_iter().find(is_same_write));
+    (path, first.unwrap_or(version))
+}
+
 /// Returns the versions in which git wrote or removed a file, under any name, oldest first, and the path of each. A device that
 /// merely moves a file has seen more than its author had.
 fn writes(view: &dyn StateView, path: &RelPath) -> (Vec<Version>, BTreeMap<Dot, RelPath>) {
@@ -153,7 +175,7 @@ fn writes(view: &dyn StateView, path: &RelPath) -> (Vec<Version>, BTreeMap<Dot, 
     names.insert(path.clone(), view.versions_of(path));
     let (mut writes, mut places) = (BTreeMap::new(), BTreeMap::new());
     for (name, versions) in &names {
-        for (dot, version) in versions.iter().map(|version| original(view, name, version)) {
+        for (dot, version) in versions.iter().map(|version| as_written(view, name, version)) {
             places.insert(version.dot, dot);
             writes.insert((version.order(), version.dot), version);
         }
