@@ -27,8 +27,11 @@ use super::objects::ObjectStore;
 
 /// The longest wait for one repository's answer about one batch of changes.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// The same for each changed file. Other scans wait meanwhile, and only a large number of files needs the answer.
+/// The same for each changed file, since other scans wait meanwhile.
 const PATIENCE_PER_FILE: Duration = Duration::from_millis(200);
+/// The time for starting git on a busy machine. A mass change often begins with a batch of one file, and a single content that
+/// counts as lost can raise the question for all.
+const PATIENCE_TO_START: Duration = Duration::from_secs(2);
 const MAX_CACHED: usize = 8;
 
 /// A content that a change replaces.
@@ -104,7 +107,7 @@ impl Committed {
         stop: &AtomicBool,
     ) -> Vec<RelPath> {
         let count = u32::try_from(lost.len()).unwrap_or(u32::MAX);
-        let end = Instant::now() + PATIENCE.min(PATIENCE_PER_FILE * count);
+        let end = Instant::now() + PATIENCE.min(PATIENCE_TO_START + PATIENCE_PER_FILE * count);
         let store = ObjectStore {
             objects: recent.common.join("objects"),
             is_sha256: recent.commits.iter().any(|id| id.len() == 64),
