@@ -22,6 +22,13 @@ fn wait_for_text(group: &Group, devices: &[usize], path: &str, expected: &str) -
             .map(|device| fs::read_to_string(group[*device].path(path)).unwrap_or_default());
         Ok(texts.find(|text| text != expected).map_or(Ok(()), Err))
     })
+    .with_context(|| {
+        let commands = devices
+            .iter()
+            .flat_map(|device| [(*device, "status"), (*device, "log --all")]);
+        let shown = commands.filter_map(|(device, command)| group[device].ctl(command.split(' ')).ok());
+        shown.map(|it| it.stdout).collect::<String>()
+    })
 }
 
 /// Returns two devices that have merged `plan.txt`, which ben also made executable and anna private.
