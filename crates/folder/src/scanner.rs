@@ -29,7 +29,7 @@ mod observe;
 mod problems;
 mod walk;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -183,6 +183,8 @@ pub struct Scanner {
     reported: BTreeMap<RelPath, Fingerprint>,
     /// The entries that the last scans reported at new paths, by inode; the index may not contain them yet.
     arrived: Mutex<BTreeMap<u64, RelPath>>,
+    /// The directories that were found to have entries beyond the limits of a path.
+    overlong: Mutex<BTreeSet<RelPath>>,
     reports_births: bool,
     conventions: Conventions,
     sightings: Option<SightingSink>,
@@ -237,6 +239,7 @@ impl Scanner {
             snapshots: Mutex::default(),
             reported: BTreeMap::new(),
             arrived: Mutex::default(),
+            overlong: Mutex::default(),
             reports_births: false,
             conventions: Conventions::default(),
             sightings: None,
@@ -329,6 +332,10 @@ impl Scanner {
 
     fn arrived(&self) -> MutexGuard<'_, BTreeMap<u64, RelPath>> {
         self.arrived.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn overlong(&self) -> MutexGuard<'_, BTreeSet<RelPath>> {
+        self.overlong.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes full scans skip files that are unchanged since they were reported, so that none is read twice.

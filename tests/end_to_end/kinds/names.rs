@@ -143,6 +143,36 @@ fn longest_and_deepest_paths_are_carried_and_longer_ones_are_named() -> Result<(
     Ok(())
 }
 
+#[test]
+fn files_that_are_moved_too_deep_stay_on_the_other_devices() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let bottom = make_dirs(&group[0], "d", 255)?;
+    for name in ["work/plan", "work/sub/notes", "other"] {
+        group[0].write(name, name)?;
+    }
+    wait_at(&mut group[1], "d", 0, "work/sub/notes", "work/sub/notes")?;
+    group[0].ctl_ok(["wait", "--for", "others"])?;
+
+    rustix::fs::renameat(rustix::fs::CWD, group[0].path("work"), &bottom, "work")?;
+    wait_named(&mut group[0], "longer than 4096 bytes or 256 levels", true)?;
+    for step in ["a rescan", "a restart"] {
+        if step == "a restart" {
+            group[0].restart()?;
+        }
+        group[0].ctl_ok(["rescan"])?;
+        group[0].write("other", step)?;
+        wait_at(&mut group[1], "", 0, "other", step)?;
+        for name in ["work/plan", "work/sub/notes"] {
+            ensure!(group[1].path(name).exists(), "{name} is gone after {step}");
+        }
+    }
+
+    rustix::fs::renameat(&bottom, "work", rustix::fs::CWD, group[0].path("done"))?;
+    wait_at(&mut group[1], "", 0, "done/sub/notes", "work/sub/notes")?;
+    group[0].ctl_ok(["rescan"])?;
+    settle_as_left(&group, 0).map(drop)
+}
+
 /// Makes `depth` directories of one name in each other, those that are missing, and opens the last.
 fn make_dirs(device: &Device, name: &str, depth: usize) -> Result<OwnedFd> {
     walk(device, name, depth, true)

@@ -3,6 +3,7 @@
 mod deletions;
 mod file_sets;
 mod hidden_copies;
+mod overlong;
 mod portion;
 mod renumbered;
 mod search;
@@ -332,10 +333,7 @@ impl<'a> Walk<'a> {
             };
             let Ok(path) = path else {
                 if let Some(dir) = dir {
-                    self.name_problem(
-                        dir.clone(),
-                        "A path in it is longer than 4096 bytes or 256 levels",
-                    );
+                    self.note_overlong(dir);
                 }
                 continue;
             };

@@ -60,6 +60,9 @@ impl Walk<'_> {
     }
 
     pub(super) fn release_held(&mut self) -> Result<(), ScanError> {
+        if !self.held.is_empty() {
+            self.spare_overlong();
+        }
         for path in std::mem::take(&mut self.held) {
             self.push_deletion(path);
             if self.found.len() >= 2 * PORTION {

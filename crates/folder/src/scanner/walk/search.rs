@@ -170,6 +170,9 @@ impl Walk<'_> {
                     Some(dir) => dir.join(&name),
                     None => RelPath::parse(name),
                 };
+                if path.is_err() {
+                    self.scanner.overlong().extend(dir.clone());
+                }
                 let (Ok(path), Ok(Some(stat))) = (path, stat) else {
                     continue;
                 };
