@@ -465,6 +465,28 @@ fn a_file_that_changed_after_its_scan_is_backed_up_from_its_copy_but_an_earlier_
 }
 
 #[test]
+fn a_renamed_directory_is_no_deletion_and_has_a_log() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let disk = Disk::new(&anna)?;
+    anna.write("unrelated", "")?;
+    disk.add(&anna)?;
+    (0..150).try_for_each(|n| anna.write(&format!("draft/{n}/text"), n.to_string()))?;
+    back_up(&anna)?;
+    fs::rename(anna.path("draft"), anna.path("final"))?;
+    back_up(&anna)?;
+    let export = disk.export(&[])?.0;
+    ensure!(!export.stdout.contains("were deleted"), "{export:?}");
+    anna.write("final/7/text", "edited")?;
+    back_up(&anna)?;
+    let log = anna.ctl_ok(["log", "final"])?;
+    ensure!(
+        log.contains("draft") && log.contains("final/7/text") && !log.contains("unrelated"),
+        "{log}"
+    );
+    Ok(())
+}
+
+#[test]
 fn an_export_points_out_a_mass_deletion_and_a_loss_fails_only_one_check() -> Result<()> {
     let anna = Device::started("anna")?;
     let disk = Disk::new(&anna)?;

@@ -132,7 +132,7 @@ Examples:
 /// Arguments of `log`.
 #[derive(Debug, Args)]
 pub(crate) struct LogArgs {
-    /// Show only changes to this path
+    /// Show only changes to this file or in this directory
     #[arg(value_hint = ValueHint::AnyPath)]
     pub(crate) path: Option<OsString>,
     /// Show only events since this time

@@ -122,7 +122,8 @@ impl RelPath {
     }
 
     /// Returns whether this path is `dir` or below it.
-    pub(crate) fn is_within(&self, dir: &Self) -> bool {
+    #[must_use]
+    pub fn is_within(&self, dir: &Self) -> bool {
         self == dir || self.is_below(dir)
     }
 

@@ -200,11 +200,12 @@ impl<'a> Filling<'a> {
     }
 }
 
-/// Returns the events of a path's versions.
+/// Returns the events of the versions at and below a path.
 fn page_of_path(c: &Connection, path: &RelPath, query: &LedgerQuery) -> Result<LedgerPage, RowError> {
     let mut events = BTreeSet::new();
-    let mut statement = c.prepare_cached("SELECT dot FROM versions WHERE path = ?1 ORDER BY dot")?;
-    let mut rows = statement.query([path.as_bytes()])?;
+    let sql = "SELECT dot FROM versions WHERE path = ?1 OR (path >= ?2 AND path < ?3)";
+    let (mut statement, (from, to)) = (c.prepare_cached(sql)?, path.below_range());
+    let mut rows = statement.query([path.as_bytes(), &from, &to])?;
     while let Some(row) = rows.next()? {
         let dot = read_dot_key(row.get_ref(0)?.as_blob()?)?;
         events.insert((dot.device, dot.seq));

@@ -31,7 +31,7 @@ pub struct LedgerQuery {
     pub newest_first: bool,
     /// Of this device only.
     pub device: Option<ShortId>,
-    /// Only events that wrote or removed this path with the right to.
+    /// Only events that wrote or removed this path, or one below it, with the right to.
     pub path: Option<RelPath>,
     /// Not before this time, milliseconds since 1970 by the hybrid clock.
     pub since_ms: Option<u64>,

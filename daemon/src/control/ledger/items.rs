@@ -21,7 +21,7 @@ use crate::sync::api::{ControlCommand, LedgerCommand, StatusSnapshot};
 pub(super) struct Shown {
     /// Items at most.
     pub(super) items: usize,
-    /// Only items of this path.
+    /// Only items at or below this path.
     pub(super) path: Option<RelPath>,
     /// The signed bytes, too.
     pub(super) bytes: bool,
@@ -56,7 +56,7 @@ const TAG_UNCUT: u64 = 40;
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
     let JudgedEvent { read, verdict, .. } = judged;
     let is_void = |index: &u32| verdict.unauthorized.binary_search(index).is_ok();
-    let moves = read.dir_moves();
+    let mut moves = read.dir_moves();
     let is_restore = read.restore().is_some();
     let merged = MergeRecord::all_in(read, read.header.author.short());
     // A byline is shown as the event's author and time, and a merge note as part of its Put.
@@ -79,9 +79,16 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
             }
         )
     };
-    items.retain(|(_, item)| {
-        shown.path.is_none() || item.path() == shown.path.as_ref() || applies_to_all(item)
+    let is_wanted = |path: &RelPath| shown.path.as_ref().is_none_or(|wanted| path.is_within(wanted));
+    let is_wanted_move = |moved: &DirMove| is_wanted(&moved.from) || is_wanted(&moved.to);
+    let mut each_move = moves.iter();
+    items.retain(|(_, item)| match item {
+        _ if shown.path.is_none() => true,
+        Item::Unknown { tag: TAG_DIR_MOVE } => each_move.next().is_some_and(is_wanted_move),
+        _ => item.path().is_some_and(is_wanted) || applies_to_all(item),
     });
+    let moved_dirs = moved_dirs(read, &moves);
+    moves.retain(is_wanted_move);
     if let Some(leases) = &shown.brief {
         let is_implied = |item: &Item| match item {
             Item::LockGrant(grant) => !grant.durable,
@@ -90,14 +97,13 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
             Item::Unknown {
                 tag: TAG_CAPABILITIES,
             } => true,
-            _ => shown.path.is_none() && moves.iter().any(|moved| is_part_of(item, moved)),
+            _ => moves.iter().any(|moved| is_part_of(item, moved)),
         };
         items.retain(|(index, item)| is_void(index) || !is_implied(item));
         // Annotations summarize the event, so the limit must not cut them off.
         items.sort_by_key(|(_, item)| !matches!(item, Item::Unknown { .. }));
         total = items.len();
     }
-    let moved_dirs = moved_dirs(read, &moves);
     let mut moves = moves.into_iter();
     let message = |(index, item): (u32, &Item)| {
         let mut what = match item {

@@ -6,7 +6,8 @@ use std::time::SystemTime;
 use p2p_sync_core::engine::rewind::Timeline;
 use p2p_sync_core::engine::{DELETE_GUARD, Rebuilder};
 use p2p_sync_core::ids::ShortId;
-use p2p_sync_core::ledger::{Body, Header, Item, SignedEvent};
+use p2p_sync_core::ledger::{Body, Header, Item, SignedEvent, VerifiedEvent};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::{clock, error_chain};
 use p2p_sync_proto::words::{counted, escape};
 use p2p_sync_vault::{Archive, Error, Site, Unusable};
@@ -136,22 +137,48 @@ fn summarize(archive: &Archive, events: &[SignedEvent]) -> Summary {
         }
     }
     let newest_ms = newest_first().next().map(|(ms, _)| ms);
-    let last_day = newest_first().take_while(|(ms, _)| ms.saturating_add(DAY_MS) >= newest_ms.unwrap_or(0));
+    let is_last_day = |ms: u64| ms.saturating_add(DAY_MS) >= newest_ms.unwrap_or(0);
+    let last_day = newest_first().take_while(|(ms, _)| is_last_day(*ms));
+    let is_recent = |it: &&SignedEvent| parse(it).is_some_and(|(header, _)| is_last_day(header.wall_ms));
+    let recent = events
+        .iter()
+        .rev()
+        .take_while(is_recent)
+        .filter_map(|event| event.verify(&group).ok());
     Summary {
         id: group.to_hex(),
         founder: name.unwrap_or_default(),
         changed_at: newest_ms.map(time),
         names,
-        deleted: last_mass_deletion(last_day).map(|(count, ms)| (count as u64, time(ms))),
+        deleted: last_mass_deletion(last_day, renamed(recent)).map(|(count, ms)| (count as u64, time(ms))),
         locked,
         damaged: unusable.len() as u64 - locked,
     }
 }
 
+/// Returns the old paths of the directories that were renamed, which their deletions do not say.
+fn renamed(events: impl Iterator<Item = VerifiedEvent>) -> HashSet<RelPath> {
+    let (mut moves, mut dirs) = (Vec::new(), Vec::new());
+    for event in events {
+        moves.extend(event.dir_moves());
+        dirs.extend(event.body.items.into_iter().filter_map(|item| match item {
+            Item::Put(put) if put.entry.node.is_dir() => Some(put.path),
+            _ => None,
+        }));
+    }
+    let old_paths = moves
+        .iter()
+        .flat_map(|it| dirs.iter().filter_map(|dir| dir.rebased(&it.to, &it.from)));
+    old_paths.collect()
+}
+
 /// Returns the size and the start of the newest series of deletions that other devices would hold back. A save ends a series.
-/// Paths that were saved again do not count.
-fn last_mass_deletion(newest_first: impl Iterator<Item = (u64, Vec<Item>)>) -> Option<(usize, u64)> {
-    let (mut count, mut start_ms, mut saved) = (0, 0, HashSet::new());
+/// Paths that are in `saved` or were saved again do not count.
+fn last_mass_deletion(
+    newest_first: impl Iterator<Item = (u64, Vec<Item>)>,
+    mut saved: HashSet<RelPath>,
+) -> Option<(usize, u64)> {
+    let (mut count, mut start_ms) = (0, 0);
     for (time, items) in newest_first {
         let deletions = items
             .iter()
