@@ -103,6 +103,9 @@ fn accepting_yes(command: clap::Command) -> clap::Command {
 /// Options that every command accepts.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Global {
+    /// Whether the command has `--yes`, which each one declares itself.
+    #[arg(skip)]
+    pub(crate) has_yes: bool,
     /// Use the daemon at this control socket
     #[arg(
         long,

@@ -1,5 +1,7 @@
 //! Confirmation prompts for irreversible actions.
 
+use std::io::IsTerminal as _;
+
 use p2p_sync_platform::terminal::HiddenInput;
 
 use crate::Session;
@@ -9,6 +11,14 @@ use crate::output::Stop;
 
 /// Bytes of an answer that are read; more is no answer.
 const MAX_ANSWER: u64 = 4_096;
+
+/// Returns whether a user is there for a question that scripts are not asked.
+pub(crate) fn may_ask(session: &Session<'_>) -> bool {
+    session.input.is_terminal
+        && session.out.pipe.is_some()
+        && std::io::stderr().is_terminal()
+        && !session.global.has_yes
+}
 
 /// Asks for confirmation on a terminal; elsewhere `yes` is required.
 pub(crate) fn confirm(session: &mut Session<'_>, yes: bool, question: &str) -> Result<(), Stop> {

@@ -3,12 +3,51 @@
 use std::path::Path;
 
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::ignore_match_service_client::IgnoreMatchServiceClient;
+use p2p_sync_proto::words::counted;
 
 use crate::args::NewFolder;
+use crate::client::Channel;
+use crate::confirm::{confirm, may_ask};
 use crate::folders;
 use crate::output::{Stop, escape};
 use crate::view::join::show;
-use crate::{Client, JOIN_TIMEOUT, Session, lan, queries};
+use crate::{CALL_TIMEOUT, Client, JOIN_TIMEOUT, Session, lan, queries};
+
+/// Asks a user on a terminal before a folder that was never shared sends its files to the group of a ticket.
+pub(crate) async fn confirm_sharing(session: &mut Session<'_>, ticket: &str) -> Result<(), Stop> {
+    if !may_ask(session) || lan::lan_name(ticket) == Some("") {
+        return Ok(());
+    }
+    let status = queries::status(session).await?;
+    let folder = status.folder.unwrap_or_default();
+    let listed = folders::fetch(session, true).await.unwrap_or_default().folders;
+    let sends_nothing = |it: &v1::Folder| it.path == folder.path && it.mode() == v1::FolderMode::ReceiveOnly;
+    if status.peers.is_some_and(|it| it.total > 0) || listed.iter().any(sends_nothing) {
+        return Ok(());
+    }
+    let request = v1::CountMatchesRequest {
+        patterns: Vec::new(),
+        with_unignored: true,
+    };
+    let call = async |channel: Channel| {
+        IgnoreMatchServiceClient::new(channel)
+            .count_matches(request)
+            .await
+    };
+    let found = session.call_on(CALL_TIMEOUT, call).await?;
+    let v1::PatternMatches { files, complete, .. } = found.unignored.unwrap_or_default();
+    let names: Vec<String> = found.unignored_paths.iter().map(|path| escape(path)).collect();
+    let question = format!(
+        "{} has {}{}, such as {}. To keep them private, cancel and join in another directory with --path DIR.\n\
+         Share them with all members of the group?",
+        escape(&folder.path),
+        if complete { "" } else { "at least " },
+        counted(files, "file", "files"),
+        names.join(", ")
+    );
+    confirm(session, complete && files == 0, &question)
+}
 
 /// Joins by a ticket or a name on the local network. `is_added`: whether the folder was added for this join.
 pub(crate) async fn redeem(
@@ -107,13 +146,15 @@ pub(crate) async fn join_at(
     }
     session.global.folder = Some(folder.name.clone());
     session.out.folder = Some(folder.name.clone());
-    let joined = if exclude_all {
-        excluding_all(session, ticket, choice, is_added).await
-    } else {
-        redeem(session, Some(ticket), choice, false, is_added).await
+    let confirmed = confirm_sharing(session, &ticket).await;
+    let is_declined = confirmed.is_err();
+    let joined = match confirmed {
+        Ok(()) if exclude_all => excluding_all(session, ticket, choice, is_added).await,
+        Ok(()) => redeem(session, Some(ticket), choice, false, is_added).await,
+        declined => declined,
     };
     // After a time-out the daemon may still be joining.
-    if is_added && matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some()) {
+    if is_added && (is_declined || matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some())) {
         session.out.folder = None;
         folders::remove(session, folder.name).await?;
     }

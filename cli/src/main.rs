@@ -103,10 +103,17 @@ async fn run<'a>(
         Err(error) => return show_usage(&error, out, err),
     };
     let (json, folder) = (cli.global.json, cli.global.folder.clone());
+    let commands = std::iter::successors(Some(&matches), |it| Some(it.subcommand()?.1));
+    let has_yes = commands
+        .skip(1)
+        .any(|it| matches!(it.try_get_one("yes"), Ok(Some(true))));
     let mut session = Session {
         ambiguity: announce::ambiguity(cli.command.as_ref()),
         path: path_argument(&matches),
-        global: cli.global,
+        global: Global {
+            has_yes,
+            ..cli.global
+        },
         environment,
         input,
         out: Output {
@@ -368,17 +375,13 @@ async fn dispatch(command: Option<Command>, session: &mut Session<'_>) -> Result
         }) => {
             let choice = cmds::join::choice(keep_both, prefer_group);
             let ticket = cmds::join::ticket_text(&ticket)?;
+            if let Some(ticket) = ticket.as_deref().filter(|_| directory.is_none() && !dry_run) {
+                joining::confirm_sharing(session, ticket).await?;
+            }
             match directory {
                 Some(directory) => {
-                    joining::join_at(
-                        session,
-                        &directory,
-                        new,
-                        ticket.unwrap_or_default(),
-                        choice,
-                        exclude_all,
-                    )
-                    .await
+                    let ticket = ticket.unwrap_or_default();
+                    joining::join_at(session, &directory, new, ticket, choice, exclude_all).await
                 }
                 None if exclude_all => {
                     joining::excluding_all(session, ticket.unwrap_or_default(), choice, false).await

@@ -7,13 +7,16 @@ use p2p_sync_proto::v1::recorded_file_service_client::RecordedFileServiceClient 
 use p2p_sync_proto::words::counted;
 
 use crate::client::Channel;
-use crate::exit::Failure;
-use crate::output::escape;
+use crate::confirm::{ask, may_ask};
+use crate::exit::{Exit, Failure};
+use crate::output::{Stop, escape};
 use crate::{Session, queries};
 
 /// The calls about them touch every path of the folder.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 const NAMED: usize = 3;
+pub(crate) const RESETS: &str =
+    "Forgetting them resets the folder's log, old versions, locks, invites and recovery phrase.";
 
 pub(crate) async fn list(session: &Session<'_>) -> Result<v1::ListRecordedFilesResponse, Failure> {
     let call = async |channel: Channel| {
@@ -48,6 +51,37 @@ pub(crate) async fn warn(session: &mut Session<'_>) {
             remedy.unwrap_or_default()
         ));
     }
+}
+
+/// Asks a user on a terminal whether to forget the ignored files before a folder gets its first other member.
+pub(crate) async fn before_sharing(session: &mut Session<'_>) -> Result<(), Stop> {
+    if !may_ask(session)
+        || queries::status(session)
+            .await?
+            .peers
+            .is_some_and(|it| it.total > 0)
+    {
+        return Ok(());
+    }
+    let files = list(session).await?;
+    if files.total == 0 || !files.can_reset {
+        return Ok(());
+    }
+    let question = format!(
+        "A device that joins would see the name of {}, because the rule came after the scan. {RESETS}\n\
+         Forget them first? [y/n] ",
+        describe(&files.paths, files.total)
+    );
+    match ask(session, &question)?.to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(reset(session).await?),
+        "n" | "no" => Ok(()),
+        _ => Err(Failure::new(Exit::No, "NOT_CONFIRMED", "Cancelled; nothing was changed").into()),
+    }
+}
+
+pub(crate) async fn reset(session: &Session<'_>) -> Result<(), Failure> {
+    let call = async |channel: Channel| Client::new(channel).reset_ledger(v1::ResetLedgerRequest {}).await;
+    session.call_on(TIMEOUT, call).await.map(drop)
 }
 
 /// Returns the end of a warning that an `ignore` subcommand resolves.

@@ -54,8 +54,6 @@ pub(crate) use socket::refuse_callers;
 
 /// Name of the database in the state directory.
 pub(crate) const STORE: &str = "store.sqlite";
-/// Name of the directory with the merge ancestors.
-const TEXTS: &str = "texts";
 
 /// A running daemon.
 #[derive(Debug)]

@@ -146,7 +146,7 @@ fn a_text_that_only_the_merge_cache_has_is_here() -> Result<()> {
     put(&device, "notes.txt", "first\n")?;
     settle(&[&device])?;
     wait_until("the cache", PATIENCE, || {
-        let mut files = fs::read_dir(device.state().join("texts"))
+        let mut files = fs::read_dir(device.path(".p2p-sync/texts"))
             .into_iter()
             .flatten()
             .flatten();

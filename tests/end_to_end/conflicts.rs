@@ -62,7 +62,7 @@ pub(crate) fn wait_for_ancestor(keepers: &[Device], text: &str) -> Result<()> {
 
 pub(crate) fn has_ancestor(device: &Device, text: &str) -> Result<bool> {
     let (dir, content) = (
-        device.state().join("texts"),
+        device.path(".p2p-sync/texts"),
         p2p_sync_core::ids::ContentHash::of(text.as_bytes()),
     );
     // As earlier releases store it.
@@ -136,7 +136,7 @@ fn a_program_puts_files_of_its_kind_together_and_takes_nothing_from_anybody_if_i
     })?;
     settle_without_conflict(&group)?;
     for device in &group.devices {
-        let left = fs::read_dir(device.state().join("merging"))?;
+        let left = fs::read_dir(device.path(".p2p-sync/merging"))?;
         ensure!(left.count() == 0, "{} keeps copies", device.name);
     }
     Ok(())

@@ -1,7 +1,9 @@
 //! Paths that only one device ignores, and hidden conflict copies.
 
 mod as_typed;
+mod escapes;
 mod ordinary_work;
+mod sharing;
 mod withholding;
 
 use std::collections::BTreeSet;
@@ -62,9 +64,9 @@ fn what_one_device_ignores_is_left_alone_until_it_does_not() -> Result<()> {
     group[0].write("build/out", "made")?;
     settle_as_left(&group, 0)?;
     // The bad pattern is named, which also shows that the others hold by now.
-    group[1].write(IGNORE_FILE, "*.dat\nx[\n/build/\n")?;
+    group[1].write(IGNORE_FILE, "*.dat\n!x[\n/build/\n")?;
     group[1].ctl_ok(["rescan"])?;
-    wait_warned(&mut group[1], "BAD_PATTERN", ".p2p-sync/ignore:2: \"x[\"")?;
+    wait_warned(&mut group[1], "BAD_PATTERN", ".p2p-sync/ignore:2: \"!x[\"")?;
 
     fs::remove_file(group[1].path("shared.dat"))?;
     fs::remove_dir_all(group[1].path("build"))?;

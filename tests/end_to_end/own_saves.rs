@@ -133,14 +133,14 @@ fn copies_stay_after_a_member_holds_them_and_are_served() -> Result<()> {
     desk.stop()?;
     save(&laptop, "plan", 1000, 4)?;
     let on_the_train = save(&laptop, "notes", 400_000, 5)?;
-    delete(&laptop, "notes")?;
+    save(&laptop, "notes", 1000, 6)?;
     delete(&laptop, "photo.raw")?;
     ensure!(can_restore(&laptop, "plan", &edit)? && can_restore(&laptop, "photo.raw", &left_out)?);
     desk.start()?;
     desk.connect(&laptop)?;
     settle(&[&laptop, &desk])?;
     ensure!(can_restore(&desk, "notes", &on_the_train)?);
-    wait_for_copies(&laptop, 5)?;
+    wait_for_copies(&laptop, 6)?;
     wait_for_copies(&desk, 0)
 }
 

@@ -167,6 +167,7 @@ fn owners_admins_and_editors_change_files_and_a_viewer_does_not() -> Result<()> 
     );
     the_viewers_edit_is_an_old_version(&devices[3])?;
     devices[0].ctl_ok(["member", "role", "dora", "editor"])?;
+    release(&devices[3], &["dora/new", "dora/moved"])?;
     for device in &mut devices[..3] {
         wait_file(device, "dora/new", "new")?;
         wait_file(device, "dora/moved", "old of dora")?;
@@ -361,6 +362,7 @@ fn an_editor_of_one_directory_writes_there_and_nowhere_else() -> Result<()> {
     let cleo = member(&devices[0], "cleo")?;
     ensure!(cleo["scopes"][0]["path"] == "docs", "{cleo}");
     devices[0].ctl_ok(["member", "role", "cleo", "editor"])?;
+    release(&devices[1], &["docs2"])?;
     wait_file(&mut devices[0], "docs2/outside", "outside")?;
     devices[1].write("top.txt", "cleo's")?;
     wait_file(&mut devices[0], "top.txt", "cleo's")?;
@@ -399,4 +401,10 @@ fn a_revoked_invite_lets_nobody_in() -> Result<()> {
     ben.restart()?;
     ensure!(called(&ben)? == "bens-laptop", "the configured name came back");
     Ok(())
+}
+
+/// Publishes the entries that a promotion withholds.
+fn release(device: &Device, paths: &[&str]) -> Result<()> {
+    crate::monitoring::wait_for(paths, || device.ctl_ok(["ignore", "withheld"]))?;
+    device.ctl_ok(["ignore", "release", "--all"]).map(drop)
 }

@@ -18,7 +18,7 @@ use p2p_sync_sim::world::{Moment, Observer, World};
 /// produce `FolderInput::DecideHeld` and `MergeInput::Cancel`.
 const NEVER_PRODUCED: &str = "
     Command::Leave Command::Pair Command::ResolveJoin Command::Why
-    CopiesInput::Cancel CopiesInput::CheckSaves CopiesInput::Compare
+    CopiesInput::Cancel CopiesInput::CheckSaves CopiesInput::CheckWithdrawn CopiesInput::Compare
     EngineInput::Reconfigure EngineInput::Summary EngineInput::UtcOffset
     FolderInput::DecideHeld FolderInput::FetchFirst FolderInput::Override FolderInput::PauseUntil
     FolderInput::ReplyWhenDurable FolderInput::Withdraw

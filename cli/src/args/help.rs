@@ -105,6 +105,9 @@ lan:NAME sends a join request over the local network. NAME is a device name, a
 group name or an ID prefix. This device shows a six-digit code; enter it on the
 other device with `syncctl approve` within five minutes (or --timeout).
 
+Files that are already in the folder are shared with the group. On a terminal,
+you are asked first, unless you use --yes.
+
 If many local files differ from the group's, they are not synced until you
 choose. --keep-both shares them as conflict copies. --prefer-group replaces
 them and keeps them as old versions on this device.

@@ -73,7 +73,7 @@ Examples:
         #[arg(long)]
         yes: bool,
     },
-    /// List the entries that stay unpublished because a pattern applied earlier
+    /// List the entries that stay unpublished because they may be private
     #[command(after_help = "Examples:
   syncctl ignore withheld")]
     Withheld,

@@ -149,6 +149,9 @@ fn show(session: &mut Session<'_>, folder: &v1::Folder, text: impl FnOnce() -> S
 
 async fn share(session: &mut Session<'_>, request: v1::ShareFolderRequest) -> Result<(), Stop> {
     let name = request.name.to_ascii_lowercase();
+    let selected = session.global.folder.replace(name.clone());
+    crate::recorded::before_sharing(session).await?;
+    session.global.folder = selected;
     let shared = folders::call(session, CHANGE_TIMEOUT, async |mut client| {
         client.share_folder(request).await
     })

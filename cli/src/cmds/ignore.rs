@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::args::IgnoreCommand;
 use crate::client::{Channel, MAX_RESPONSE};
-use crate::output::{JsonPath, Stop, escape, table};
+use crate::output::{JsonPath, Stop, escape, prose, table};
 use crate::{CALL_TIMEOUT, Session, place};
 
 #[derive(Debug, Serialize)]
@@ -26,6 +26,8 @@ struct PatternJson {
     text: String,
     source: &'static str,
     line: Option<u64>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    file: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -81,7 +83,7 @@ pub(crate) async fn run(session: &mut Session<'_>, command: Option<IgnoreCommand
     }
 }
 
-async fn patterns(session: &mut Session<'_>) -> Result<Vec<v1::IgnorePattern>, Stop> {
+async fn patterns(session: &Session<'_>) -> Result<Vec<v1::IgnorePattern>, Stop> {
     let call = async |channel: Channel| {
         IgnoreServiceClient::new(channel)
             .list_ignore_patterns(v1::ListIgnorePatternsRequest {})
@@ -100,8 +102,10 @@ impl From<&v1::IgnorePattern> for PatternJson {
                 v1::IgnoreSource::Configuration => "configuration",
                 v1::IgnoreSource::Group => "group",
                 v1::IgnoreSource::Device => "device",
+                v1::IgnoreSource::File => "file",
             },
             line: (pattern.line > 0).then_some(pattern.line),
+            file: pattern.file.clone(),
         }
     }
 }
@@ -124,6 +128,8 @@ fn source(pattern: &v1::IgnorePattern) -> String {
         v1::IgnoreSource::Configuration => "configuration, [folder] ignore".to_owned(),
         v1::IgnoreSource::Group => format!("the group, .p2psyncignore:{}", pattern.line),
         v1::IgnoreSource::Device => format!("this device, .p2p-sync/ignore:{}", pattern.line),
+        v1::IgnoreSource::File if pattern.line == 0 => prose(&pattern.file),
+        v1::IgnoreSource::File => prose(&format!("{}:{}", pattern.file, pattern.line)),
     }
 }
 
@@ -161,6 +167,7 @@ mod tests {
             pattern: Some(v1::IgnorePattern {
                 text: "build/".to_owned(),
                 source: v1::IgnoreSource::Group.into(),
+                file: String::new(),
                 line: 3,
             }),
         };

@@ -55,6 +55,7 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
     let valid_for = prost_types::Duration::try_from(wanted.expires)
         .map_err(|_| Failure::new(Exit::Usage, "INVALID_ARGUMENT", "--expires is too long"))?;
     let scopes = roles::scopes(session, &wanted.scopes).await?;
+    crate::recorded::before_sharing(session).await?;
     let request = v1::CreateInviteRequest {
         role: role_for(session, &wanted).await?.into(),
         valid_for: Some(valid_for),

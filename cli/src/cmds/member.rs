@@ -128,6 +128,8 @@ struct RemovalJson<'a> {
     schema: &'static str,
     removed: Vec<NamedJson<'a>>,
     again: Vec<NamedJson<'a>>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    consequences: &'a [String],
 }
 
 async fn carry_out(session: &mut Session<'_>, mut request: v1::RemoveMemberRequest) -> Result<(), Stop> {
@@ -144,6 +146,7 @@ async fn carry_out(session: &mut Session<'_>, mut request: v1::RemoveMemberReque
         schema: REMOVAL_SCHEMA,
         removed: done.removed.iter().map(NamedJson::of).collect(),
         again: done.again.iter().map(NamedJson::of).collect(),
+        consequences: &done.consequences,
     };
     session.out.answer(&json, || {
         let mut text = removal_text(&done);
@@ -160,7 +163,7 @@ async fn carry_out(session: &mut Session<'_>, mut request: v1::RemoveMemberReque
     })
 }
 
-/// Invites name no device, and may be meant for others, so they are not revoked.
+/// Invites that the device neither used nor created may be meant for others, so they are not revoked.
 async fn warn_about_invites(session: &mut Session<'_>) {
     let call = async |channel: Channel| {
         Invites::new(channel)
@@ -262,6 +265,7 @@ fn removal_text(done: &v1::RemoveMemberResponse) -> String {
             called(device)
         ));
     }
+    text.extend(done.consequences.iter().map(|it| crate::output::prose(it) + "\n"));
     text
 }
 
@@ -446,6 +450,7 @@ DEVICE    NAME        PERSON    ROLE    SCOPE        GRANTED BY  EVENTS  STATE
     #[test]
     fn a_repeated_removal_is_reported() {
         let done = v1::RemoveMemberResponse {
+            consequences: Vec::new(),
             removed: device("0a", "old").into_iter().collect(),
             again: device("0c", "").into_iter().collect(),
         };

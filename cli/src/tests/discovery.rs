@@ -31,6 +31,7 @@ async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> S
         run_dir: top.join("run"),
     };
     let global = Global {
+        has_yes: false,
         socket: None,
         folder: None,
         sync_dir: sync_dir.map(Into::into),

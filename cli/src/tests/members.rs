@@ -75,6 +75,7 @@ impl MemberService for Fake {
         // Removed is who was listed.
         assert_eq!(request.only_list, request.devices != [device().id]);
         Ok(Response::new(v1::RemoveMemberResponse {
+            consequences: Vec::new(),
             removed: vec![device()],
             again: Vec::new(),
         }))

@@ -1,9 +1,10 @@
-//! Counts the local entries that ignore rules match, so that a mistyped rule is noticed.
+//! Counts the local entries that ignore rules match, so that a mistyped rule is noticed, and those that a join would share.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use p2p_sync_folder::ignore_rules::Rules;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 use p2p_sync_proto::words::counted;
 
 use super::walk::{self, Walk};
@@ -42,6 +43,25 @@ pub async fn count(folder: PathBuf, patterns: Vec<String>, limit: Duration) -> V
     walk::within(folder, limit, move |walk| search(walk, &patterns))
         .await
         .unwrap_or(unknown)
+}
+
+/// Counts the files that no rule ignores, for at most `limit`, and returns the paths of the first few.
+pub async fn unignored(source: RuleSource, limit: Duration) -> (Matches, Vec<RelPath>) {
+    const NAMED: usize = 3;
+    let folder = source.folder().to_owned();
+    let search = move |walk: &Walk| {
+        let (rules, mut found, mut named) = (source.read().ok(), Matches::default(), Vec::new());
+        found.is_complete = walk.run(|path, is_dir, ()| {
+            let is_shared = !rules.as_ref().is_some_and(|rules| rules.matches(path, is_dir));
+            if is_shared && !is_dir {
+                found.files += 1;
+                named.extend((named.len() < NAMED).then(|| path.clone()));
+            }
+            is_shared.then_some(())
+        });
+        (found, named)
+    };
+    walk::within(folder, limit, search).await.unwrap_or_default()
 }
 
 fn search(walk: &Walk, patterns: &[String]) -> Vec<Matches> {

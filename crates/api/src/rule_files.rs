@@ -30,7 +30,7 @@ impl RuleEdit {
 pub fn patterns(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..)
         .zip(text.lines())
-        .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
+        .filter(|(_, line)| !line.trim().is_empty() && !line.trim_start().starts_with('#'))
 }
 
 fn difference(text: &str, other: &str) -> Vec<String> {

@@ -66,6 +66,12 @@ pub struct Sighting {
     pub names: Vec<u32>,
     /// Where the entry is now, if only the watcher saw it at `path`.
     pub renamed_to: Option<RelPath>,
+    /// The content of a file that is about to be reported.
+    pub content: Option<ContentHash>,
+    /// An older ignored or withheld file that has, or just had, the same bytes.
+    pub copy_of: Option<RelPath>,
+    /// Whether it is a directory with its own `.p2p-sync`.
+    pub is_synced_folder: bool,
 }
 
 impl Sighting {
@@ -82,6 +88,9 @@ impl Sighting {
             keeps_inodes: true,
             names: Vec::new(),
             renamed_to: None,
+            content: None,
+            copy_of: None,
+            is_synced_folder: false,
         }
     }
 }
@@ -113,7 +122,12 @@ pub trait IgnoreRules: std::fmt::Debug + Send + Sync {
         }
     }
 
-    /// Returns whether patterns are missing because they exceed a limit or cannot be read.
+    /// Returns whether there are patterns besides the built-in ones.
+    fn has_user_patterns(&self) -> bool {
+        false
+    }
+
+    /// Returns whether patterns are missing because they are unusable, exceed a limit or cannot be read.
     fn is_partial(&self) -> bool {
         false
     }

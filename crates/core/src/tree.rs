@@ -119,6 +119,21 @@ impl Installed {
         }
     }
 
+    /// Reverses [`Self::set_aside`], assuming that the entry has its recorded mode. `None` for a link.
+    pub(crate) fn taken_up(self) -> Option<Self> {
+        let (ino, kind) = match self.entry.node {
+            Node::File { .. } => (!self.fingerprint.ino, 0o100_000),
+            Node::Dir => (0, 0o040_000),
+            Node::Link { .. } => return None,
+        };
+        let fingerprint = Fingerprint {
+            ino,
+            mode: kind | self.entry.mode,
+            ..self.fingerprint
+        };
+        Some(Self { fingerprint, ..self })
+    }
+
     /// Returns whether this row was set aside, and a file may be the one that it describes. Earlier releases kept no inode, and
     /// a remount may change it.
     pub(crate) fn was_set_aside_for(&self, file: &Fingerprint) -> bool {

@@ -3,7 +3,7 @@
 //! There are four sources, of which later ones take precedence: the built-in set (can be switched off),
 //! `[folder] ignore` of the configuration, the file [`GROUP_FILE`], which is synced and applies to all
 //! devices, and the file [`IGNORE_FILE`], which is never synced. Both files are read again before each full
-//! scan. Patterns are text, but they are matched against names as bytes in any encoding.
+//! scan. Patterns are text, but they are matched against names as bytes in any encoding. Other files of rules can ignore more.
 //!
 //! Rules are applied from the top of a path downwards, and the first ignored directory decides: a `!pattern` cannot re-include
 //! anything below it, as with git. Patterns for the work tree do not apply to the objects, refs and reflogs in `.git`.
@@ -11,14 +11,17 @@
 mod backup;
 mod built_in;
 mod compile;
+mod dir_list;
 mod edit;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod git_dirs;
 mod git_syntax;
 mod group_versions;
-mod mistakes;
+mod other_files;
+mod pattern;
 mod reading;
+mod readings;
 mod renames;
 mod whole_dir;
 
@@ -26,7 +29,6 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, Read as _};
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -38,12 +40,14 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::{MetadataExt as _, OsStrExt as _};
 
 use self::built_in::BUILT_IN;
-use self::compile::Building;
+use self::compile::RulesBuilder;
 pub use self::compile::check;
 pub use self::edit::RuleFile;
 pub use self::edit::change;
 pub use self::git_dirs::register_git_dir;
 pub use self::group_versions::GroupVersions;
+pub use self::pattern::{Pattern, Place};
+pub use self::readings::check_rule;
 pub use self::whole_dir::pattern_of;
 use crate::own_dir;
 use crate::stignore;
@@ -85,53 +89,6 @@ pub struct RuleSource {
     withholds: bool,
 }
 
-/// Where a pattern comes from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
-    /// The built-in set.
-    BuiltIn,
-    /// `[folder] ignore` of the configuration.
-    Configuration,
-    /// This line of [`GROUP_FILE`].
-    Group(usize),
-    /// This line of [`IGNORE_FILE`].
-    Device(usize),
-}
-
-impl std::fmt::Display for Place {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::BuiltIn => f.write_str("built in"),
-            Self::Configuration => f.write_str("[folder] ignore"),
-            Self::Group(line) => write!(f, "{GROUP_FILE}:{line}"),
-            Self::Device(line) => write!(f, "{IGNORE_FILE}:{line}"),
-        }
-    }
-}
-
-/// A pattern that is in use.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pattern {
-    /// As it was written.
-    pub text: String,
-    /// Where.
-    pub place: Place,
-}
-
-impl Pattern {
-    fn is_exception(&self) -> bool {
-        self.text.starts_with('!')
-    }
-
-    fn naming(&self) -> Naming {
-        match self.place {
-            Place::BuiltIn if !built_in::matches_dirs(&self.text) => Naming::BuiltIn,
-            _ if stignore::TEMPORARIES.contains(&self.text.as_str()) => Naming::Temporary,
-            _ => Naming::of(&self.text),
-        }
-    }
-}
-
 /// The state of the sources from which rules were read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Sources {
@@ -157,8 +114,6 @@ pub struct Rules {
     naming: Gitignore,
     /// The directories in or below which those are anchored.
     naming_anchors: BTreeSet<RelPath>,
-    /// The lines of this device's file that disregard letter case.
-    caseless: Range<usize>,
     sources: Sources,
     git_dirs: BTreeSet<PathBuf>,
     /// The patterns of `matcher` in its order, then those that only `others` have.
@@ -245,11 +200,20 @@ impl RuleSource {
         self.built_in
     }
 
-    /// Returns a value that changes when one of the two files of patterns does.
+    /// Returns a value that changes when a file of patterns does.
     #[must_use]
     pub fn stamp(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        for file in [&self.group_file, &self.file(), &self.folder.join(IGNORE_FILE)] {
+        stignore::current_header(&self.folder).hash(&mut hasher);
+        let nested = self.nested_files().map(|(file, _)| self.folder.join(file));
+        for file in [
+            self.group_file.clone(),
+            self.file(),
+            self.folder.join(IGNORE_FILE),
+        ]
+        .into_iter()
+        .chain(nested)
+        {
             let meta = file.symlink_metadata().ok();
             let meta = meta.map(|meta| (meta.ino(), meta.len(), meta.ctime(), meta.ctime_nsec()));
             meta.hash(&mut hasher);
@@ -264,9 +228,19 @@ impl Rules {
     /// # Errors
     /// [`IgnoreError::Compile`].
     pub fn of(pattern: &str) -> Result<Self, IgnoreError> {
-        let mut rules = Building::default();
-        rules.add(pattern, Place::Configuration);
+        let mut rules = RulesBuilder::default();
+        rules.add(pattern, None, Place::Configuration);
         rules.build()
+    }
+
+    /// Returns these rules as a substitute for newer ones that cannot be read, so that new files are withheld.
+    ///
+    /// # Errors
+    /// [`IgnoreError::Compile`].
+    pub fn outdated(&self) -> Result<Self, IgnoreError> {
+        let mut rules = self.following(&self.moved)?;
+        rules.sources.is_partial = true;
+        Ok(rules)
     }
 
     /// Returns the reasons why patterns were omitted or cannot match as meant, one sentence each.
@@ -314,10 +288,21 @@ impl Rules {
     }
 
     fn last_match(&self, matcher: &Gitignore, path: &[u8], is_dir: bool) -> Match<&Pattern> {
-        let found = matcher.matched(as_path(path), is_dir);
-        let number = found
-            .inner()
-            .and_then(|glob| glob.from()?.to_str()?.parse::<usize>().ok());
+        let numbered = |path: &[u8]| {
+            let found = matcher.matched(as_path(path), is_dir);
+            let number = found
+                .inner()
+                .and_then(|glob| glob.from()?.to_str()?.parse::<usize>().ok());
+            (found, number)
+        };
+        let as_named = numbered(path);
+        // A Mac writes accents as separate characters.
+        let text = str::from_utf8(path).ok().filter(|text| !text.is_ascii());
+        let composed = text
+            .and_then(readings::composed)
+            .map(|text| numbered(text.as_bytes()));
+        let composed = composed.filter(|(found, number)| found.is_ignore() && *number > as_named.1);
+        let (found, number) = composed.unwrap_or(as_named);
         // Built-in patterns come first, so no user's pattern matches if one of them is the last.
         let applies =
             |it: &&Pattern| !is_dir || it.place != Place::BuiltIn || built_in::matches_dirs(&it.text);
@@ -403,21 +388,8 @@ impl IgnoreRules for Rules {
         }
     }
 
-    fn is_temporary(&self, path: &RelPath) -> bool {
-        matches!(self.naming(path, false), Naming::BuiltIn | Naming::Temporary)
-    }
-
     fn naming(&self, path: &RelPath, is_dir: bool) -> Naming {
         let naming = match self.last_match(&self.naming, path.as_bytes(), is_dir).inner() {
-            // `*.env` matches `.env` by its whole name, not by an ending.
-            Some(pattern)
-                if pattern
-                    .text
-                    .as_bytes()
-                    .ends_with(&[b"*", path.file_name()].concat()) =>
-            {
-                Naming::Private
-            }
             Some(pattern) => pattern.naming(),
             // A directory has the name of a built-in pattern for files, which outranks the pattern that ignores it.
             None if self.naming.matched(as_path(path.as_bytes()), is_dir).is_ignore() => Naming::Private,
@@ -427,6 +399,10 @@ impl IgnoreRules for Rules {
             .iter()
             .map(|other| other.naming(path, is_dir))
             .fold(naming, Ord::max)
+    }
+
+    fn has_user_patterns(&self) -> bool {
+        self.patterns.iter().any(|it| it.place != Place::BuiltIn)
     }
 
     fn is_partial(&self) -> bool {
@@ -442,7 +418,7 @@ impl IgnoreRules for Rules {
     }
 
     fn is_anchor(&self, dir: &RelPath) -> bool {
-        self.anchored.matched(as_path(dir.as_bytes()), true).is_ignore()
+        self.last_match(&self.anchored, dir.as_bytes(), true).is_ignore()
             || self.others.iter().any(|other| other.is_anchor(dir))
     }
 

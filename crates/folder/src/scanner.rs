@@ -18,7 +18,7 @@
 //! The watcher reports a change to a file with several hard links only under the name that was used. The scanner therefore also
 //! examines the other names in the index.
 //!
-//! Ignored paths are neither read nor reported as changed or deleted; they are only [sighted](Scanner::with_sightings). The
+//! Ignored paths are never reported as changed or deleted; they are only [sighted](Scanner::with_sightings). The
 //! daemon's own directory is skipped except for the conflict copies in it that the index contains.
 //!
 //! The scanner has no persistent state: after a crash, the next scan starts from the beginning.
@@ -26,6 +26,7 @@
 mod durable;
 mod hash;
 mod observe;
+mod originals;
 mod problems;
 mod walk;
 
@@ -185,6 +186,7 @@ pub struct Scanner {
     arrived: Mutex<BTreeMap<u64, RelPath>>,
     /// The directories that were found to have entries beyond the limits of a path.
     overlong: Mutex<BTreeSet<RelPath>>,
+    originals: originals::Originals,
     reports_births: bool,
     conventions: Conventions,
     sightings: Option<SightingSink>,
@@ -240,6 +242,7 @@ impl Scanner {
             reported: BTreeMap::new(),
             arrived: Mutex::default(),
             overlong: Mutex::default(),
+            originals: originals::Originals::default(),
             reports_births: false,
             conventions: Conventions::default(),
             sightings: None,

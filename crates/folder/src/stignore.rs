@@ -33,7 +33,7 @@ use crate::ignore_rules::IGNORE_FILE;
 use crate::own_dir;
 use crate::{saved_text, word_file};
 
-const STIGNORE: &str = ".stignore";
+pub(crate) const STIGNORE: &str = ".stignore";
 const HEADER: &str = "# Translated from .stignore";
 const NOTE: &str = "# Note: ";
 /// Syncthing disregards letter case on Windows and macOS.
@@ -68,10 +68,9 @@ const MAX_TOTAL: usize = 4 << 20;
 /// # Errors
 /// [`IGNORE_FILE`] cannot be read or written. A `.stignore` that cannot be read is no error: everything is ignored.
 pub fn import(folder: &Path) -> io::Result<()> {
-    match folder.join(STIGNORE).symlink_metadata() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        _ => {}
-    }
+    let Some((new_header, lines)) = read_lines(folder) else {
+        return Ok(());
+    };
     let path = own_dir::resolve(folder, IGNORE_FILE);
     let old = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -82,20 +81,10 @@ pub fn import(folder: &Path) -> io::Result<()> {
         patterns: BUDGET.patterns.saturating_sub(own.len()),
         bytes: BUDGET.bytes.saturating_sub(own.concat().len()),
     };
-    let mut reader = Reader {
-        folder: folder.canonicalize()?,
-        files: BTreeSet::new(),
-        lines: Vec::new(),
-        size: 0,
-        budget: Some(READ_BUDGET),
-    };
-    reader.include(Path::new(STIGNORE), STIGNORE);
-    let hash = blake3::hash(format!("{:?}", reader.lines).as_bytes()).to_hex();
-    let new_header = format!("{HEADER} ({})", &hash[..12]);
     if header == Some(new_header.as_bytes()) {
         return Ok(());
     }
-    let (patterns, mut notes) = order::translate(reader.lines, budget);
+    let (patterns, mut notes) = order::translate(lines, budget);
     if notes.len() > MAX_NOTES {
         let more = notes.split_off(MAX_NOTES).len();
         notes.push(format!(
@@ -123,6 +112,36 @@ pub fn import(folder: &Path) -> io::Result<()> {
     word_file::write(&path, [block.join("\n").into_bytes(), own.concat()].concat())?;
     let _unsupported = fs::set_permissions(&path, Permissions::from_mode(0o644));
     Ok(())
+}
+
+/// Reads the folder's `.stignore` and its includes, if it exists. Also returns the header of their translation.
+fn read_lines(folder: &Path) -> Option<(String, Vec<PatternLine>)> {
+    match folder.join(STIGNORE).symlink_metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+        _ => {}
+    }
+    let mut reader = Reader {
+        folder: folder.canonicalize().unwrap_or_else(|_| folder.to_owned()),
+        files: BTreeSet::new(),
+        lines: Vec::new(),
+        size: 0,
+        budget: Some(READ_BUDGET),
+    };
+    reader.include(Path::new(STIGNORE), STIGNORE);
+    let hash = blake3::hash(format!("{:?}", reader.lines).as_bytes()).to_hex();
+    Some((format!("{HEADER} ({})", &hash[..12]), reader.lines))
+}
+
+/// Returns a text that changes with the patterns of `.stignore`.
+pub(crate) fn current_header(folder: &Path) -> Option<String> {
+    Some(read_lines(folder)?.0)
+}
+
+/// Returns the patterns and notes for a `.stignore` that has changed or appeared since a device's patterns got their block.
+pub(crate) fn untranslated(folder: &Path, own: &[u8]) -> Option<(Vec<String>, Vec<String>)> {
+    let (header, lines) = read_lines(folder)?;
+    let is_translated = without_block(&saved_text::to_utf8(own.to_vec())).0 == Some(header.as_bytes());
+    (!is_translated).then(|| order::translate(lines, BUDGET))
 }
 
 /// Returns the notes that are still in this device's patterns; `None` if those contain no translation.
@@ -236,7 +255,12 @@ impl Reader {
         let bytes = read_file(&path)?;
         self.size += bytes.len();
         self.files.insert(path);
-        Ok(String::from_utf8_lossy(&saved_text::to_utf8(bytes)).into_owned())
+        let text = String::from_utf8_lossy(&saved_text::to_utf8(bytes)).into_owned();
+        match text.contains('\0') {
+            true => Err(io::Error::other("it is not UTF-8")),
+            false if text.contains('\n') => Ok(text),
+            false => Ok(text.replace('\r', "\n")),
+        }
     }
 
     fn add_lines(&mut self, text: &str, file: &Path, name: &str) {

@@ -147,7 +147,7 @@ impl RuleEditor {
     ) -> Result<bool, Status> {
         let deadline = Instant::now() + PUBLISH_TIMEOUT;
         for pattern in added {
-            ignore_rules::check(pattern).map_err(bad_argument)?;
+            ignore_rules::check_rule(pattern).map_err(bad_argument)?;
         }
         // A folder that does not run must refuse before the file is changed.
         self.current().await?;
@@ -188,7 +188,7 @@ impl RuleEditor {
         if let Some(pattern) = added.iter().find(|pattern| !applies(pattern)) {
             let why = rules
                 .problems()
-                .last()
+                .first()
                 .map_or("it was removed again", String::as_str);
             return Err(refused(
                 reason::INVALID_ARGUMENT,
@@ -277,10 +277,15 @@ fn to_proto(pattern: &Pattern) -> v1::IgnorePattern {
         Place::Configuration => (v1::IgnoreSource::Configuration, 0),
         Place::Group(line) => (v1::IgnoreSource::Group, line),
         Place::Device(line) => (v1::IgnoreSource::Device, line),
+        Place::File(_, line) => (v1::IgnoreSource::File, line),
     };
     v1::IgnorePattern {
         text: pattern.text.clone(),
         source: source.into(),
         line: line as u64,
+        file: match &pattern.place {
+            Place::File(name, _) => name.to_string(),
+            _ => String::new(),
+        },
     }
 }

@@ -8,6 +8,7 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::invite_service_server::InviteService;
 use p2p_sync_proto::v1::member_service_server::MemberService;
+use p2p_sync_proto::words::{device_text, escape, short};
 use tonic::{Response, Status};
 
 use super::client::LoopClient;
@@ -68,16 +69,49 @@ impl MemberService for Rpcs {
         let name = |ids: Vec<DeviceId>| ids.into_iter().map(|id| named(id, &reports)).collect();
         if request.only_list {
             let removed = name(devices);
-            let again = Vec::new();
-            return Ok(Response::new(v1::RemoveMemberResponse { removed, again }));
+            return Ok(Response::new(v1::RemoveMemberResponse {
+                removed,
+                ..Default::default()
+            }));
         }
         let how = Removal {
             cut,
             with_admitted: request.with_admitted,
             reason: request.reason,
         };
+        let invites = self.client.invites().await?;
         let removed = self.client.manage(request::remove_members(devices, how)).await?;
+        // The removal is done, so a failed listing must not fail the call.
+        let members_after = self.client.members().await.unwrap_or_default();
+        let invites_after = self.client.invites().await.unwrap_or_default();
+        let was_member = |id: &DeviceId| reports.iter().any(|it| it.device == *id && it.role.is_some());
+        let dropped = members_after
+            .iter()
+            .filter(|it| it.role.is_none())
+            .map(|it| it.device);
+        let dropped = dropped.filter(|id| was_member(id) && !removed.devices.contains(id));
+        let dropped = dropped.map(|id| {
+            format!(
+                "{} lost its role too, and must join again",
+                device_text(&named(id, &reports))
+            )
+        });
+        let revoked = invites
+            .iter()
+            .filter(|old| invites_after.iter().any(|it| it.key == old.key && !it.is_open));
+        let revoked = revoked.map(|it| invite(it, &reports, SystemTime::now()));
+        let revoked = revoked
+            .filter(|it| it.state() == v1::InviteState::Open)
+            .map(|it| {
+                let whoever = Some(escape(it.person.as_bytes())).filter(|it| !it.is_empty());
+                let whoever = whoever.map_or_else(
+                    || "anyone who has yet to use it".to_owned(),
+                    |name| format!("any further device of {name}"),
+                );
+                format!("Revoked the invite {}; {whoever} needs a new one", short(&it.key))
+            });
         Ok(Response::new(v1::RemoveMemberResponse {
+            consequences: revoked.chain(dropped).collect(),
             removed: name(removed.devices),
             again: name(removed.again),
         }))

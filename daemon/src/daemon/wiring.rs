@@ -10,6 +10,7 @@ use p2p_sync_folder::checksums::Checksums;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
 use p2p_sync_folder::journal::Renewal;
+use p2p_sync_folder::own_dir;
 use p2p_sync_folder::root_dir::RootDir;
 use p2p_sync_folder::scanner::{ScanError, Scanner};
 use p2p_sync_folder::vfs::Root;
@@ -19,7 +20,7 @@ use tokio::sync::watch;
 use super::network::Prepared;
 use super::opened::Opened;
 use super::running::{Ends, Workers};
-use super::{DaemonError, Options, Shared, TEXTS};
+use super::{DaemonError, Options, Shared};
 use crate::config::{DEFAULT_OWN_SAVES, DEFAULT_SCRUB_INTERVAL};
 use crate::sync::adapters::serving::Served;
 use crate::sync::adapters::vault::{VaultContents, shaper};
@@ -251,8 +252,11 @@ impl<'a> Wiring<'a> {
         let (options, opened, writer) = (self.options, self.opened, self.writer.clone());
         let (ask_sender, asks) = mpsc::unbounded_channel();
         let (view, installer) = (opened.store.pooled_view(), opened.installer.clone());
-        let texts = AncestorCache::new(options.state_dir.join(TEXTS));
-        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &options.state_dir)?;
+        // Contents stay on the folder's disk, which may be encrypted.
+        let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
+        let is_read_only = own_dir::redirected(&options.folder).is_some();
+        let texts = AncestorCache::open(&own_dir, &options.state_dir);
+        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &own_dir)?;
         engine.set_merge_rules(mergers.rules.clone());
         let mergers = Arc::new(mergers);
         let versions = OldVersions::new(
@@ -270,7 +274,7 @@ impl<'a> Wiring<'a> {
             .map_err(DaemonError::Thread)?;
         let history = History::new(view, writer, installer, texts, mergers.clone(), ask_sender);
         let history = Arc::new(history);
-        if !mergers.rules.is_empty() {
+        if !mergers.rules.is_empty() && !is_read_only {
             let notifications = self.ends.notifications.subscribe();
             tokio::spawn(ancestors::keep_ancestors(Arc::downgrade(&history), notifications));
         }

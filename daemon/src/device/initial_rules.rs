@@ -12,7 +12,7 @@ use super::plan::Plan;
 pub(super) fn check(patterns: &[String]) -> Result<(), FolderError> {
     patterns
         .iter()
-        .try_for_each(|pattern| ignore_rules::check(pattern))
+        .try_for_each(|pattern| ignore_rules::check_rule(pattern))
         .map_err(|why| FolderError::Refused(format!("Invalid ignore rule: {why}")))
 }
 

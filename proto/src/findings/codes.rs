@@ -89,8 +89,8 @@ impl PartialEq<Code> for String {
 codes! {
     /// No other member is connected. See [`syncctl peers`](monitoring.md#other-devices).
     ALL_PEERS_OFFLINE: PROBLEM.button("/members", "Devices"),
-    /// An [ignore pattern](ignoring.md) is invalid, cannot match as written, or exceeds a limit. **Its files may be synced.**
-    /// Correct the line that the warning names.
+    /// An [ignore pattern](ignoring.md#unusable-rules) or its file is unusable, or exceeds a limit. New files are withheld if the warning says so.
+    /// Correct the line that it names.
     BAD_PATTERN: PROBLEM.button("/settings#tab-ignore", "Edit rules"),
     BLOCKED_ELSEWHERE: RECOMMENDATION.button("/members", "Devices"),
     /// Changes that no device has were [cancelled](internals/selection.md#lost-changes) in the last day, since the daemon
@@ -152,8 +152,7 @@ codes! {
     /// A device returned many files to earlier contents. [Undo it](#many-files-are-gone), or accept it with `syncctl
     /// confirm-deletes DEVICE`.
     FILES_REVERTED: RECOMMENDATION.button("/#questions", "Review"),
-    /// Formerly ignored entries are [withheld](ignoring.md#withheld-files). Run `syncctl ignore release PATH`, or ignore them
-    /// again.
+    /// Entries that may be private are [withheld](ignoring.md#withheld-files). Run `syncctl ignore release PATH`, or ignore them.
     FILES_WITHHELD: PROBLEM.button("/#questions", "Review").notify(),
     /// A program kept writing to a replaced file. Compare the `(displaced …)` file, then rename or delete it.
     FILE_DISPLACED: PROBLEM,
@@ -255,6 +254,9 @@ codes! {
     RECOVERY_UNREAD: RECOMMENDATION.button("/recovery", "Back up"),
     /// A [relay](network.md#relays-and-nat-traversal) is unreachable or grants no reservation. Check it and its port.
     RELAY_DOWN: PROBLEM.button("/members", "Devices"),
+    /// A member has not confirmed that you [removed a device](members.md#removing-a-device), and may still sync with it. Connect or
+    /// resume that member, or remove it too.
+    REMOVAL_UNCONFIRMED: PROBLEM,
     /// Files that SMB clients open are not locked. Start the [bridge](two-offices.md#when-something-is-down), or read
     /// `journalctl -u p2p-sync-samba`.
     SAMBA_BRIDGE_DOWN: BLOCKING,

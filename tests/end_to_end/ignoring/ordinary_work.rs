@@ -1,6 +1,7 @@
 //! Ignore rules do not get in the way of ordinary work.
 
 use std::fs;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use p2p_sync_tests::harness::{Device, Group, PATIENCE};
@@ -82,19 +83,57 @@ fn thumbnails_of_a_nas_neither_spread_nor_keep_an_album() -> Result<()> {
     wait_for(&mut group[1], "album", false)
 }
 
+/// Typical rules of Rust, Node and Python projects.
+const TEMPLATES: &str = "debug/\ntarget/\n**/*.rs.bk\n*.pdb\n**/mutants.out*/\n\n# Node\nlogs\n*.log\nnpm-debug.log*\n\
+    report.[0-9]*.[0-9]*.json\nnode_modules/\n.env\n.env.*\n!.env.example\n.yarn/*\n!.yarn/patches\n*.tgz\n.pnp.*\n\n\
+    #   Python\n__pycache__/\n*.py[cod]\n*$py.class\n*.egg-info/\n/site\ndocs/_build/\n*.py,cover\n[Bb]uild/\n*~\n\\#*\\#\n\
+    Icon\r\r\n*.part\n*.new\n";
+
 #[test]
-fn a_path_that_needs_escaping_gets_a_warning_with_the_right_pattern() -> Result<()> {
-    let device = Device::started("anna")?;
-    device.write("Tax [2025]/return", "private")?;
-    let (wrong, right) = ("/Tax [2025]/", r"/Tax \[2025]/");
-    let added = device.ctl(["ignore", "add", wrong])?;
-    ensure!(added.code == Some(0) && added.stderr.contains(right), "{added:?}");
-    let added = device.ctl(["ignore", "add", right])?;
-    ensure!(!added.stderr.contains("does not match"), "{added:?}");
+fn projects_builds_downloads_editors_and_git_need_no_answer() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let shell = |device: &Device, script: &str| {
+        let git = "git() { command git -c user.name=a -c user.email=a@example.org \"$@\"; }; ";
+        let mut command = Command::new("sh");
+        let done = command
+            .args(["-ec", &format!("{git}{script}")])
+            .current_dir(device.folder())
+            .output()?;
+        ensure!(done.status.success(), "{done:?}");
+        Ok(())
+    };
+    group[0].write(".p2psyncignore", TEMPLATES)?;
+    shell(
+        &group[0],
+        "mkdir target dist app; echo binary > target/tool; echo film > film.mkv.part; echo draft > text; echo next > a.conf.new
+         cd app; git init -q -b main; echo KEY= > .env.example; git add .; git commit -qm one
+         git checkout -qb topic; echo code > main.py; git add .; git commit -qm two; git checkout -q main",
+    )?;
+    exchange(&mut group, 0, 1, "first")?;
+    shell(
+        &group[0],
+        "cp target/tool dist/tool; mv film.mkv.part film.mkv; cp a.conf.new a.conf
+         cp text text~; echo final > .text.swp; mv .text.swp text; cp text~ text.1
+         echo {} > .env.json; echo {} > package.json; echo unsaved > q~; cp q~ q
+         cd app; cp .env.example .env; git checkout -q topic",
+    )?;
+    exchange(&mut group, 0, 1, "second")?;
+    shell(&group[0], "cp app/.env.example dist/example")?;
+    for name in ["dist/tool", "film.mkv", "a.conf", "app/main.py", "dist/example"] {
+        wait_for(&mut group[1], name, true)?;
+    }
+    exchange(&mut group, 0, 1, "third")?;
+    ensure!(fs::read(group[1].path("text"))? == b"final\n" && !group[1].path("app/.env").exists());
+    let status = group[0].status()?.0.to_string();
     ensure!(
-        device
-            .ctl_ok(["ignore", "test", "Tax [2025]/return"])?
-            .contains("is ignored")
+        !status.contains("WITHHELD") && !status.contains("BAD_PATTERN"),
+        "{status}"
     );
-    Ok(())
+
+    // An unusable line holds back no part of a commit.
+    group[0].write(".p2psyncignore", format!("{TEMPLATES}../bank\n"))?;
+    shell(&group[0], "cd app; echo more >> main.py; git commit -qam three")?;
+    crate::folders::until("the commit", || {
+        Ok(shell(&group[1], "cd app; git fsck; git log --oneline | grep three").is_ok())
+    })
 }

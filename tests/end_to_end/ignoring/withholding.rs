@@ -13,19 +13,23 @@ use crate::history::between;
 const BURST_PAUSE: Duration = Duration::from_millis(100);
 
 /// Waits until a device withholds exactly these entries, and checks that no secret has reached the other one.
-fn expect_withheld(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
-    group[device].wait("the withheld entries", PATIENCE, |device| {
+pub(super) fn expect_withheld(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
+    wait_withheld(&mut group[device], paths)?;
+    expect_private(group, device, paths)
+}
+
+pub(super) fn wait_withheld(device: &mut Device, paths: &[&str]) -> Result<()> {
+    device.wait("the withheld entries", PATIENCE, |device| {
         let listed = device.ctl_ok(["ignore", "withheld"])?;
         Ok(listed
             .lines()
             .eq(paths.iter().copied())
             .then_some(())
             .ok_or(listed))
-    })?;
-    expect_private(group, device, paths)
+    })
 }
 
-fn expect_private(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
+pub(super) fn expect_private(group: &mut Group, device: usize, paths: &[&str]) -> Result<()> {
     let marker = format!("marker{}", group[device].tree()?.file_count());
     exchange(group, device, 1 - device, &marker)?;
     let log = group[1 - device].ctl_ok(["log", "--json", "-n", "1000"])?;
@@ -36,7 +40,7 @@ fn expect_private(group: &mut Group, device: usize, paths: &[&str]) -> Result<()
     Ok(())
 }
 
-fn rename(device: &Device, from: &str, to: &str) -> Result<()> {
+pub(super) fn rename(device: &Device, from: &str, to: &str) -> Result<()> {
     Ok(fs::rename(device.path(from), device.path(to))?)
 }
 
@@ -178,7 +182,7 @@ fn an_older_or_mistyped_pattern_file_withholds_and_a_later_edit_publishes() -> R
     let mut group = Group::of(2)?;
     group[0].ctl_ok(["ignore", "add", "/one/", "/two/", "/three/"])?;
     for file in ["one/a", "two/a", "three/a"] {
-        group[0].write(file, "secret")?;
+        group[0].write(file, file)?;
     }
     expect_private(&mut group, 0, &["one", "two", "three"])?;
     let put = |device: &Device, text: &str, time| {
@@ -193,10 +197,11 @@ fn an_older_or_mistyped_pattern_file_withholds_and_a_later_edit_publishes() -> R
     put(&group[0], "/two/\n/three/\n", Some(std::time::UNIX_EPOCH))?;
     expect_withheld(&mut group, 0, &["one"])?;
     put(&group[0], "/two[/\n/three/\n", None)?;
-    expect_withheld(&mut group, 0, &["one", "two"])?;
-    put(&group[0], "", None)?;
+    wait_withheld(&mut group[0], &["one", "two"])?;
+    put(&group[0], "/two/\n", None)?;
     crate::folders::until("the file", || Ok(group[1].path("three/a").exists()))?;
-    expect_withheld(&mut group, 0, &["one", "two"])
+    ensure!(!group[1].path("two").exists());
+    expect_withheld(&mut group, 0, &["one"])
 }
 
 #[test]
@@ -260,10 +265,10 @@ fn commands_fail_if_the_rules_do_not_apply() -> Result<()> {
         "{added:?}"
     );
     device.write(IGNORE_FILE, "#".repeat(70_000))?;
-    let rescanned = device.ctl(["rescan"])?;
+    let added = device.ctl(["ignore", "add", ".env"])?;
     ensure!(
-        rescanned.code != Some(0) && rescanned.stderr.contains("larger"),
-        "{rescanned:?}"
+        added.code != Some(0) && added.stderr.contains("larger"),
+        "{added:?}"
     );
     Ok(())
 }

@@ -71,7 +71,7 @@ fn the_rules_entered_with_an_invite_apply_whichever_of_its_folders_is_joined() -
     let page = bens.submit(
         &page,
         "/join",
-        &format!("path={}&mode=1&name=Team", text(&ben.folder())),
+        &format!("path={0}&shares={0}&mode=1&name=Team", text(&ben.folder())),
     )?;
     until(&page, || Ok(anna.path("shared").exists()))?;
     anna.wait_in_sync()?;

@@ -216,14 +216,17 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         for file in ["Private/diary", "secret.key", "public"] {
             fs::write(dir.join(file), file)?;
         }
-        let form = format!("path={}&mode=1&ticket={}", dir.display(), anna.invite()?);
+        let form = format!(
+            "path={0}&shares={0}&mode=1&ticket={1}",
+            dir.display(),
+            anna.invite()?
+        );
         let send = |rules: &str| browser.send(&format!("/{name}"), &format!("{form}&ignore={rules}"));
         for (rules, error) in [
             ("[a", "Invalid ignore rule"),
             ("Private,+*.key", "a comma does not"),
             ("*.key%0A/private/", "nothing that matches /private/ ("),
-            ("[x]", r"written \["),
-            ("./Private", "paths start at"),
+            ("../Private", "patterns start there"),
         ] {
             let page = send(rules)?;
             ensure!(page.contains(error) && !dir.join(".p2p-sync").exists(), "{page}");
@@ -258,7 +261,11 @@ fn rules_that_come_with_an_invite_hide_files_that_were_already_scanned() -> Resu
     let browser = Browser::open(&ben)?;
     browser.send(
         "/join-here",
-        &format!("ignore=/Private/&ticket={}", anna.invite()?),
+        &format!(
+            "ignore=/Private/&shares={}&ticket={}",
+            ben.folder().display(),
+            anna.invite()?
+        ),
     )?;
     let log = wait_for(&["public"], || anna.ctl_ok(["log", "--all"]))?;
     ensure!(

@@ -169,7 +169,7 @@ fn a_file_that_is_no_longer_ignored_is_pending() -> Result<()> {
     group[0].ctl_ok(["ignore", "remove", "--group", "diary"])?;
     let browser = Browser::open(&group[1])?;
     wait_for(&["Share diary"], || browser.activity())?;
-    wait_for(&["1 item used to be ignored"], || browser.get("/folders"))?;
+    wait_for(&["1 item may be private"], || browser.get("/folders"))?;
     browser.answer("/ignore/keep?path=diary", "")?;
     crate::folders::until("the question to go", || {
         Ok(!browser.activity()?.contains("Share diary"))

@@ -114,6 +114,7 @@ fn an_entry_that_a_pattern_names_stays_private_when_it_is_renamed() {
         ("*secret*", "my-secrets", "my-secrets list"),
         ("/data/*.key", "data/id.key", "data/id.key id.key"),
         ("*.key", "id.key", "id.key id.key~ id"),
+        ("*.key", "id.key", "id.key id.old"),
         (".env *.part", ".env", ".env env.part data/report"),
         (".env tmp/", ".env", ".env tmp/env env"),
         (".env tmp/*", ".env", ".env tmp/env env"),
@@ -131,7 +132,7 @@ fn an_entry_that_a_pattern_names_stays_private_when_it_is_renamed() {
 fn finished_temporaries_and_what_leaves_an_ignored_directory_are_published() {
     for (patterns, file, names, result) in [
         ("*.part", "film.part", "film.part data/film.part film", "film"),
-        ("*.o", "a.o", "a.o a.out", "a.out"),
+        ("*.dl", "a.mkv.dl", "a.mkv.dl a.mkv", "a.mkv"),
         ("*.tmp", "site.tmp/a/b", "site.tmp site", "site/a/b"),
         ("*.tmp.*", "a.tmp.71", "a.tmp.71 a", "a"),
         (".*", ".a.txt.x7Ab9q", ".a.txt.x7Ab9q a.txt", "a.txt"),

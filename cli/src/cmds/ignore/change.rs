@@ -53,7 +53,10 @@ pub(super) async fn add(
     }
     let call = async |channel: Channel| {
         IgnoreMatchServiceClient::new(channel)
-            .count_matches(v1::CountMatchesRequest { patterns })
+            .count_matches(v1::CountMatchesRequest {
+                patterns,
+                with_unignored: false,
+            })
             .await
     };
     // The rules are stored, so a failed count must not fail the command.
@@ -144,9 +147,6 @@ fn describe(Rule { text, reading }: &Rule, found: v1::PatternMatches) -> String 
     let files = counted(found.files, "file", "files");
     let what = match (found.files, found.complete) {
         (0, true) if found.has_directory => "a directory with no files yet".to_owned(),
-        (0, true) if text.replace("\\[", "").contains('[') => {
-            r"nothing yet; [ starts a set of characters, so write \[ for a bracket in a name".to_owned()
-        }
         (0, true) => "nothing yet".to_owned(),
         (0, false) => "an unknown number of files".to_owned(),
         (_, true) => files,

@@ -1,13 +1,11 @@
 //! `syncctl ignore forget`.
 
-use p2p_sync_proto::v1::recorded_file_service_client::RecordedFileServiceClient as Client;
-use p2p_sync_proto::{reason, v1};
+use p2p_sync_proto::reason;
 
-use crate::client::Channel;
 use crate::confirm::confirm;
 use crate::exit::{Exit, Failure};
 use crate::output::Stop;
-use crate::recorded::{TIMEOUT, describe, list};
+use crate::recorded::{RESETS, describe, list, reset};
 use crate::{Session, queries};
 
 pub(super) async fn run(session: &mut Session<'_>, yes: bool) -> Result<(), Stop> {
@@ -35,13 +33,9 @@ pub(super) async fn run(session: &mut Session<'_>, yes: bool) -> Result<(), Stop
         let hint = "to delete them on the other devices: syncctl ignore withdraw PATH";
         return Err(Failure::new(Exit::No, "ALREADY_SHARED", text).hint(hint).into());
     }
-    let question = format!(
-        "Forget {}? This resets the folder's log, old versions, locks, invites and recovery phrase.",
-        describe(&files.paths, files.total)
-    );
+    let question = format!("Forget {}? {RESETS}", describe(&files.paths, files.total));
     confirm(session, yes, &question)?;
-    let call = async |channel: Channel| Client::new(channel).reset_ledger(v1::ResetLedgerRequest {}).await;
-    session.call_on(TIMEOUT, call).await?;
+    reset(session).await?;
     session.out.answer(&json, || {
         format!(
             "Forgot {}; earlier invites no longer work",

@@ -69,6 +69,23 @@ fn failure(text: String) -> Failure {
     Failure::new(Exit::No, "NOT_WITHDRAWN", text)
 }
 
+/// Returns the end of the error for a withdrawal that did less than its preview showed.
+fn shortfall(done: &v1::WithdrawFilesResponse, shown: u64) -> Option<String> {
+    if done.skipped > 0 {
+        Some(format!(
+            " of {}. {}",
+            done.withdrawn + done.skipped,
+            done.reasons.join(" ")
+        ))
+    } else if done.withdrawn < shown {
+        Some(format!(
+            " of {shown}. The others were delivered or removed meanwhile."
+        ))
+    } else {
+        (!done.kept.is_empty()).then(|| ", but not from every device".to_owned())
+    }
+}
+
 pub(super) async fn run(
     session: &mut Session<'_>,
     paths: &[OsString],
@@ -123,20 +140,11 @@ pub(super) async fn run(
     let done = session.call_on(TIMEOUT, call).await?;
     warn(session).await;
     let text = format!("Withdrew {}", counted(done.withdrawn, "file", "files"));
-    if done.skipped > 0 {
-        return Err(failure(format!(
-            "{text} of {}. {}",
-            done.withdrawn + done.skipped,
-            done.reasons.join(" ")
-        ))
-        .into());
+    if !done.kept.is_empty() {
+        session.warn(&done.kept);
     }
-    if done.withdrawn < files.total {
-        return Err(failure(format!(
-            "{text} of {}. The others were delivered or removed meanwhile.",
-            files.total
-        ))
-        .into());
+    if let Some(shortfall) = shortfall(&done, files.total) {
+        return Err(failure(text + &shortfall).into());
     }
     let json = serde_json::json!({ "schema": "p2psync.ignore_withdraw/1", "total": done.withdrawn });
     session.out.answer(&json, || {

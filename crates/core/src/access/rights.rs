@@ -104,6 +104,14 @@ impl Writable {
     pub fn covers(&self, path: &RelPath) -> bool {
         self.0.iter().any(|scopes| scopes.covers(path))
     }
+
+    /// Returns whether it includes a path that another one does not.
+    #[must_use]
+    pub fn exceeds(&self, other: &Self) -> bool {
+        self.0
+            .iter()
+            .any(|scopes| !other.0.iter().any(|known| scopes.within(known)))
+    }
 }
 
 impl Rights {

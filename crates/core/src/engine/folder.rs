@@ -37,6 +37,7 @@ pub(super) mod run_state;
 mod scans;
 pub(super) mod scrub;
 pub(super) mod selection;
+mod taken_back;
 pub(super) mod unaccepted;
 pub(super) mod unpublished;
 mod unsent;

@@ -23,7 +23,7 @@ pub use self::install_context::{InstallContext, LocalCopy};
 pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
 pub use self::members::{
     Cut, InviteReport, LeaveError, LeaveReport, MemberReport, MembersCommand, MembersReply, Membership,
-    RecoverySecret, Removal,
+    RecoverySecret, Removal, UnseenRemoval,
 };
 pub use self::message::{
     FileAt, GossipMessage, Head, Here, Lacks, MAX_FILES_ASKED, MAX_PAGE_BYTES, MAX_PRESENT_BYTES,

@@ -21,8 +21,10 @@ pub enum Naming {
     Dotfile,
     /// A built-in pattern for files.
     BuiltIn,
-    /// `*.EXT`, six random characters, or a wildcard beside a word such as `tmp`.
+    /// Six random characters, or a wildcard beside a word such as `tmp`.
     Temporary,
+    /// `*.EXT`, which matches private files such as `id.key` as well as unfinished ones such as `a.mkv.dl`.
+    Ending,
     /// Any other pattern, such as `.env*` or `Private/`.
     Private,
 }
@@ -40,11 +42,18 @@ impl Naming {
         match name {
             "*" | "**" if !pattern.ends_with('/') => Self::Contents,
             ".*" => Self::Dotfile,
-            _ if extension.is_some_and(|extension| !extension.contains('*')) => Self::Temporary,
             _ if name.contains("??????") => Self::Temporary,
             _ if name.contains(['*', '?']) && has_temporary_word(name.as_bytes()) => Self::Temporary,
+            _ if matches!(extension, Some("new" | "download")) => Self::Temporary,
+            _ if extension.is_some_and(|extension| !extension.contains('*')) => Self::Ending,
             _ => Self::Private,
         }
+    }
+
+    /// Returns whether the name is a program's, so that the entry is not private under any other.
+    #[must_use]
+    pub const fn is_temporary(self) -> bool {
+        matches!(self, Self::Contents | Self::BuiltIn | Self::Temporary)
     }
 
     /// Returns whether a rename publishes an entry that is named in this way at `from`.
@@ -63,6 +72,10 @@ impl Naming {
                 loses_name && (is_random || old.starts_with(b".tmp") || has_temporary_word(old))
             }
             Self::BuiltIn | Self::Temporary => loses_name,
+            Self::Ending => {
+                let ending = old.strip_prefix(new).and_then(|rest| rest.strip_prefix(b"."));
+                ending.is_some_and(|ending| !ending.contains(&b'.'))
+            }
             Self::Private => false,
         }
     }

@@ -1,7 +1,7 @@
 //! Keeps a copy of this device's patterns outside the folder. Losing their file, as to `git clean -x`, is not an edit.
 //!
-//! An older file that comes back, and an edit with a syntax error, apply as they are but start a new **generation**. The engine
-//! takes a change as consent only within one generation, and so withholds what these uncover.
+//! An older file that comes back applies as it is, but starts a new **generation**. The engine takes a change as consent only
+//! within one generation, and so withholds what that file uncovers.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 
 use p2p_sync_platform::ext::MetadataExt as _;
 
-use super::read_bounded;
+use super::{compile, read_bounded, readings};
 use crate::{saved_text, word_file};
 
 /// The file beside the copy that has the number of the generation.
@@ -31,16 +31,15 @@ pub(super) fn read(file: &Path, copy: Option<&Path>) -> io::Result<Vec<u8>> {
     };
     let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
     let (text, saved) = (read_bounded(file)?, read_bounded(copy)?);
-    let decoded = saved_text::to_utf8(text.clone());
-    if std::str::from_utf8(&decoded).is_err() || decoded.contains(&0) {
-        return Ok([decoded, b"\n".to_vec(), saved_text::to_utf8(saved)].concat());
+    if rules(&text).any(|line| readings::is_garbled(&line)) {
+        return Ok([text, saved].map(saved_text::to_utf8).join(&b'\n'));
     }
     let is_lost = text.is_empty() && !file.try_exists()?;
     let (target, current) = if is_lost { (file, &saved) } else { (copy, &text) };
     if text == saved {
         return Ok(text);
     }
-    if !is_lost && (is_older(file, copy) || has_new_error(&decoded, &saved_text::to_utf8(saved.clone()))) {
+    if !is_lost && is_older(file, copy) {
         start_generation(copy)?;
     }
     if !is_lost {
@@ -97,12 +96,12 @@ fn is_older(file: &Path, copy: &Path) -> bool {
     (file.mtime(), file.mtime_nsec()) < copied && copied <= (file.ctime(), file.ctime_nsec())
 }
 
-fn has_new_error(text: &[u8], before: &[u8]) -> bool {
-    let (text, before) = (String::from_utf8_lossy(text), String::from_utf8_lossy(before));
-    let mut patterns = text
-        .lines()
-        .filter(|line| !line.trim().is_empty() && !line.starts_with('#'));
-    patterns.any(|line| before.lines().all(|old| old != line) && super::check(line).is_err())
+/// Returns the lines that are meant to ignore something.
+fn rules(text: &[u8]) -> impl Iterator<Item = String> {
+    let lines = compile::lines(text.to_vec()).into_iter();
+    lines
+        .map(|(line, _)| line)
+        .filter(|line| readings::is_ignoring(line))
 }
 
 /// Returns the number of the current generation; the first is 0.
@@ -126,17 +125,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_file_applies_as_it_is_but_an_older_or_mistyped_one_starts_a_generation() {
+    fn every_file_applies_as_it_is_but_an_older_one_starts_a_generation() {
         let dir = tempfile::tempdir().unwrap();
         let (file, copy) = (dir.path().join("ignore"), dir.path().join("copy"));
         let (now, day) = (SystemTime::now(), Duration::from_hours(24));
         for (text, time, expected) in [
             ("*.key\n!a.key\n", now - day, 0),
             ("/*\n!/Notes/\n", now - 2 * day, 1),
-            ("/Private[/\n", now, 2),
-            ("/Private[/\n\n# [\nb\n", now + day, 2),
+            ("/Private[/\n", now, 1),
+            ("/Private[/\n\n# [\nb\n", now + day, 1),
             // The clock was set back.
-            ("", now, 2),
+            ("", now, 1),
         ] {
             fs::write(&file, text).unwrap();
             File::open(&file).unwrap().set_modified(time).unwrap();

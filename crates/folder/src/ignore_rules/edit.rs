@@ -98,7 +98,13 @@ fn end_line(text: &mut Vec<u8>) {
 
 fn changed(old: &[u8], add: &[String], remove: &[String]) -> Vec<u8> {
     let is_pattern = |line: &[u8], pattern: &String| line.trim_ascii_end() == pattern.trim_end().as_bytes();
-    let mut new = Vec::with_capacity(old.len());
+    let (mut new, mut old) = (Vec::with_capacity(old.len()), old.to_vec());
+    if !old.contains(&b'\n') {
+        // Carriage returns end the lines only until a line feed is added.
+        old.iter_mut()
+            .filter(|byte| **byte == b'\r')
+            .for_each(|byte| *byte = b'\n');
+    }
     for line in old.split_inclusive(|byte| *byte == b'\n') {
         if !remove.iter().any(|pattern| is_pattern(line, pattern)) {
             new.extend_from_slice(line);

@@ -4,7 +4,7 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::Place;
-use super::compile::{Building, PATTERNS_MAX};
+use super::compile::{PATTERNS_MAX, RulesBuilder};
 use crate::lock_files::{document_of, is_lock_file, lock_files_of};
 use crate::stignore;
 
@@ -17,8 +17,8 @@ const MAX_PATHS: usize = 16;
 /// If a property does not hold.
 pub fn check(bytes: &[u8]) {
     stignore::fuzzing::check(bytes);
-    let mut building = Building::default();
-    building.add_lines(bytes.to_vec(), Place::Group);
+    let mut building = RulesBuilder::default();
+    building.add_lines(bytes.to_vec(), None, Place::Group);
     let Ok(rules) = building.build() else {
         return;
     };

@@ -1,59 +1,30 @@
 //! Exempts the history in git directories from patterns for the work tree, where `build/` would match the branch `build/fix`.
 //!
-//! Rules see only paths. Git directories that their name does not give away are therefore listed in `.p2p-sync/git-dirs`, each
-//! path followed by a NUL. The list is a cache that the daemon's repository checks rebuild.
+//! Rules see only paths. Git directories that their name does not give away are therefore listed in `.p2p-sync/git-dirs`, which
+//! the daemon's repository checks rebuild.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::io;
+use std::path::Path;
 
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 
-use super::{Place, Rules};
-use crate::own_dir;
-use crate::word_file;
+use super::dir_list::DirList;
+use super::{Place, Rules, as_path};
 
-const LIST: &str = ".p2p-sync/git-dirs";
-
-/// Returns the listed git directories that still exist.
-pub(super) fn listed(folder: &Path) -> BTreeSet<PathBuf> {
-    let list = fs::read(own_dir::resolve(folder, LIST)).unwrap_or_default();
-    let names = list
-        .split_inclusive(|byte| *byte == 0)
-        .filter_map(|name| name.strip_suffix(b"\0"));
-    names
-        .map(|name| PathBuf::from(OsStr::from_bytes(name)))
-        .filter(|dir| exists(folder, dir))
-        .collect()
-}
+pub(super) const GIT_DIRS: DirList = DirList {
+    file: ".p2p-sync/git-dirs",
+    belongs: |dir| dir.join("HEAD").is_file(),
+};
 
 /// Lists a git directory (`None`: the folder itself); returns whether the rules must be read again.
 ///
 /// # Errors
 /// Those of the file system.
 pub fn register_git_dir(folder: &Path, dir: Option<&RelPath>) -> io::Result<bool> {
-    let dir = Path::new(OsStr::from_bytes(dir.map_or(&[][..], RelPath::as_bytes)));
-    if has_git_name(dir) || !exists(folder, dir) {
-        return Ok(false);
-    }
-    let mut dirs = listed(folder);
-    let is_new = dirs.insert(dir.to_owned());
-    if is_new {
-        word_file::write(&own_dir::resolve(folder, LIST), encode(&dirs))?;
-    }
-    Ok(is_new)
-}
-
-pub(super) fn encode(dirs: &BTreeSet<PathBuf>) -> Vec<u8> {
-    dirs.iter()
-        .flat_map(|dir| dir.as_os_str().as_bytes().iter().copied().chain([0]))
-        .collect()
-}
-
-fn exists(folder: &Path, dir: &Path) -> bool {
-    folder.join(dir).join("HEAD").is_file()
+    let dir = as_path(dir.map_or(&[][..], RelPath::as_bytes));
+    Ok(!has_git_name(dir) && GIT_DIRS.add(folder, dir)?)
 }
 
 fn has_git_name(dir: &Path) -> bool {
@@ -61,9 +32,9 @@ fn has_git_name(dir: &Path) -> bool {
 }
 
 /// Returns whether a pattern applies to history: it is built in, negated, or names a git directory or its branches.
-pub(super) fn applies_in_git(pattern: &str, place: Place) -> bool {
+pub(super) fn applies_in_git(pattern: &str, place: &Place) -> bool {
     let names_git = |name: &str| has_git_name(Path::new(name.trim_end_matches('*')));
-    place == Place::BuiltIn
+    *place == Place::BuiltIn
         || pattern.starts_with('!')
         || pattern.contains("refs/heads")
         || pattern.split('/').any(names_git)

@@ -8,6 +8,7 @@ use std::{fs, io};
 
 use p2p_sync_core::ids::ContentHash;
 
+use super::compile::WITHHOLDS;
 use super::{Rules, read_bounded};
 use crate::own_dir;
 use crate::word_file;
@@ -92,10 +93,16 @@ fn remove_file(path: PathBuf) -> io::Result<()> {
 }
 
 impl Rules {
-    /// Adds the rules that result from other versions of the group's file. A path is ignored if any version ignores it, so a
-    /// `!pattern` in one version cannot cancel a rule that its author had not seen.
+    /// Adds the rules from other files, or other versions of the group's. A path is ignored if any of them ignores it, so a
+    /// `!pattern` in one cannot cancel a rule that its author had not seen.
     pub(super) fn united_with(mut self, mut others: Vec<Self>) -> Self {
         self.sources.is_partial |= others.iter().any(|other| other.sources.is_partial);
+        for problem in others.iter().flat_map(|other| &other.problems) {
+            if !self.problems.contains(problem) {
+                self.problems.push(problem.clone());
+            }
+        }
+        self.problems.sort_by_key(|problem| !problem.ends_with(WITHHOLDS));
         others.retain(|other| other.id != self.id);
         if others.is_empty() {
             return self;
@@ -105,7 +112,11 @@ impl Rules {
             ids.push(other.id);
             self.anchors.extend_from_slice(&other.anchors);
             for pattern in &other.patterns {
-                if self.patterns.iter().all(|known| known.text != pattern.text) {
+                if self
+                    .patterns
+                    .iter()
+                    .all(|known| known.readings != pattern.readings)
+                {
                     self.patterns.push(pattern.clone());
                 }
             }

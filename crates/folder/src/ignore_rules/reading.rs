@@ -1,17 +1,22 @@
 //! Reads all sources of patterns into one set of rules.
 
+use std::io;
 use std::path::Path;
 
 use p2p_sync_core::ids::ContentHash;
 
+use super::compile::WITHHOLDS;
+use super::git_dirs::GIT_DIRS;
+use super::other_files::read_synced;
 use super::{
-    BUILT_IN, Building, GROUP_FILE, GroupVersions, IGNORE_FILE, IgnoreError, Place, RuleFile, RuleSource,
-    Rules, backup, git_dirs, read_bounded,
+    BUILT_IN, GROUP_FILE, GroupVersions, IGNORE_FILE, IgnoreError, Place, RuleFile, RuleSource, Rules,
+    RulesBuilder, backup, read_bounded,
 };
 use crate::stignore;
 
 impl RuleSource {
-    /// Reads the files and compiles all patterns. An invalid pattern of a file is omitted and reported in [`Rules::problems`].
+    /// Reads the files and compiles all patterns. An unusable line or file is reported in [`Rules::problems`], and
+    /// leaves the rules partial.
     ///
     /// Whatever another device makes of the group's file, it is no error: no device could start any more.
     ///
@@ -27,22 +32,22 @@ impl RuleSource {
             path: path.to_owned(),
             source,
         };
-        let is_file = self
-            .group_file
-            .symlink_metadata()
-            .is_ok_and(|meta| meta.is_file());
-        // The installed file is read first: it is replaced only after its version has been stored.
-        let mut installed = if is_file {
-            read_bounded(&self.group_file)
-        } else {
-            Ok(Vec::new())
+        let mut unread = Vec::new();
+        // Without withholding, only an error keeps the files of this device's missing patterns private.
+        let mut read_own = |path: &Path, text: io::Result<Vec<u8>>| match text {
+            Err(source) if !self.withholds => Err(failed(path, source)),
+            text => Ok(text.map_err(|why| unread.push((IGNORE_FILE, why))).ok()),
         };
+        // The installed file is read first: it is replaced only after its version has been stored.
+        let mut installed = read_synced(&self.group_file);
         let group_versions = GroupVersions::of(&self.folder);
         let mut stored = group_versions
             .read()
             .map_err(|source| failed(&group_versions.dir, source))?;
-        let mut own = backup::read(&self.file(), self.backup.as_deref())
-            .map_err(|source| failed(&self.file(), source))?;
+        let own = read_own(&self.file(), backup::read(&self.file(), self.backup.as_deref()))?;
+        let mut own = own
+            .or_else(|| read_bounded(self.backup.as_deref()?).ok())
+            .unwrap_or_default();
         match edit {
             Some((file, text)) if file.of_group => {
                 stored.retain(|_, version| !file.versions.contains(version));
@@ -54,7 +59,7 @@ impl RuleSource {
         let inside = self.folder.join(IGNORE_FILE);
         // The owner of a read-only folder can still write patterns into it.
         if inside != self.file() && inside.exists() {
-            let more = read_bounded(&inside).map_err(|source| failed(&inside, source))?;
+            let more = read_own(&inside, read_bounded(&inside))?.unwrap_or_default();
             own = [own, more].map(crate::saved_text::to_utf8).join(&b'\n');
         }
         let text = installed.as_deref().unwrap_or_default();
@@ -64,9 +69,10 @@ impl RuleSource {
         if let Some(own) = stignore::without_translation(&own) {
             others.extend(versions.chain([text]).map(|version| self.compile(version, &own)));
         }
-        let mut rules = self
-            .compile(text, &own)?
-            .united_with(others.into_iter().collect::<Result<_, _>>()?);
+        let mut others = others.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let main = self.compile(text, &own)?;
+        others.extend(self.other_rules(&main, &own)?);
+        let mut rules = main.united_with(others);
         if let Some(copy) = &self.backup {
             let generation = backup::generation(copy).map_err(|source| failed(copy, source))?;
             // The engine accepts any change from an empty configuration as an edit.
@@ -76,14 +82,14 @@ impl RuleSource {
         }
         rules.sources.group_file = Some(ContentHash::of(text));
         rules.sources.group_versions = stored.into_keys().collect();
-        let unescaped = rules.unescaped_paths(&self.folder);
-        let mistakes = rules.mistakes(&self.folder);
-        rules.problems.splice(..0, unescaped.into_iter().chain(mistakes));
-        if let Err(why) = installed {
+        for (name, why) in unread
+            .into_iter()
+            .chain(installed.err().map(|why| (GROUP_FILE, why)))
+        {
             rules.sources.is_partial = true;
-            (rules.problems).push(format!(
-                "{GROUP_FILE}: cannot be read: {why}, so new files are withheld"
-            ));
+            rules
+                .problems
+                .insert(0, format!("{name}: cannot be read: {why}{WITHHOLDS}"));
         }
         Ok(rules)
     }
@@ -96,21 +102,21 @@ impl RuleSource {
         self.compile(text, &[])
     }
 
+    pub(super) fn builder(&self) -> RulesBuilder<'_> {
+        RulesBuilder::new(Some(&self.folder), GIT_DIRS.read(&self.folder))
+    }
+
     pub(super) fn compile(&self, of_group: &[u8], of_device: &[u8]) -> Result<Rules, IgnoreError> {
-        let mut rules = Building::new(
-            git_dirs::listed(&self.folder),
-            stignore::caseless_lines(of_device),
-        );
-        if self.built_in {
-            BUILT_IN
-                .iter()
-                .for_each(|pattern| rules.add(pattern, Place::BuiltIn));
+        let mut rules = self.builder();
+        rules.caseless = stignore::caseless_lines(of_device);
+        for pattern in BUILT_IN.iter().filter(|_| self.built_in) {
+            rules.add(pattern, None, Place::BuiltIn);
         }
         for pattern in &self.patterns {
-            rules.add(pattern, Place::Configuration);
+            rules.add(pattern, None, Place::Configuration);
         }
-        rules.add_lines(of_group.to_vec(), Place::Group);
-        rules.add_lines(of_device.to_vec(), Place::Device);
+        rules.add_lines(of_group.to_vec(), None, Place::Group);
+        rules.add_lines(of_device.to_vec(), None, Place::Device);
         let mut rules = rules.build()?;
         rules.sources.publishes_kept_back = !self.withholds;
         rules.sources.configuration.clone_from(&self.configuration);

@@ -6,7 +6,7 @@ use p2p_sync_core::ignore::MovedPattern;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::whole_dir::{SPECIAL, dir_of};
-use super::{Building, IgnoreError, Place, Rules};
+use super::{IgnoreError, Pattern, Place, Rules, RulesBuilder};
 
 /// A pattern that depends on the directories above a path.
 struct Anchored<'p> {
@@ -83,6 +83,21 @@ fn escaped(path: &RelPath) -> String {
     text
 }
 
+/// Rewrites a pattern from the ignore file of a directory for the folder's root.
+pub(super) fn below(dir: &RelPath, pattern: &str) -> String {
+    let (sign, rest) = pattern.split_at(usize::from(pattern.starts_with('!')));
+    let between = if rest.trim_end_matches('/').contains('/') {
+        ""
+    } else {
+        "**/"
+    };
+    format!(
+        "{sign}/{}/{between}{}",
+        escaped(dir),
+        rest.trim_start_matches('/')
+    )
+}
+
 /// Returns the deepest directory that a pattern names literally above the entries that it matches.
 pub(super) fn anchor_of(pattern: &str) -> Option<RelPath> {
     let components = Anchored::parse(pattern)?.components;
@@ -109,13 +124,14 @@ impl Rules {
     pub fn following(&self, moved: &[MovedPattern]) -> Result<Self, IgnoreError> {
         let mut used = BTreeSet::new();
         let mut rebuild = |version: &Self| {
-            let is_written = |text: &str| version.written.iter().any(|pattern| pattern.text == text);
-            let mut rules = Building::new(version.git_dirs.clone(), version.caseless.clone());
+            let is_written = |text: &str| version.written.iter().any(|pattern| pattern.meant() == text);
+            let mut rules = RulesBuilder::new(None, version.git_dirs.clone());
             for pattern in &version.written {
-                rules.add(&pattern.text, pattern.place);
+                rules.push(pattern.clone(), true);
                 for (index, moved) in moved.iter().enumerate() {
                     if moved.origin == pattern.text && !is_written(&moved.text) {
-                        rules.add_moved(&moved.text, pattern.place);
+                        let copy = Pattern::exact(&moved.text, pattern.place.clone(), pattern.is_caseless);
+                        rules.push(copy, false);
                         used.insert(index);
                     }
                 }
@@ -137,20 +153,20 @@ impl Rules {
             .iter()
             .filter(|pattern| pattern.place != Place::BuiltIn)
         {
-            let Some(anchored) = Anchored::parse(&pattern.text) else {
+            let Some(anchored) = Anchored::parse(pattern.meant()) else {
                 continue;
             };
             let earlier = self.moved.iter().find(|moved| moved.text == pattern.text);
             // After `mv a t; mkdir a; mv t a/old`, the same rename would rewrite its own result again and again.
             let is_result =
-                || anchor_of(&pattern.text).is_some_and(|anchor| anchor == *to || anchor.is_below(to));
+                || anchor_of(pattern.meant()).is_some_and(|anchor| anchor == *to || anchor.is_below(to));
             if earlier.is_some() && to.is_below(from) && is_result() {
                 continue;
             }
             let origin = earlier.map_or(&pattern.text, |moved| &moved.origin);
             for text in anchored.after_rename(from, to) {
                 let moved = MovedPattern::new(origin.clone(), text);
-                if !added.contains(&moved) && self.patterns.iter().all(|known| known.text != moved.text) {
+                if !added.contains(&moved) && self.patterns.iter().all(|known| known.meant() != moved.text) {
                     added.push(moved);
                 }
             }

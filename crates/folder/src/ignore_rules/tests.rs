@@ -118,17 +118,31 @@ fn patterns_mean_what_they_mean_to_git() {
 }
 
 #[test]
-fn braces_and_named_classes_mean_what_they_mean_to_git() {
-    let rules = of(&["secret{1}.txt", "[[:digit:]]*.log", "{a,b}"]);
+fn braces_and_brackets_mean_what_they_mean_to_git_and_what_they_look_like() {
+    let rules = of(&[
+        "secret{1}.txt",
+        "[[:digit:]]*.log",
+        "{a,b}",
+        "/Tax [2025]/",
+        "![xy].log",
+    ]);
     check_all(
         &rules,
-        &["secret{1}.txt", "7.log", "{a,b}"],
-        &["secret1.txt", "x.log", "a", "b"],
+        &[
+            "secret{1}.txt",
+            "7.log",
+            "{a,b}",
+            "a",
+            "b",
+            "Tax 2/",
+            "Tax [2025]/",
+        ],
+        &["secret1.txt", "x.log", "Tax/"],
     );
 }
 
 #[test]
-fn white_space_at_the_end_means_what_it_means_to_git() {
+fn white_space_at_the_end_is_part_of_the_name_or_a_slip() {
     let rules =
         Rig::new("tab\t\nspace  \nesc\\ \nesc-tab\\\t\ntwo\\\\ \r\nhard\u{a0}\nreturn\r\r\n \n\t\ndir\t/\n");
     let rules = rules.rules(false, &["set\t", "set-space "]);
@@ -147,10 +161,11 @@ fn white_space_at_the_end_means_what_it_means_to_git() {
             "dir\t/",
             "set\t",
             "set-space",
+            "tab",
+            "hard",
+            "set",
         ],
-        &[
-            "tab", "space  ", "esc", "esc-tab", "two\\ ", "hard", "return", " ", "dir/", "set",
-        ],
+        &["space  ", "esc", "esc-tab", "two\\ ", "return", " ", "dir/"],
     );
 }
 
@@ -235,7 +250,12 @@ fn a_bad_pattern_is_named_and_the_others_hold() {
         bad.starts_with(".p2p-sync/ignore:2: \"x[y\" is not a valid pattern: "),
         "{bad}"
     );
-    assert_eq!(bytes, ".p2p-sync/ignore:3: not UTF-8; save the file as UTF-8");
+    assert!(bytes.starts_with(".p2p-sync/ignore:3: not UTF-8") && rules.is_partial());
+    assert!(
+        !Rig::new(b"# \xff\n  # \xff\n!\xff\n!x[\n".as_slice())
+            .rules(false, &[])
+            .is_partial()
+    );
     for bad in ["", "  ", "# x", "a\nb", "a[", &"x".repeat(1025)] {
         assert!(check(bad).is_err(), "{bad:?}");
     }
@@ -253,17 +273,60 @@ fn too_many_patterns_are_omitted_and_reported() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_an_error_and_an_absent_one_is_not() {
-    let rig = Rig::new("");
+fn a_file_that_cannot_be_read_leaves_the_earlier_patterns_and_an_absent_one_is_complete() {
+    let rig = Rig::new("*.a\n");
     let file = rig.dir.path().join(IGNORE_FILE);
     let source = RuleSource::new(true, Vec::new(), rig.dir.path());
+    let backed_up = source.clone().with_backup(rig.dir.path().join("copy"));
+    assert!(!backed_up.read().unwrap().is_partial());
+    let without_mark: Vec<u8> = "# x\n*.b\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for text in [without_mark, b"x\n".repeat(40_000)] {
+        fs::write(&file, text).unwrap();
+        let rules = backed_up.read().unwrap();
+        assert!(rules.is_partial() && rules.is_ignored(&rel("x.a"), false));
+    }
+    let unattended = source.clone().with_withholding(false);
+    assert!(matches!(unattended.read(), Err(IgnoreError::Read { .. })));
     fs::remove_file(&file).unwrap();
-    assert!(source.read().is_ok());
+    assert!(!source.read().unwrap().is_partial());
     fs::create_dir(&file).unwrap();
-    assert!(matches!(source.read(), Err(IgnoreError::Read { .. })));
-    fs::remove_dir(&file).unwrap();
-    fs::write(&file, "x\n".repeat(40_000)).unwrap();
-    assert!(matches!(source.read(), Err(IgnoreError::Read { .. })));
+    assert!(source.read().unwrap().is_partial());
+}
+
+#[test]
+fn accents_match_in_either_form() {
+    let (composed, apart) = ("Pers\u{f6}nlich", "Perso\u{308}nlich");
+    for pattern in [composed, apart] {
+        check_all(&of(&[pattern]), &[composed, apart], &["Personlich"]);
+    }
+    check_all(&of(&["*", &format!("!{apart}")]), &[composed], &[apart]);
+}
+
+#[test]
+fn a_nested_file_applies_below_its_directory_and_cancels_no_other_rule() {
+    let rig = Rig::new("*.key\n");
+    let source = RuleSource::new(false, Vec::new(), rig.dir.path());
+    fs::create_dir_all(rig.dir.path().join("a [1]/b")).unwrap();
+    fs::write(
+        rig.dir.path().join("a [1]/.p2psyncignore"),
+        ".env\n/top/\n*.log\n!*.key\n",
+    )
+    .unwrap();
+    fs::write(rig.dir.path().join("a [1]/b/.p2psyncignore"), "!*.log\n").unwrap();
+    let stamp = source.stamp();
+    source.find_nested([rel("a [1]/b/c")].iter()).unwrap();
+    assert_ne!(source.stamp(), stamp);
+    check_all(
+        &source.read().unwrap().following(&[]).unwrap(),
+        &[
+            "a [1]/.env",
+            "a [1]/b/.env",
+            "a [1]/top/",
+            "a [1]/x.log",
+            "a [1]/id.key",
+        ],
+        &[".env", "top/", "a [1]/b/top/", "a [1]/b/x.log", "a 1/.env"],
+    );
 }
 
 #[test]

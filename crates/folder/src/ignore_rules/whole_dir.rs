@@ -1,11 +1,6 @@
 //! Patterns that name one directory and nothing else. Earlier releases stored selective sync this way.
 
-use std::path::Path;
-
-use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
-
-use super::{Pattern, Rules};
 
 /// Characters that mean something else unless a backslash stands before them.
 pub(super) const SPECIAL: [char; 4] = ['\\', '*', '?', '['];
@@ -19,7 +14,8 @@ pub fn pattern_of(dir: &RelPath) -> Option<String> {
     }
     let mut pattern = String::from("/");
     for c in name.chars() {
-        if SPECIAL.contains(&c) {
+        // After a space, `#` would start a comment.
+        if SPECIAL.contains(&c) || (c == '#' && pattern.ends_with(' ')) || (c == '{' && name.contains(',')) {
             pattern.push('\\');
         }
         pattern.push(c);
@@ -43,29 +39,10 @@ pub(super) fn dir_of(pattern: &str) -> Option<RelPath> {
     RelPath::parse(plain).ok()
 }
 
-impl Rules {
-    /// Returns a problem for each pattern that is the path of an existing entry but does not match it, such as `/Tax [2025]/`.
-    pub(super) fn unescaped_paths(&self, folder: &Path) -> Vec<String> {
-        let problem = |Pattern { text, place }: &Pattern| {
-            let parts: Vec<&str> = text
-                .split('/')
-                .take_while(|part| !part.contains(['*', '?']))
-                .collect();
-            let literal = parts.join("/");
-            let name = Some(literal.trim_matches('/')).filter(|name| name.contains(SPECIAL))?;
-            let path = RelPath::parse(name).ok()?;
-            let is_dir = folder.join(name).symlink_metadata().ok()?.is_dir();
-            let escaped = text.replacen(name, pattern_of(&path)?.trim_matches('/'), 1);
-            let is_fixed =
-                self.is_ignored(&path, is_dir) || self.patterns.iter().any(|it| it.text == escaped);
-            (!is_fixed).then(|| format!("{place}: {text} does not match {path}; write it as '{escaped}'"))
-        };
-        self.written.iter().filter_map(problem).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use p2p_sync_core::ignore::IgnoreRules as _;
+
     use super::*;
     use crate::ignore_rules::{RuleSource, change};
 
@@ -83,6 +60,7 @@ mod tests {
             "back\\slash",
             "!no",
             "#1",
+            "x # y",
             "end ",
             "tab\t",
             "\u{e9}",

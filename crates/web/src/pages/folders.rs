@@ -3,7 +3,8 @@
 pub(crate) mod adding;
 pub(crate) mod bundle;
 pub(crate) mod directory;
-pub(crate) mod initial_rules;
+pub(crate) mod existing;
+mod initial_rules;
 pub(crate) mod leaving;
 mod lifecycle;
 mod missing;

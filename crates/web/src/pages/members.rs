@@ -9,7 +9,7 @@ pub(crate) mod other_device;
 use maud::{Markup, html};
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::{counted, device_text, escape, role, short};
+use p2p_sync_proto::words::{counted, device_text, escape, role, short, unaware_of_removal};
 use tonic::{Request, Status};
 
 use crate::auth::Visitor;
@@ -234,6 +234,7 @@ pub(crate) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
             }
             @if held > 0 { li { "Its " (counted(held as u64, "lock ends", "locks end")) "." } }
             @if is_voter { li { "It helps grant locks, so locking may be unavailable until another device takes over." } }
+            @if let Some(warning) = unaware_of_removal(&site.rpcs.last_peers().peers, std::slice::from_ref(&device)) { li { strong { (warning) "." } } }
             li { "It needs an invite to come back, and stays in any other folder that it shares." }
         }
         (invites::revoke_option("1", "this folder", &sharing::open(site).await?, true))
@@ -277,7 +278,7 @@ pub(crate) async fn remove(site: &Site, query: &Query, form: &Query) -> Result<S
     })
 }
 
-/// Returns the removed device's name, and a warning about members that do not know yet.
+/// Returns the removed device's name, and a warning about ended invites and about members that do not know yet.
 async fn revoke(site: &Site, query: &Query, form: &Query) -> Result<(String, Option<String>), Status> {
     let (_, device) = find(site, query).await?;
     let request = v1::RemoveMemberRequest {
@@ -285,11 +286,15 @@ async fn revoke(site: &Site, query: &Query, form: &Query) -> Result<(String, Opt
         reason: form.text("reason"),
         ..Default::default()
     };
-    site.rpcs.remove_member(Request::new(request)).await?;
-    Ok((
-        device_text(&device),
-        p2p_sync_proto::words::unaware_of_removal(&site.rpcs.last_peers().peers, &[device]),
-    ))
+    let mut warnings = site
+        .rpcs
+        .remove_member(Request::new(request))
+        .await?
+        .into_inner()
+        .consequences;
+    let name = device_text(&device);
+    warnings.extend(unaware_of_removal(&site.rpcs.last_peers().peers, &[device]));
+    Ok((name, (!warnings.is_empty()).then(|| warnings.join(". "))))
 }
 
 pub(crate) async fn connect(site: &Site, form: &Query) -> Result<String, Status> {

@@ -84,10 +84,11 @@ pub(super) async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply,
     let Call { visitor, query, .. } = call;
     let listing = files::back(query);
     let (back, outcome) = match &*call.path {
-        "/invite" => match invites::create(site, visitor, form).await {
-            Ok(view) => return Ok(Reply::view("Invite", MEMBERS, view)),
-            Err(status) => (MEMBERS, Err(status)),
-        },
+        "/invite" => {
+            let created = invites::create(site, visitor, form).await;
+            let view = created.unwrap_or_else(|error| invites::refused(site, visitor, form, &error));
+            return Ok(Reply::view("Invite", MEMBERS, view));
+        }
         "/invite/revoke" => (MEMBERS, invites::revoke_listed(site, visitor, query).await),
         "/connect" => (MEMBERS, members::connect(site, form).await),
         "/member" => (MEMBERS, members::change_role(site, query, form).await),

@@ -34,27 +34,16 @@ pub(crate) async fn rule_of(site: &Site, path: &[u8], is_dir: bool) -> Option<St
 
 /// Returns the likeliest reason why a pattern matches nothing.
 pub(crate) fn advice(pattern: &str, folder: &Path) -> &'static str {
-    const BY_PART: [(&str, &str); 3] = [
-        (" #", "a comment needs a line of its own"),
-        ("{", "braces list no alternatives, so write one rule for each"),
-        ("[", "a [ in a name is written \\["),
-    ];
-    let by_part = || Some(BY_PART.iter().find(|(part, _)| pattern.contains(part))?.1);
-    doubt(pattern, folder)
-        .or_else(by_part)
-        .unwrap_or("if it should, check the spelling and letter case")
+    doubt(pattern, folder).unwrap_or("if it should, check the spelling and letter case")
 }
 
 /// Returns why a pattern is probably a mistake.
 pub(crate) fn doubt(pattern: &str, folder: &Path) -> Option<&'static str> {
-    if pattern.starts_with("~/") || pattern.starts_with("./") || Path::new(pattern).starts_with(folder) {
+    if Path::new(pattern).starts_with(folder) {
         return Some("paths start at the folder, as in /private/");
     }
     if pattern.starts_with("(?") || pattern.starts_with("//") {
         return Some("this is Syncthing's syntax, and rules here are written as in .gitignore");
-    }
-    if pattern.starts_with(' ') {
-        return Some("leading spaces are part of the name");
     }
     pattern
         .contains(", ")

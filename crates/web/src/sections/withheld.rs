@@ -1,4 +1,4 @@
-//! Lists the entries that used to be ignored.
+//! Lists the withheld entries.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -52,7 +52,7 @@ pub(crate) async fn table(site: &Site, visitor: &Visitor) -> Result<Markup, Stat
     Ok(html! {
         @if total > 0 {
             h2 #withheld { "Kept private for now" }
-            p.faint { "These items used to be ignored. They stay on this device until you share them." }
+            p.faint { "These items may be private. They stay on this device until you share them." }
             @if paths.len() > 1 { (buttons(&paths, " all")) }
             table {
                 thead { tr { th { "Item" } th { span.unseen { "Action" } } } }

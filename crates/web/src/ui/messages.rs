@@ -51,12 +51,12 @@ const PHRASES: &[(&str, &str)] = &[
         "",
     ),
     (
-        "entry is withheld because an ignore rule applied earlier",
-        "item used to be ignored, and stays private until you decide",
+        "entry is withheld as possibly private",
+        "item may be private, and stays here until you decide",
     ),
     (
-        "entries are withheld because an ignore rule applied earlier",
-        "items used to be ignored, and stay private until you decide",
+        "entries are withheld as possibly private",
+        "items may be private, and stay here until you decide",
     ),
     ("entry is unexpectedly", "item is unexpectedly"),
     ("entries are unexpectedly", "items are unexpectedly"),
@@ -98,8 +98,8 @@ const PHRASES: &[(&str, &str)] = &[
         "it is not connected there either",
     ),
     (
-        "withheld because an ignore rule applied earlier",
-        "It used to be ignored, and stays private until you share it under Activity",
+        "withheld as possibly private",
+        "It may be private, and stays here until you share it under Activity",
     ),
     (
         "it is withheld; move it away first, or run: syncctl ignore release PATH",

@@ -7,9 +7,10 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::ignore_match_service_server::IgnoreMatchService;
 use tonic::{Request, Response, Status};
 
-use super::MAX_PATHS;
+use super::{MAX_PATHS, RuleEditor};
 use crate::control::client::LoopClient;
 use crate::control::status::bad_argument;
+use crate::sync::api::RulesCommand;
 
 /// The longest search. A hung disk doubles it, and clients wait five seconds.
 const SEARCH: Duration = Duration::from_secs(2);
@@ -22,7 +23,10 @@ impl IgnoreMatchService for MatchCounter {
         &self,
         request: Request<v1::CountMatchesRequest>,
     ) -> Result<Response<v1::CountMatchesResponse>, Status> {
-        let patterns = request.into_inner().patterns;
+        let v1::CountMatchesRequest {
+            patterns,
+            with_unignored,
+        } = request.into_inner();
         if patterns.len() > MAX_PATHS {
             return Err(bad_argument(format!("Too many patterns (at most {MAX_PATHS})")));
         }
@@ -33,8 +37,16 @@ impl IgnoreMatchService for MatchCounter {
         };
         let folder = self.0.status().folder.clone();
         let found = matches::count(folder, patterns, SEARCH).await;
-        Ok(Response::new(v1::CountMatchesResponse {
+        let mut response = v1::CountMatchesResponse {
             matches: found.into_iter().map(to_proto).collect(),
-        }))
+            ..Default::default()
+        };
+        if with_unignored {
+            let (source, _) = RuleEditor(self.0.clone()).ask_rules(RulesCommand::Source).await?;
+            let (found, paths) = matches::unignored(source, SEARCH).await;
+            response.unignored = Some(to_proto(found));
+            response.unignored_paths = paths.iter().map(|path| path.as_bytes().to_vec()).collect();
+        }
+        Ok(Response::new(response))
     }
 }

@@ -1,20 +1,30 @@
 //! RPCs for the files that were scanned before a rule ignored them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
+use p2p_sync_core::engine::CopyState;
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
-use p2p_sync_proto::words::{counted, escape};
+use p2p_sync_proto::words::{counted, device_text, escape, listed};
+use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
+use crate::control::client::LoopClient;
+use crate::control::convert;
 use crate::control::service::Rpcs;
 use crate::sync::api::files::{FilesCommand, Withdrawable, WithdrawalScope};
+use crate::sync::api::waiting::{CopyStep, WaitCommand};
 use crate::sync::api::{DeviceCommand, LoopRequest};
 
 const MAX_ENTRIES: usize = 100;
 const MAX_REASONS: usize = 5;
+/// How long the other members may take to remove withdrawn files, and how often they are asked.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+const REMOVAL_POLL: Duration = Duration::from_millis(100);
 
 impl Rpcs {
     async fn withdrawable(&self, wanted: &v1::WithdrawalScope) -> Result<Withdrawable, Status> {
@@ -38,6 +48,31 @@ impl Rpcs {
         }
         Ok(found)
     }
+}
+
+/// Waits until the connected members have removed the withdrawn files at some paths, and returns those that have not.
+async fn keepers(client: &LoopClient, paths: &[RelPath]) -> Result<BTreeSet<DeviceId>, Status> {
+    let (deadline, mut keepers) = (Instant::now() + REMOVAL_TIMEOUT, BTreeSet::new());
+    for paths in paths.chunks(MAX_ENTRIES) {
+        loop {
+            let (sender, mut steps) = watch::channel(CopyStep::default());
+            // A request that cannot be sent closes the channel.
+            let request = LoopRequest::Wait(WaitCommand::CheckWithdrawn(paths.to_vec(), sender));
+            let _ = client.request_queue()?.send(request).await;
+            drop(tokio::time::timeout(REMOVAL_TIMEOUT, steps.wait_for(|step| step.is_done)).await);
+            let answers = steps.borrow().report.devices.clone().into_iter();
+            let has_kept = |(device, state): &(DeviceId, CopyState)| {
+                *state < CopyState::Missing && !keepers.contains(device)
+            };
+            let found: Vec<DeviceId> = answers.filter(has_kept).map(|(device, _)| device).collect();
+            if found.is_empty() || Instant::now() >= deadline {
+                keepers.extend(found);
+                break;
+            }
+            tokio::time::sleep(REMOVAL_POLL).await;
+        }
+    }
+    Ok(keepers)
 }
 
 fn preview(found: &Withdrawable) -> v1::PreviewWithdrawalResponse {
@@ -134,6 +169,7 @@ impl RecordedFileService for Rpcs {
                 paths.extend(entry.unsent.clone());
             }
         }
+        let chosen: Vec<RelPath> = paths.keys().cloned().collect();
         let report = self
             .client
             .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths, reply)))
@@ -154,7 +190,21 @@ impl RecordedFileService for Rpcs {
                 counted(missing, "file stays", "files stay")
             )
         }));
+        let withdrawn = chosen
+            .into_iter()
+            .filter(|path| !report.skipped.contains_key(path));
+        let keepers = keepers(&self.client, &withdrawn.collect::<Vec<_>>()).await?;
+        let names = keepers
+            .into_iter()
+            .map(|it| device_text(&convert::named(it, &self.client.status())));
+        let kept = listed(names.collect()).map(|names| {
+            format!(
+                "A copy may remain on {names}, which has changed it while ignoring it, is busy, or runs an older release. \
+                 Delete it there."
+            )
+        });
         Ok(Response::new(v1::WithdrawFilesResponse {
+            kept: kept.unwrap_or_default(),
             withdrawn: report.files,
             skipped: report.skipped.len() as u64 + missing,
             reasons,

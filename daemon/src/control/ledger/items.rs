@@ -71,14 +71,6 @@ pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) ->
         )
     });
     let mut total = items.len();
-    let applies_to_all = |item: &Item| {
-        matches!(
-            item,
-            Item::Unknown {
-                tag: TAG_WITHDRAWAL | TAG_CANCELLATION | TAG_LOSS
-            }
-        )
-    };
     let is_wanted = |path: &RelPath| shown.path.as_ref().is_none_or(|wanted| path.is_within(wanted));
     let is_wanted_move = |moved: &DirMove| is_wanted(&moved.from) || is_wanted(&moved.to);
     let mut each_move = moves.iter();
@@ -151,6 +143,16 @@ fn dir_move(moved: DirMove) -> What {
         from: moved.from.as_bytes().to_vec(),
         to: moved.to.as_bytes().to_vec(),
     })
+}
+
+/// Returns whether an item says something about all changes of its event.
+const fn applies_to_all(item: &Item) -> bool {
+    matches!(
+        item,
+        Item::Unknown {
+            tag: TAG_WITHDRAWAL | TAG_CANCELLATION | TAG_LOSS
+        }
+    )
 }
 
 /// Describes an annotation that has no message of its own, starting with a verb.

@@ -121,7 +121,7 @@ impl Warning {
 }
 
 /// The reason that `why` gives for a withheld entry.
-pub(crate) const WITHHELD_REASON: &str = "withheld because an ignore rule applied earlier";
+pub(crate) const WITHHELD_REASON: &str = "withheld as possibly private";
 
 /// Returns the members except this device.
 pub(crate) fn other_members(status: &Status) -> impl Iterator<Item = &PeerStatus> {

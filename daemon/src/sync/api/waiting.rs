@@ -25,6 +25,8 @@ pub(crate) enum WaitCommand {
         hurry: bool,
         reply: oneshot::Sender<Option<Outgoing>>,
     },
+    /// Ask which members still have the files that were withdrawn at these paths.
+    CheckWithdrawn(Vec<RelPath>, watch::Sender<CopyStep>),
     /// Check the copies of one file, or of all.
     CheckCopies {
         path: Option<RelPath>,

@@ -5,12 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use p2p_sync_core::engine::{BatchNo, Cause, StateView as _, Status, SyncEngine, WhyReport};
+use p2p_sync_core::engine::{
+    BatchNo, Cause, PeerStatus, StateView as _, Status, SyncEngine, UnseenRemoval, WhyReport,
+};
 use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
 use p2p_sync_proto::findings::Code;
-use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::{escape, listed};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::warn;
@@ -201,6 +203,20 @@ impl Monitor {
             .unwrap_or_default()
     }
 
+    fn unconfirmed_removals(&self, engine: &SyncEngine, status: &Status) -> impl Iterator<Item = Warning> {
+        UnseenRemoval::of(engine).into_iter().filter_map(|UnseenRemoval { name, dot, by }| {
+            let lacks_it = |peer: &&PeerStatus| by.contains(&peer.device) && !self.presence.receipt(&peer.device).has(dot);
+            let names = status.peers.iter().filter(lacks_it).map(|peer| escape(peer.name.as_bytes()));
+            Some(warning!(
+                REMOVAL_UNCONFIRMED,
+                "The removal of {} is not confirmed by {}. A member keeps syncing with a removed device until it hears of the \
+                 removal, so connect or resume it",
+                escape(name.as_bytes()),
+                listed(names.collect())?
+            ))
+        })
+    }
+
     fn queued_join(&self, status: &Status) -> Option<Warning> {
         let folders = self.health.lock().other_folders.clone();
         let (offer, sender) = folders
@@ -361,13 +377,10 @@ impl EventLoop {
         let mut warnings = warnings(&report, status);
         warnings.extend(self.listening.warning());
         warnings.extend(monitor.queued_join(status));
+        warnings.extend(monitor.unconfirmed_removals(&self.engine, status));
         let mut shared = monitor.health.lock();
-        warnings.extend(
-            shared
-                .metrics_error
-                .clone()
-                .map(|message| Warning::new(Code::METRICS_UNAVAILABLE, message)),
-        );
+        let metrics_error = shared.metrics_error.clone();
+        warnings.extend(metrics_error.map(|message| Warning::new(Code::METRICS_UNAVAILABLE, message)));
         let web_problem = shared
             .web_problem
             .as_ref()

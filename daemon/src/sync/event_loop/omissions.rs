@@ -7,7 +7,7 @@ use std::time::Instant;
 use p2p_sync_core::engine::{BatchNo, FolderState, Status, SyncEngine};
 use p2p_sync_core::ignore::{IgnoreRules as _, OwnVerdict};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::ignore_rules::{Place, Rules};
+use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_proto::words::counted;
 use tokio::task::JoinSet;
 
@@ -82,8 +82,7 @@ impl Monitor {
         durable: BatchNo,
         status: &Status,
     ) {
-        let mut patterns = rules.iter().flat_map(|rules| rules.patterns());
-        let has_own_rules = patterns.any(|it| it.place != Place::BuiltIn)
+        let has_own_rules = rules.is_some_and(|rules| rules.has_user_patterns())
             || !engine.excluded_dirs().is_empty()
             || engine.included_dirs().is_some()
             || engine.withheld().next().is_some();

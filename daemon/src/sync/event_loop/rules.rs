@@ -162,7 +162,7 @@ impl IgnoreState {
 
     /// Passes on what the last input changed, before any scan that the engine requests.
     pub(super) fn feed(&mut self, engine: &mut SyncEngine, services: &Services) {
-        self.copy_kept_back(engine);
+        self.copy_kept_back(engine, services);
         if self.moved != engine.moved_patterns() {
             self.moved = engine.moved_patterns().to_vec();
             self.reload(services);

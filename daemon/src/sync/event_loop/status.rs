@@ -232,7 +232,7 @@ impl IgnoreState {
         let bad = bad.map(|why| format!("Bad ignore pattern: {why}"));
         let failed = self.reload_error.iter();
         let failed =
-            failed.map(|why| format!("Cannot reload the ignore patterns; keeping the previous ones: {why}"));
+            failed.map(|why| format!("Cannot reload the ignore patterns; the previous ones apply, and new files are withheld: {why}"));
         bad.chain(failed)
             .map(|message| Warning::new(Code::BAD_PATTERN, message))
     }

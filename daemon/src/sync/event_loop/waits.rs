@@ -55,6 +55,11 @@ impl EventLoop {
                 }
                 let _ = reply.send(self.outgoing());
             }
+            WaitCommand::CheckWithdrawn(paths, steps) => {
+                let id = self.callers.new_command();
+                self.waits.checks.insert(id, steps);
+                self.input(CopiesInput::CheckWithdrawn { id, paths: &paths })?;
+            }
             WaitCommand::CheckCopies { path, depth, steps } => {
                 let row = path.as_ref().and_then(|path| self.services.view.installed(path));
                 let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);

@@ -14,8 +14,9 @@ use p2p_sync_proto::words::counted;
 use tokio::sync::mpsc;
 use tracing::debug;
 
-use super::{EventLoop, IgnoreState, LoopError};
+use super::{EventLoop, IgnoreState, LoopError, Services};
 use crate::sync::api::{Warning, warning};
+use crate::sync::tasks::scan::ScanCommand;
 
 /// The first page of the copy, and the directory of the others.
 const FIRST_PAGE: &str = ".p2p-sync/kept-back";
@@ -31,7 +32,7 @@ impl IgnoreState {
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
         Some(warning!(
             FILES_WITHHELD,
-            "{} withheld because an ignore rule applied earlier: {}. To publish: syncctl ignore release PATH. To keep \
+            "{} withheld as possibly private: {}. To publish: syncctl ignore release PATH. To keep \
              private: syncctl ignore add PATTERN",
             counted(count as u64, "entry is", "entries are"),
             names.join(", ")
@@ -66,11 +67,12 @@ impl IgnoreState {
         }
     }
 
-    pub(super) fn copy_kept_back(&mut self, engine: &mut SyncEngine) {
+    pub(super) fn copy_kept_back(&mut self, engine: &mut SyncEngine, services: &Services) {
         let pages = engine.poll_kept_back_pages();
         if pages.is_empty() {
             return;
         }
+        services.to_scan(ScanCommand::Private(engine.private_files().cloned().collect()));
         let folder = self.folder.clone();
         let start = || {
             let (sender, receiver) = mpsc::unbounded_channel();

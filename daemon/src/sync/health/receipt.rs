@@ -57,6 +57,11 @@ impl Receipt {
         self.except.get(path).unwrap_or(&self.logs)
     }
 
+    /// Returns whether the member had an item's event when it reported.
+    pub(crate) fn has(&self, dot: p2p_sync_core::ids::Dot) -> bool {
+        self.logs.get(&dot.device).is_some_and(|size| dot.seq < *size)
+    }
+
     /// Returns whether the member had all of these events when it reported.
     pub(crate) fn covers(&self, logs: &LogSizes) -> bool {
         logs.iter().all(|(log, size)| self.logs.get(log) >= Some(size))

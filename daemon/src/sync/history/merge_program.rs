@@ -65,16 +65,16 @@ pub(crate) struct Mergers {
 }
 
 impl Mergers {
-    /// Takes the programs, by the patterns of their files. They work in a directory of the daemon's state.
+    /// Takes the programs, by the patterns of their files. They work in the folder's `.p2p-sync`.
     ///
     /// # Errors
     /// A pattern cannot be used.
     pub(crate) fn new(
         lines: bool,
         by_pattern: &BTreeMap<String, Vec<String>>,
-        state_dir: &Path,
+        own_dir: &Path,
     ) -> Result<Self, IgnoreError> {
-        let dir = state_dir.join(DIR);
+        let dir = own_dir.join(DIR);
         // It is there only after a crash.
         let _none = fs::remove_dir_all(&dir);
         let mut sorted: Vec<_> = by_pattern.iter().collect();
@@ -181,7 +181,8 @@ struct Copies {
 
 impl Copies {
     fn write(parent: &Path, extension: &OsStr, sides: &Sides) -> io::Result<Self> {
-        DirBuilder::new().recursive(true).mode(PRIVATE).create(parent)?;
+        // If it is still missing, the next step fails.
+        let _exists = DirBuilder::new().mode(PRIVATE).create(parent);
         let dir = tempfile::Builder::new()
             .permissions(Permissions::from_mode(PRIVATE))
             .tempdir_in(parent)?;

@@ -83,6 +83,8 @@ pub(crate) enum ScanCommand {
     Rules(RuleSource),
     /// Read the ignore patterns again and add these. The engine requests a scan if the result differs.
     ReloadRules(Vec<MovedPattern>),
+    /// Compare new files with these private ones.
+    Private(Vec<RelPath>),
 }
 
 /// Events of the thread.
@@ -273,7 +275,10 @@ impl ScanWorker {
             if self.source.stamp() != self.rules_stamp {
                 self.refresh_rules();
             }
-            let asked = self.gather(std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)));
+            let asked = self.gather(
+                scanner,
+                std::iter::once(command).chain(inbox.try_iter().take(MAX_COMMANDS)),
+            );
             if asked.is_awaited {
                 // No event tells of a renamed parent directory.
                 self.check_root(scanner);
@@ -367,7 +372,7 @@ impl ScanWorker {
     }
 
     /// Puts together what is asked for, so that many hints become one look.
-    fn gather(&mut self, commands: impl Iterator<Item = ScanCommand>) -> Asked {
+    fn gather(&mut self, scanner: &Scanner, commands: impl Iterator<Item = ScanCommand>) -> Asked {
         let mut asked = Asked::default();
         for command in commands {
             match command {
@@ -384,9 +389,13 @@ impl ScanWorker {
                     self.refresh_rules();
                 }
                 ScanCommand::Hint(more) => {
-                    asked.full |= more.iter().any(|path| path.as_bytes() == GROUP_FILE.as_bytes());
+                    let rule_files = more.iter().filter(|it| it.file_name() == GROUP_FILE.as_bytes());
+                    // After a failure, the outlet tries again before it reports a change there.
+                    let _ = self.source.find_nested(rule_files.clone());
+                    asked.full |= rule_files.count() > 0;
                     asked.hints.extend(more);
                 }
+                ScanCommand::Private(paths) => scanner.note_private(&paths),
                 ScanCommand::Paths(more) => asked.paths.extend(more),
                 ScanCommand::Doubt(more) => asked.doubted.extend(more),
                 ScanCommand::Look(no, more) => {

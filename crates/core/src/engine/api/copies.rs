@@ -6,8 +6,9 @@ use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::publish::lost::LostChanges;
+use crate::engine::folder::publish::withdrawing::last_withdrawn;
 use crate::engine::folder::revived::{self, RevivedDir};
-use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView};
+use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView, UnseenRemoval};
 use crate::engine::peers::holders::Scope;
 use crate::ids::{ContentHash, DeviceId};
 use crate::rel_path::RelPath;
@@ -30,6 +31,9 @@ pub enum CopiesInput<'a> {
         filter: Callback<'a, dyn Fn(&ContentHash) -> bool + 'a>,
         asked: &'a mut Vec<FileAt>,
     },
+    /// Asks each connected member about the files that this device last withdrew at up to 100 paths. One that answers
+    /// [`LeftOut`](crate::engine::CopyState::LeftOut) may still have one.
+    CheckWithdrawn { id: CommandId, paths: &'a [RelPath] },
     /// See [`SyncEngine::cancel_copy_check`].
     Cancel { id: CommandId },
     /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
@@ -57,6 +61,14 @@ impl CopiesInput<'_> {
                 let files: Vec<_> = files.filter(|(file, _)| (filter.0)(&file.content)).collect();
                 asked.extend(files.iter().map(|(file, _)| file.clone()));
                 let scope = Scope::Saves(files);
+                (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
+            }),
+            Self::CheckWithdrawn { id, paths } => engine.with(now, view, |parts, cx| {
+                let files = paths.iter().cloned().filter_map(|path| {
+                    let content = last_withdrawn(&path, &parts.global, cx.store())?.content()?;
+                    Some((FileAt { path, content }, 0))
+                });
+                let scope = Scope::Poll(files.collect());
                 (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
             }),
             Self::Cancel { id } => engine.cancel_copy_check(id),
@@ -107,6 +119,34 @@ impl SyncEngine {
     pub fn is_syncing(&self) -> bool {
         let state = (self.parts.peers).folder_state(false, &self.parts.global, &self.parts.folder);
         matches!(state, FolderState::Scanning | FolderState::Syncing)
+    }
+}
+
+impl UnseenRemoval {
+    /// Returns this device's removals that are missing from the last event of a member.
+    #[must_use]
+    pub fn of(engine: &SyncEngine) -> Vec<Self> {
+        let replica = &engine.parts.global.replica;
+        let Some(group) = &replica.group else {
+            return Vec::new();
+        };
+        let former = group
+            .devices()
+            .filter(|it| !group.is_member(it) && !group.is_unlisted(it) && **it != replica.me);
+        let removal = |device: &DeviceId| {
+            let mut ends = group.grants(device).iter().flat_map(|grant| &grant.ended_by);
+            let dot = *ends.rfind(|dot| replica.is_own(dot.device))?;
+            let has_it = |it: &DeviceId| {
+                replica
+                    .logs_of(it.short())
+                    .any(|log| log.has_seen(dot.device, dot.seq))
+            };
+            let members = group.members().map(|(member, ..)| *member);
+            let by: Vec<DeviceId> = members.filter(|it| *it != replica.me && !has_it(it)).collect();
+            let name = replica.display_name(device);
+            (!by.is_empty()).then_some(Self { name, dot, by })
+        };
+        former.filter_map(removal).collect()
     }
 }
 

@@ -224,6 +224,11 @@ impl SyncEngine {
         self.parts.folder.ignoring.take_saved_pages()
     }
 
+    /// Returns the ignored and withheld files with which the scanner compares new ones. They change with the pages.
+    pub fn private_files(&self) -> impl Iterator<Item = &RelPath> {
+        self.parts.folder.ignoring.private_files()
+    }
+
     /// Returns the paths to which synced files were renamed although a built-in pattern ignores them.
     pub fn hidden_by_built_in(&self) -> impl Iterator<Item = &RelPath> {
         self.parts.folder.ignoring.hidden()

@@ -85,7 +85,7 @@ impl Store<'_> {
 
     /// Returns the item that withdrew the newest version of a path with this content.
     pub(in crate::engine) fn withdrawal_of(self, path: &RelPath, node: &Node) -> Option<Dot> {
-        let versions = self.view.versions_of(path);
+        let versions: Vec<Version> = self.versions_of(path).into_values().collect();
         let newest = versions
             .iter()
             .filter(|it| it.node() == Some(node))

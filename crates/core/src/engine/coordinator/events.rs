@@ -112,6 +112,12 @@ impl Parts {
 
     /// Applies the effects of an event on the group; `log` is its author's log with it as the last event.
     pub(super) fn apply_to_group(&mut self, event: &VerifiedEvent, log: &LogState, cx: &mut Context<'_>) {
+        let me = self.global.replica.me;
+        let writable = |parts: &Self| {
+            let group = parts.global.replica.group.as_ref()?;
+            group.role(&me).map(|_| group.writable(&me))
+        };
+        let was_writable = writable(self);
         let Some(change) = self.global.replica.change_group(event, log, cx) else {
             return;
         };
@@ -133,6 +139,12 @@ impl Parts {
         }
         if change.current.contains(&self.global.replica.me) {
             self.folder.own_role_changed(cx);
+            if was_writable
+                .zip(writable(self))
+                .is_some_and(|(old, new)| new.exceeds(&old))
+            {
+                self.folder.ignoring.withhold_existing(cx);
+            }
         }
         let judged = self.global.replica.ranges_to_judge(&change, event, log);
         self.judge_again(&judged, cx);

@@ -1,10 +1,11 @@
 //! This device's side of a check for copies: which of its files need a copy elsewhere, and which it has for others.
 
-use super::Folder;
+use super::{Folder, taken_back};
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{Cause, CopyState, FileAt};
 use crate::engine::scrub::ScrubId;
+use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
@@ -37,7 +38,21 @@ impl Folder {
         let is_excluded =
             self.selection.excludes(path) || origin.is_some_and(|it| self.selection.excludes(it));
         if is_excluded || self.ignoring.is_ignored(path, want.as_ref(), have.as_ref()) {
-            return Err(CopyState::LeftOut);
+            // The device that withdrew a file asks whether it is gone.
+            let versions = cx.view.versions_of(path);
+            let node = versions
+                .iter()
+                .filter_map(Version::node)
+                .find(|it| it.content() == Some(file.content));
+            let is_gone = node.is_some_and(|node| {
+                have.is_none_or(|have| have.entry.node != *node)
+                    && taken_back::is_withdrawn(path, node, global, cx.store())
+            });
+            return Err(if is_gone {
+                CopyState::Missing
+            } else {
+                CopyState::LeftOut
+            });
         }
         if self.scrub.awaits_repair(path) && self.work.needs(path) {
             return Err(CopyState::Damaged);

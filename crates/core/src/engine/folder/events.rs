@@ -89,6 +89,12 @@ impl Folder {
         if !global.replica.was_applied_before(&event.header) {
             self.follow_renames(event, log, global, cx);
         }
+        let is_withdrawal = event.is_withdrawal();
+        for (path, _) in applied.touched.iter().filter(|_| is_withdrawal) {
+            if let Some(row) = super::taken_back::due_row(path, global, cx.store()) {
+                self.record_installed(path, Some(row), cx);
+            }
+        }
         self.refresh_touched(applied.touched, global, cx);
         let is_new_member = self.state.phase == Phase::CatchingUp && self.installed_count == 0;
         self.mass.track(event, log.name, is_new_member, global, cx);

@@ -17,6 +17,7 @@ mod consent;
 mod group_rules;
 mod inferred;
 mod record;
+mod suspects;
 mod table;
 mod withholding;
 

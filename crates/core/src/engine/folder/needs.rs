@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::Folder;
 use super::publish::withdrawing;
 use super::work::Need;
+use super::{Folder, taken_back};
 use crate::engine::context::Context;
 use crate::engine::global::rejected::Unaccepted;
 use crate::engine::global::{Bylines, GlobalState};
@@ -127,10 +127,11 @@ impl Folder {
             self.record_installed(path, None, cx);
         }
         let have = cx.store().installed(path);
+        let is_due = |row| taken_back::is_due(path, row, global, cx.store());
         let ignored = self.ignoring.is_ignored(path, want.as_ref(), have.as_ref());
         let receives = global.replica.mode.receives();
         match (want, have) {
-            (_, have) if ignored => {
+            (_, have) if ignored && !have.iter().any(is_due) => {
                 self.overtaken
                     .extend(withdrawing::overtaken(path, global, cx.store()).map(|_| path.clone()));
                 if let Some(have) = have.filter(|have| !have.is_set_aside()) {

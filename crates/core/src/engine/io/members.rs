@@ -104,6 +104,17 @@ pub struct MemberReport {
     pub events: u64,
 }
 
+/// A removal by this device that some members may not have received. They still sync with the removed device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnseenRemoval {
+    /// The removed device's name.
+    pub name: String,
+    /// The Revoke.
+    pub dot: Dot,
+    /// The members whose events do not show that they have it.
+    pub by: Vec<DeviceId>,
+}
+
 /// One invite.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InviteReport {

@@ -99,7 +99,7 @@ impl LogState {
 
 impl Replica {
     /// Returns the logs of a device, one for each branch.
-    pub(super) fn logs_of(&self, device: ShortId) -> impl Iterator<Item = &LogState> {
+    pub(in crate::engine) fn logs_of(&self, device: ShortId) -> impl Iterator<Item = &LogState> {
         self.forks.logs(device).filter_map(|log| self.logs.get(&log))
     }
 

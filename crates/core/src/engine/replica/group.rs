@@ -358,7 +358,7 @@ impl Group {
     }
 
     /// Returns the paths that a device may write from now on.
-    pub(super) fn writable(&self, device: &DeviceId) -> Writable {
+    pub(in crate::engine) fn writable(&self, device: &DeviceId) -> Writable {
         Writable::of(self.current_grants(device))
     }
 

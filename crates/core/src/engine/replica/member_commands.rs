@@ -86,7 +86,7 @@ impl Replica {
         Ok(items)
     }
 
-    /// Returns the Revokes that remove devices, and their outcome.
+    /// Returns the items that remove devices and end their invites, and their outcome.
     pub(in crate::engine) fn plan_removal(
         &self,
         group: &Group,
@@ -116,6 +116,23 @@ impl Replica {
         };
         let mut items: Vec<Item> = removed.iter().map(revoke).collect();
         items.extend(RecoveryKeys(self).key_revocations(group, |creator| removed.contains(creator), store));
+        // The invites that these devices created end with their role. They still have the tickets of those that they used.
+        let used: BTreeSet<[u8; 32]> = removed
+            .iter()
+            .flat_map(|it| group.grants(it))
+            .filter_map(|it| it.invite)
+            .collect();
+        let is_open = |key: &[u8; 32]| {
+            group
+                .invite(key)
+                .is_some_and(|it| group.uses(key) < it.invite.max_uses)
+                && group.could_admit(&self.next_own_log(), key)
+        };
+        items.extend(
+            used.into_iter()
+                .filter(is_open)
+                .flat_map(|key| self.cancellation(group, key).unwrap_or_default()),
+        );
         let mut reissued = Vec::new();
         let mut outcome = self.imagine(&items, store);
         // Revokes in the events of a device that no longer count have no effect any more, so the devices that it had removed

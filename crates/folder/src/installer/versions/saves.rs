@@ -152,6 +152,15 @@ impl Saves {
             }
         }
         let (now_ms, mut table) = (self.now_ms(), self.table());
+        let deleted = changes.iter().filter(|it| it.after.is_none());
+        let deleted: BTreeSet<&RelPath> = deleted.map(|it| &it.path).collect();
+        if !deleted.is_empty() {
+            let is_taken_back =
+                |save: &Save| save.reach == Reach::Shared && !save.is_held && deleted.contains(&save.path);
+            for (content, _) in table.select(|_, save| is_taken_back(save)) {
+                table.update(&content, |save| save.reach = Reach::Withheld);
+            }
+        }
         for change in changes {
             let content = change.after.as_ref().and_then(|it| it.entry.node.content());
             table.note_replaced(&change.path, content, now_ms);
@@ -194,7 +203,7 @@ impl Saves {
             is_held: false,
             reach: match &known {
                 Some(known) if known.path == *path && known.reach != Reach::Ignored => known.reach,
-                _ if files.was_published(path, &after.entry.node) => Reach::Repeated,
+                _ if files.was_published(path, &after.entry.node) => Reach::Withheld,
                 _ if self.is_shared() => Reach::Shared,
                 _ => Reach::Private,
             },
@@ -275,7 +284,13 @@ impl Saves {
         let save = self.table().get(content).cloned()?;
         let name = save.form.name(content)?;
         let exists = || self.dir().is_ok_and(|dir| dir.stat_at(name.as_bytes()).is_ok());
-        let may_leave = save.reach == Reach::Shared || save.reach == Reach::Private && allows_private;
+        // The scanner may not have reported a deletion yet.
+        let is_there = || save.is_held || matches!(self.root.lstat(&save.path), Ok(Some(_)));
+        let may_leave = match save.reach {
+            Reach::Shared => allows_private || is_there(),
+            Reach::Private => allows_private,
+            Reach::Ignored | Reach::Withheld => false,
+        };
         (filter(&save.path, save.size, !may_leave) && exists()).then(|| place(content))?
     }
 

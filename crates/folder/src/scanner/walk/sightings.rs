@@ -1,17 +1,24 @@
 //! Tells the engine which entries the ignore rules keep back, so that it recognises them wherever they appear later.
 
 use p2p_sync_core::engine::LocalChange;
-use p2p_sync_core::ignore::Sighting;
-use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::ignore::{IgnoreRules as _, Sighting};
+use p2p_sync_core::rel_path::{OWN_DIR, RelPath};
 use p2p_sync_core::tree::Fingerprint;
 
 use super::Walk;
+use crate::scanner::Scanner;
 use crate::vfs::lstat_at;
 
 impl Walk<'_> {
     /// Sights an ignored entry. A directory is entered only if a pattern names entries in it by their path.
     pub(super) fn sight_ignored(&mut self, path: &RelPath) {
         self.sight(path);
+        let is_private = |found: &&Sighting| {
+            found.path == *path && !found.is_dir && !self.scanner.rules.naming(path, false).is_temporary()
+        };
+        if let Some(found) = self.sightings.last().filter(is_private) {
+            self.scanner.note_original(found);
+        }
         if self.scanner.sightings.is_some()
             && self.scanner.rules.names_entries_in(path)
             && let Ok(dir) = self.scanner.root.open_dir(Some(path))
@@ -27,7 +34,7 @@ impl Walk<'_> {
 
     pub(super) fn sight(&mut self, path: &RelPath) {
         if self.scanner.sightings.is_some() {
-            self.sightings.extend(self.find(path));
+            self.sightings.extend(self.scanner.sighting(path));
         }
     }
 
@@ -50,14 +57,19 @@ impl Walk<'_> {
                 moved_on.push(path.clone());
                 continue;
             };
-            let found = self.find(path).filter(|found| found.ino == after.fingerprint.ino);
+            let found = self
+                .scanner
+                .sighting(path)
+                .filter(|found| found.ino == after.fingerprint.ino);
             let as_read = || Sighting::new(path.clone(), after.entry.node.is_dir(), after.fingerprint, None);
-            let found = found.unwrap_or_else(as_read);
+            let mut found = found.unwrap_or_else(as_read);
             for path in former {
                 let mut earlier = found.clone();
                 (earlier.path, earlier.renamed_to) = (path, Some(found.path.clone()));
+                earlier.is_synced_folder = false;
                 self.sightings.push(earlier);
             }
+            found.content = after.entry.node.content();
             self.sightings.push(found);
         }
         let postponed = changes.extract_if(.., |change| {
@@ -67,12 +79,15 @@ impl Walk<'_> {
         });
         self.report.retry.extend(postponed.map(|change| change.path));
         if !self.sightings.is_empty() {
+            self.scanner.mark_copies(&mut self.sightings);
             send(std::mem::take(&mut self.sightings));
         }
     }
+}
 
-    fn find(&self, path: &RelPath) -> Option<Sighting> {
-        let root = &self.scanner.root;
+impl Scanner {
+    pub(in crate::scanner) fn sighting(&self, path: &RelPath) -> Option<Sighting> {
+        let root = &self.root;
         let dir = root.open_parent(path).ok()?;
         // In this order, a replaced entry can only get an earlier birth, which errs towards keeping it back.
         let born_ns = root
@@ -86,6 +101,8 @@ impl Walk<'_> {
         };
         let mut found = Sighting::new(path.clone(), stat.is_dir(), found, born_ns.flatten());
         found.keeps_inodes = root.volume().keeps_inodes;
+        let has_own_dir = || lstat_at(&dir.open_dir(path.file_name()).ok()?, OWN_DIR).ok()?;
+        found.is_synced_folder = found.is_dir && has_own_dir().is_some();
         if found.is_dir && found.born_ns.is_none() {
             let names = dir
                 .open_dir(path.file_name())

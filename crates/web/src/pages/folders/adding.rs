@@ -5,13 +5,14 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use maud::{Markup, html};
+use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::words::{escape, listed};
 use p2p_sync_proto::{phrase, v1};
 use tonic::{Request, Status};
 
 use super::directory::{folder_path, path_field};
-use super::{bundle, initial_rules, missing, nearby};
+use super::{bundle, existing, initial_rules, missing, nearby};
 use crate::auth::{Visitor, as_user};
 use crate::http::{Query, Reply};
 use crate::paths::{ADD, JOIN, JOIN_HERE};
@@ -36,6 +37,7 @@ pub(super) fn fields(entered: &Query, is_join: bool) -> Markup {
             spellcheck="false";
         (direction(chosen))
         (initial_rules::initial_field(entered))
+        @if is_join && !entered.text("path").is_empty() { (existing::consent(&entered.text("path"))) }
         @if !is_join {
             details open[!entered.text("phrase").is_empty()] {
                 summary { "Use a recovery phrase that you already have" }
@@ -90,7 +92,7 @@ fn confirm_resuming(
             (ui::notice(&ui::warning(NOT_WITHDRAWN)))
             p { "To start without that history, move the files to a new directory, leave out " code { ".p2p-sync" } ", and add that." }
         }
-        @for name in ["path", "name", "ignore", "unmatched", bundle::REMAINING, nearby::CHOSEN] { input type="hidden" name=(name) value=(form.text(name)); }
+        @for name in ["path", "name", "ignore", "unmatched", existing::CONSENT, bundle::REMAINING, nearby::CHOSEN] { input type="hidden" name=(name) value=(form.text(name)); }
         input type="hidden" name="ticket" value=(request.ticket);
         input type="hidden" name="resume" value="1";
         (direction(suggested.into()))
@@ -230,7 +232,10 @@ pub(super) async fn join_here(
                     .with("mode", &folder.mode.to_string());
                 return Ok(bundle::start(visitor, &here, notice.unwrap_or_default()));
             }
-            join(folders, &folder.name, form, ticket_of(form)?, patterns)
+            let ticket = ticket_of(form)?;
+            let here = form.with("path", &escape(&folder.path));
+            existing::check(&here, &folder.path, folder.mode(), &patterns).await?;
+            join(folders, &folder.name, form, ticket, patterns)
                 .await
                 .map(|()| added(folder, form))
         };
@@ -247,6 +252,7 @@ pub(super) async fn join_here(
         }
         (ticket_field(form.unwrap_or(&Query::default()), &found))
         (initial_rules::initial_field(form.unwrap_or(&Query::default())))
+        @if error.is_some() { (existing::consent(&escape(&folder.path))) }
         (ui::submit("Join", &visitor.at("/")))
     };
     let view = ui::dialog(
@@ -270,6 +276,14 @@ fn added(folder: &v1::Folder, form: &Query) -> Reply {
     )
 }
 
+fn other_mode(folder: &v1::Folder, name: &str) -> Status {
+    let mode = MODES.iter().find(|(mode, ..)| *mode == folder.mode());
+    let mode = mode.map_or("", |(_, label, _)| label);
+    Status::failed_precondition(format!(
+        "This directory is already synced as {name}. To join with it, choose \"{mode}\"."
+    ))
+}
+
 /// Adds the folder of a form with [`fields`], and redeems the ticket in it.
 pub(super) async fn add(
     folders: &Folders,
@@ -291,14 +305,9 @@ pub(super) async fn add(
     if let Some(folder) = list.folders.iter().find(is_meant).filter(|_| request.for_join) {
         let name = list.label(folder);
         if request.mode != folder.mode {
-            let mode = MODES
-                .iter()
-                .find(|(mode, ..)| *mode == folder.mode())
-                .map_or("", |(_, label, _)| label);
-            return Err(Status::failed_precondition(format!(
-                "This directory is already synced as {name}. To join with it, choose \"{mode}\"."
-            )));
+            return Err(other_mode(folder, &name));
         }
+        existing::check(form, &request.path, request.mode(), &patterns).await?;
         join(folders, &folder.name, form, request.ticket, patterns).await?;
         if !(label.is_empty() || label.eq_ignore_ascii_case(&folder.name) || label == name)
             && let Err(error) = set_label(folders, visitor, folder, label).await
@@ -324,6 +333,10 @@ pub(super) async fn add(
         && let Some(question) = question(folders, list, visitor, form, &request, !patterns.is_empty()).await?
     {
         return Ok(question);
+    }
+    if request.for_join {
+        require_own_user(&as_user(visitor, ()), "add folders")?;
+        existing::check(form, &request.path, request.mode(), &patterns).await?;
     }
     // In a task, so that a closed tab does not leave a folder that was added but never joined.
     let task = tokio::spawn(add_and_join(

@@ -48,7 +48,7 @@ pub(super) async fn initial_patterns(
     require_own_user(&as_user(visitor, ()), "search directories")?;
     patterns
         .iter()
-        .try_for_each(|pattern| ignore_rules::check(pattern))
+        .try_for_each(|pattern| ignore_rules::check_rule(pattern))
         .map_err(|why| Status::invalid_argument(format!("Invalid ignore rule: {why}")))?;
     let with_all = [&patterns[..], &["*".to_owned()]].concat();
     let mut found = matches::count(folder.to_owned(), with_all, FORM_SEARCH).await;

@@ -27,7 +27,7 @@ pub(super) fn options(visitor: &Visitor, entered: &Query) -> Markup {
     html! {
         label for="hours" { "Expires after" }
         select id="hours" name="hours" { @for (hours, label) in LIFETIMES { option value=(hours) selected[entered.number("hours") == hours] { (label) } } }
-        details {
+        details open[!entered.text("address").is_empty()] {
             summary { "The other device is on another network" }
             p { a href=(visitor.at(ANOTHER_NETWORK)) { "Check whether it can reach this device" } ", and set up port forwarding or a relay." }
             label for="public" { "Public address of this device" }
@@ -127,6 +127,17 @@ pub(crate) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Resu
     show(visitor, &invite, &back)
 }
 
+/// Shows a refused form again with what was entered, so that a second attempt grants no more than the first.
+pub(crate) fn refused(site: &Site, visitor: &Visitor, form: &Query, error: &Status) -> Markup {
+    let role = v1::Role::try_from(sharing::role_of(form)).unwrap_or(v1::Role::Viewer);
+    let fields = html! {
+        (sharing::whose(role.max(v1::Role::Viewer), sharing::is_owner(site)))
+        (options(visitor, form))
+        (ui::submit("Create invite", &visitor.at(MEMBERS)))
+    };
+    ui::dialog("Invite a device", Some(error), &visitor.form("/invite", &fields))
+}
+
 /// An invite without a short ticket gets no QR code.
 pub(super) fn show(
     visitor: &Visitor,
@@ -139,7 +150,7 @@ pub(super) fn show(
             "It grants the role " strong { (role(invite.role()).unwrap_or("none")) } " and expires at "
             span.nowrap { (until) } ". Share it privately: anyone who has it can join. It is shown only once."
         }
-        div.ticket {
+        div.ticket data-reload=(visitor.at("/")) {
             @if !invite.short_ticket.is_empty() { (code(&invite.short_ticket)?) }
             div {
                 label for="ticket" { "Invite" }

@@ -1,4 +1,4 @@
-//! Keeps the entries that used to be ignored private, or shares them after a confirmation.
+//! Keeps the withheld entries private, or shares them after a confirmation.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;

@@ -73,15 +73,18 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
 
 fn row(visitor: &Visitor, pattern: &v1::IgnorePattern, found: Matches, may_write: bool) -> Markup {
     let is_group = pattern.source() == IgnoreSource::Group;
+    let is_in_file = pattern.source() == IgnoreSource::File;
     let text = escape_line(pattern.text.as_bytes());
     let action = link("/ignore/remove", "pattern", pattern.text.as_bytes());
     let action = link(&action, "group", if is_group { b"1" } else { b"0" });
     html! {
         tr {
-            td { code { (text) } br; span.faint { "matches " (found.text()) " here" } }
-            td.nowrap { @if is_group { "All devices" } @else { "This device" } }
+            td { code { (text) } @if !is_in_file { br; span.faint { "matches " (found.text()) " here" } } }
+            td.nowrap { @if is_in_file { "Its directory" } @else if is_group { "All devices" } @else { "This device" } }
             td.right {
-                @if pattern.source() == IgnoreSource::Configuration {
+                @if is_in_file {
+                    span.faint { "in " (escape_line(pattern.file.as_bytes())) }
+                } @else if pattern.source() == IgnoreSource::Configuration {
                     span.faint { "configured" }
                 } @else if may_write || !is_group {
                     a.button.quiet href=(visitor.at(&action)) aria-label={ "Remove " (text) } { "Remove\u{2026}" }

@@ -22,6 +22,12 @@ const warn = (text) => {
   }
 };
 
+// Reloading a page that shows a new invite must not send its form again.
+const reloaded = document.querySelector("[data-reload]")?.getAttribute("data-reload");
+if (reloaded) {
+  history.replaceState(null, "", reloaded);
+}
+
 // Follows a restart on the pages that have no live updates.
 (() => {
   if (!document.querySelector("body.app, [data-instance]") || document.querySelector("[data-live]")) {

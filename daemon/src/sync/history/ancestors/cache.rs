@@ -1,13 +1,13 @@
 //! The compressed contents of merge ancestors, by hash.
 //!
-//! They are in the SQLite database `ancestors-1.sqlite`, where 1 is the format's version; see [`SCHEMA`]. Earlier releases kept
+//! They are in the SQLite database `.p2p-sync/texts/ancestors-1.sqlite`, where 1 is the format's version; see [`SCHEMA`]. Earlier releases kept
 //! one plain file per content in the same directory. Those are imported, and such a release deletes the database when it purges.
 //! A damaged database is discarded.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -18,6 +18,7 @@ use zstd::bulk::Compressor;
 
 use super::MAX_FILE;
 
+const DIR: &str = "texts";
 const FILE: &str = "ancestors-1.sqlite";
 /// `changed` orders eviction, and `seen` is when a file last had the content; both are seconds since 1970. `data` is a zstd frame.
 const SCHEMA: &str = "
@@ -33,7 +34,7 @@ const SCHEMA: &str = "
 const BUDGET: i64 = 64 << 20;
 /// The most that a row adds besides its data: its last page, and page splits in the table and both indexes.
 const ROW_OVERHEAD: i64 = 32 << 10;
-/// Nothing is added to a disk with less free space, because the store needs it.
+/// Nothing is added to a disk with less free space, because downloads need it.
 const MIN_FREE: u64 = 32 << 20;
 
 #[derive(Debug, Clone)]
@@ -54,6 +55,32 @@ pub(super) struct Writer<'a> {
 }
 
 impl AncestorCache {
+    /// Returns the cache in a folder's `.p2p-sync`, and moves there what earlier releases kept in its state directory.
+    pub(crate) fn open(own_dir: &Path, state_dir: &Path) -> Self {
+        let (cache, old) = (Self::new(own_dir.join(DIR)), state_dir.join(DIR));
+        if let Ok(mut files) = fs::read_dir(&old) {
+            let copy = |file: fs::DirEntry| fs::copy(file.path(), cache.dir.join(file.file_name())).map(drop);
+            // Without its ancestor, a conflict is only left to the user.
+            if let Err(error) = cache
+                .make_dir()
+                .and_then(|()| files.try_for_each(|file| copy(file?)))
+            {
+                tracing::warn!(%error, "Cannot move the cache of merge ancestors");
+            }
+            let _retried_at_next_start = fs::remove_dir_all(old);
+        }
+        cache
+    }
+
+    /// Never creates `.p2p-sync`, whose absence shows that the folder is gone.
+    fn make_dir(&self) -> io::Result<()> {
+        // The daemon's umask is empty.
+        match DirBuilder::new().mode(0o700).create(&self.dir) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            result => result,
+        }
+    }
+
     pub(crate) fn new(dir: PathBuf) -> Self {
         Self {
             dir,
@@ -67,8 +94,7 @@ impl AncestorCache {
         &self,
         add: impl FnOnce(&mut Writer<'_>) -> rusqlite::Result<T>,
     ) -> io::Result<T> {
-        // The daemon's umask is empty.
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
+        self.make_dir()?;
         let disk = p2p_sync_platform::fs::space_at(&self.dir)?;
         if disk.total > 0 && disk.available < MIN_FREE {
             return Err(io::ErrorKind::StorageFull.into());
@@ -328,6 +354,19 @@ mod tests {
         assert_eq!(cache.read(&ContentHash::of(b"partial")), None);
         assert_eq!(fs::read_dir(&cache.dir).unwrap().count(), 1);
         assert_eq!(cache.read(&content).unwrap(), b"one\n");
+    }
+
+    #[test]
+    fn the_cache_of_earlier_releases_leaves_the_state_directory() {
+        let ((state, old), own) = (cache(), tempfile::tempdir().unwrap());
+        let content = keep(&old, b"diary", 1);
+        assert_eq!(
+            AncestorCache::open(own.path(), state.path())
+                .read(&content)
+                .unwrap(),
+            b"diary"
+        );
+        assert!(!old.dir.exists());
     }
 
     #[test]

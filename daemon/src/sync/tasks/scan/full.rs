@@ -86,7 +86,7 @@ impl ScanWorker {
     }
 
     fn look_between(&mut self, scanner: &Scanner, commands: Vec<ScanCommand>) {
-        let asked = self.gather(commands.into_iter());
+        let asked = self.gather(scanner, commands.into_iter());
         if asked.full {
             // New patterns must apply to the rest of this scan, too; the engine filters its reports.
             self.refresh_rules();
@@ -116,13 +116,8 @@ impl ScanWorker {
             return;
         }
         self.rules_stamp = self.source.stamp();
-        let failed = match send_rules(&self.source, &self.moved, &self.events) {
-            Ok(rules) => {
-                self.rules = rules;
-                None
-            }
-            Err(error) => Some(p2p_sync_folder::error_chain(&error)),
-        };
+        let sent = send_rules(&self.source, &self.moved, &mut self.rules, &self.events);
+        let failed = sent.err().map(|error| p2p_sync_folder::error_chain(&error));
         if failed != self.rules_failed {
             self.rules_failed.clone_from(&failed);
             let _ = self.events.blocking_send(ScanEvent::RulesFailed(failed));
@@ -233,7 +228,7 @@ pub(super) mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (mut worker, mut scanner, inbox, mut reported) = start(dir.path());
         let gone = RelPath::parse("gone").unwrap();
-        let named = worker.gather([ScanCommand::Hint(vec![gone.clone()])].into_iter());
+        let named = worker.gather(&scanner, [ScanCommand::Hint(vec![gone.clone()])].into_iter());
         worker.full(&mut scanner, &named, &inbox);
         loop {
             match reported.try_recv().unwrap() {

@@ -59,12 +59,14 @@ impl<'s> Outlet<'s> {
         if let Some(answers) = answers.filter(|answers| !answers.is_empty()) {
             let _ = self.events.blocking_send(ScanEvent::Committed(answers));
         }
+        let found = changes.iter().filter(|change| change.after.is_some());
+        if self.source.find_nested(found.map(|change| &change.path)).is_err() {
+            self.postponed.extend(changes.drain(..).map(|change| change.path));
+        }
         let stamp = self.source.stamp();
-        // The worker reports a failure with its next command.
-        if std::mem::replace(&mut self.rules_stamp, stamp) != stamp
-            && let Ok(rules) = send_rules(&self.source, &self.moved, &self.events)
-        {
-            self.rules = rules;
+        if std::mem::replace(&mut self.rules_stamp, stamp) != stamp {
+            // The worker reports a failure with its next command.
+            let _ = send_rules(&self.source, &self.moved, &mut self.rules, &self.events);
         }
         let publish = |changes| send(&self.events, changes);
         let is_unfinished = |path: &RelPath| self.watcher.as_ref().is_some_and(|it| it.is_unfinished(path));
@@ -82,14 +84,19 @@ impl<'s> Outlet<'s> {
     }
 }
 
-/// Reads the ignore rules, and passes them to the event loop.
+/// Reads the ignore rules, and passes them to the event loop. If that fails, the current ones stay and new files are withheld.
 pub(super) fn send_rules(
     source: &RuleSource,
     moved: &[MovedPattern],
+    current: &mut Arc<Rules>,
     events: &mpsc::Sender<ScanEvent>,
-) -> Result<Arc<Rules>, IgnoreError> {
+) -> Result<(), IgnoreError> {
     let read_at = Instant::now();
-    let rules = Arc::new(source.read()?.following(moved)?);
-    let _ = events.blocking_send(ScanEvent::Rules(rules.clone(), read_at));
-    Ok(rules)
+    let (rules, result) = match source.read().and_then(|rules| rules.following(moved)) {
+        Ok(rules) => (rules, Ok(())),
+        Err(error) => (current.outdated()?, Err(error)),
+    };
+    *current = Arc::new(rules);
+    let _ = events.blocking_send(ScanEvent::Rules(current.clone(), read_at));
+    result
 }

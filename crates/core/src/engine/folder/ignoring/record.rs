@@ -50,8 +50,10 @@ pub(in crate::engine) struct KeptBack {
     pub(super) withheld: BTreeSet<RelPath>,
     /// Those of `paths` that are or were [`KeptKind::Hidden`].
     pub(super) hidden: BTreeSet<RelPath>,
-    /// Whether a stored page was damaged, and no full scan has ended since.
+    /// Whether a stored page was damaged or this device was promoted, and no full scan has ended since.
     pub(super) is_incomplete: bool,
+    /// The time of that promotion; entries that were created later are not withheld. It is not stored.
+    pub(super) complete_since_ns: Option<i64>,
     /// The earliest time of the next save.
     pub(super) save_at: BootInstant,
     /// The time at which a whole burst of saves is allowed again.

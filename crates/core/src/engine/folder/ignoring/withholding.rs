@@ -2,7 +2,7 @@
 //!
 //! 1. If the rule goes away or a parent is renamed, the entry is withheld until [consent](super::consent).
 //! 2. An entry that a pattern names stays private when it is renamed, unless it is a finished temporary.
-//! 3. What leaves an ignored directory is synced, so nothing inside one is recorded.
+//! 3. What leaves an ignored directory is synced, so nothing inside one is recorded. [Exceptions](super::suspects) exist.
 //!
 //! The scanner sights the topmost ignored entries, and each entry that it is about to report. The report of a recorded entry is
 //! dropped, unless the group already has its bytes. A withheld file is treated like an ignored one. A withheld directory does
@@ -14,17 +14,25 @@ use crate::engine::context::path_map::{any_below, below};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::births::{last_change_ns, now_ns};
 use crate::engine::io::{LocalChange, Observed};
+use crate::file_set::git::GitDir;
 use crate::ignore::{GROUP_FILE, Naming, OwnVerdict, Sighting};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 use crate::tree::Installed;
 
-fn synced_row(path: &RelPath, store: Store<'_>) -> Option<Installed> {
+pub(super) fn synced_row(path: &RelPath, store: Store<'_>) -> Option<Installed> {
     store.installed(path).filter(|row| !row.is_set_aside())
 }
 
 fn is_shared_dir(path: &RelPath, store: Store<'_>) -> bool {
     store.is_live(path) || store.has_live_below(path)
+}
+
+/// Returns whether a path is in the git directory of a synced repository. Without its new objects, its refs would be broken.
+fn is_shared_history(path: &RelPath, store: Store<'_>) -> bool {
+    GitDir::containing(path, |entry| store.is_live(entry))
+        .and_then(|dir| dir.file("HEAD"))
+        .is_some_and(|head| synced_row(&head, store).is_some())
 }
 
 /// Returns whether publishing an entry reveals nothing: the group has had it at this path and it was not withdrawn, or it
@@ -158,7 +166,8 @@ impl Ignoring {
         }
         let carried = known
             .as_ref()
-            .and_then(|known| self.carry(known, found, cx.store()));
+            .and_then(|known| self.carry(known, found, cx.store()))
+            .or_else(|| (known.is_none() && self.is_suspect(found, cx.store())).then_some(KeptKind::Renamed));
         let kind = if !self.can_keep_back(path) {
             None
         } else if self.rules.is_ignored(path, found.is_dir) {
@@ -166,8 +175,11 @@ impl Ignoring {
         } else {
             self.record_unignored(found, carried, cx)
         };
-        let is_anchor =
-            || found.is_dir && carried.is_none() && (known.is_some() || self.rules.is_anchor(path));
+        let is_anchor = || {
+            found.is_dir
+                && carried.is_none()
+                && (known.is_some() || found.is_synced_folder || self.rules.is_anchor(path))
+        };
         if let Some(kind) = kind.or_else(|| is_anchor().then_some(KeptKind::Anchor)) {
             self.record.inodes.see(found.ino, Identity::new(found, kind));
         }
@@ -265,7 +277,7 @@ impl Ignoring {
             own_verdict()
         } else if self.consent.released.contains(path) {
             return None;
-        } else if self.has_lost_rule(path, is_dir) || self.is_covered(path, is_new) {
+        } else if self.has_lost_rule(path, is_dir) || self.is_covered(found, is_new) {
             own_verdict()
         } else {
             self.awaiting_rules(path, is_dir, cx)?.verdict
@@ -291,7 +303,7 @@ impl Ignoring {
     fn awaiting_rules(&self, path: &RelPath, is_dir: bool, cx: &Context<'_>) -> Option<Kept> {
         let verdict = if self.missed_deleted_rules(cx.now.wall_ms) {
             None
-        } else if self.is_partial() {
+        } else if self.is_partial() && !is_shared_history(path, cx.store()) {
             // A missing pattern may ignore it. If none does, complete rules are consent.
             Some(OwnVerdict::Ignored)
         } else {
@@ -310,8 +322,11 @@ impl Ignoring {
         self.rules.withholds() && !path.is_own() && path.as_bytes() != GROUP_FILE.as_bytes()
     }
 
-    /// Returns whether an entry is kept back as part of a recorded directory.
-    fn is_covered(&self, path: &RelPath, is_new: impl Fn() -> bool) -> bool {
+    /// Returns whether an entry is kept back as part of a recorded directory, or may be missing from the record.
+    fn is_covered(&self, found: &Sighting, is_new: impl Fn() -> bool) -> bool {
+        let (path, born_ns) = (&found.path, found.born_ns.unwrap_or(found.mtime_ns));
+        let may_be_missing =
+            self.record.is_incomplete && self.record.complete_since_ns.is_none_or(|ns| born_ns <= ns);
         let by_dir = |dir: RelPath| {
             let kept = self.record.paths.get(&dir).filter(|kept| kept.is_dir);
             // The files of a renamed directory can take the place of synced ones.
@@ -323,7 +338,7 @@ impl Ignoring {
             self.kind_at(&all) == Some(KeptKind::Contents) && !self.rules.is_ignored(&all, false) && is_new()
         };
         let is_recorded = || path.ancestors().any(by_dir) || path.with_file_name(b"*").is_ok_and(by_contents);
-        (self.record.is_incomplete && is_new()) || (!self.record.is_empty() && is_recorded())
+        (may_be_missing && is_new()) || (!self.record.is_empty() && is_recorded())
     }
 
     /// Returns whether the report of an entry must be dropped. Updates the list of withheld entries from it.
@@ -404,6 +419,7 @@ impl Ignoring {
         record.paths.end_scan();
         record.inodes.end_scan();
         if std::mem::take(&mut record.is_incomplete) {
+            record.complete_since_ns = None;
             record.rewrite();
         }
         if self.consent.end_scan() {

@@ -273,7 +273,11 @@ fn draft(
 }
 
 /// Returns what this device withdrew last at a path. Another member may have restored it since.
-fn last_withdrawn(path: &RelPath, global: &GlobalState, store: Store<'_>) -> Option<Node> {
+pub(in crate::engine) fn last_withdrawn(
+    path: &RelPath,
+    global: &GlobalState,
+    store: Store<'_>,
+) -> Option<Node> {
     let versions = store.view.versions_of(path);
     let own = versions.iter().filter(|it| global.replica.is_own(it.dot.device));
     let last = own

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use super::interim_modes;
 use super::old_ends::{moved_saves, resume_emptied};
 use crate::engine::context::{Context, Store};
-use crate::engine::folder::Folder;
 use crate::engine::folder::work::dates::with_date_in_time;
 use crate::engine::folder::work::installs::Installing;
 use crate::engine::folder::work::origins::origins;
 use crate::engine::folder::work::prefetch::temporary_content;
 use crate::engine::folder::work::waiting::must_wait;
 use crate::engine::folder::work::{NeedStage, Queued, Work, content_of};
+use crate::engine::folder::{Folder, taken_back};
 use crate::engine::global::{GlobalState, IMPLIED_DIR};
 use crate::engine::io::{
     InstallAction, InstallContext, InstallJob, InstallOutcome, InstallResult, Notification, Output,
@@ -272,7 +272,21 @@ impl Folder {
                 rescan.extend([from, job.path]);
                 continue;
             }
+            let (path, is_gone) = (job.path.clone(), result.outcome == InstallOutcome::Gone);
+            let is_other = is_gone
+                || matches!(
+                    result.outcome,
+                    InstallOutcome::Changed | InstallOutcome::NotEmpty(_)
+                );
             self.install_done(job, result.outcome, &mut rescan, global, cx);
+            // No scan reports what is at an ignored path instead of a withdrawn entry.
+            if is_other
+                && let Some(row) = cx.store().installed(&path)
+                && self.ignoring.is_ignored(&path, None, Some(&row))
+                && taken_back::is_due(&path, &row, global, cx.store())
+            {
+                self.replace_row(&path, (!is_gone).then(|| row.set_aside()), global, cx);
+            }
         }
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan.into_iter().collect()));

@@ -71,8 +71,9 @@ pub(super) enum Reach {
     Private,
     /// Its path has been ignored since, so the file may be withheld when the rule ends.
     Ignored,
-    /// The ledger had this content at its path before, so the file may be withdrawn and withheld.
-    Repeated,
+    /// The ledger had this content at its path before, so the file may be withdrawn and withheld. Or its path was deleted
+    /// before any member held it.
+    Withheld,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,7 +108,7 @@ impl Save {
             (self.is_held, "h"),
             (self.reach == Reach::Private, "p"),
             (self.reach == Reach::Ignored, "i"),
-            (self.reach == Reach::Repeated, "r"),
+            (self.reach == Reach::Withheld, "r"),
         ];
         let flags = flags
             .map(|(is_set, flag)| if is_set { flag } else { "" })
@@ -138,7 +139,7 @@ impl Save {
             reach: match flags.chars().last() {
                 Some('p') => Reach::Private,
                 Some('i') => Reach::Ignored,
-                Some('r') => Reach::Repeated,
+                Some('r') => Reach::Withheld,
                 _ => Reach::Shared,
             },
             gone_ms: words.next().and_then(|ms| ms.parse().ok()),

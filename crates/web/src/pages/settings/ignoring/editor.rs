@@ -104,7 +104,8 @@ fn check(text: &str) -> Result<(), Status> {
         )));
     }
     patterns(text).try_for_each(|(number, line)| {
-        ignore_rules::check(line).map_err(|why| Status::invalid_argument(format!("Line {number}: {why}")))
+        ignore_rules::check_rule(line)
+            .map_err(|why| Status::invalid_argument(format!("Line {number}: {why}")))
     })
 }
 

@@ -129,8 +129,9 @@ pub(crate) async fn submit(site: &Site, form: &Query) -> Result<String, Status> 
     let request = Request::new(v1::WithdrawFilesRequest { scope: Some(scope) });
     let done = site.rpcs.withdraw_files(request).await?.into_inner();
     let text = format!("Withdrew {}.", counted(done.withdrawn, "file", "files"));
-    if done.skipped > 0 {
-        return Err(Status::aborted(format!("{text} {}", done.reasons.join(" "))));
+    if done.skipped > 0 || !done.kept.is_empty() {
+        let why = [done.reasons.join(" "), done.kept].join(" ");
+        return Err(Status::aborted(format!("{text} {}", why.trim())));
     }
     if done.withdrawn < selected {
         return Err(Status::aborted(format!(
