@@ -1,15 +1,20 @@
 //! Splits a device's events into bursts, the unit of `undo` and of a row in the log.
 //!
-//! The rule needs only two consecutive events, so the daemon and its clients agree, wherever their listings begin. In doubt it
-//! splits: an undo then takes back too little rather than too much.
+//! The rule needs only two consecutive events, so the daemon and its clients agree, wherever their listings begin. Only
+//! the daemon knows [`Activity::is_repeated`] and compares whole runs of events, and so may split a row.
+//! An undo then takes back too little rather than too much.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::v1::event_item::What;
 use crate::v1::{EventItem, OtherItem, VersionKind};
+use crate::words::{escape, number};
 
 /// The longest pause within a burst.
 pub const MAX_GAP_MS: u64 = 10_000;
+/// The longest pause between different kinds of changes that one command makes.
+const MAX_COMMAND_GAP_MS: u64 = 2_000;
 
 const TAG_RESTORE: u64 = 27;
 /// The tag of the annotation on the first event of a rewind or undo.
@@ -49,7 +54,7 @@ enum Kind {
     Delete,
 }
 
-/// The file changes of one event.
+/// The file changes of one event, or of a burst.
 #[derive(Debug, Default)]
 pub struct Activity {
     seq: u64,
@@ -57,7 +62,12 @@ pub struct Activity {
     /// The tag that marks it as a way back.
     mark: Option<u64>,
     kinds: BTreeSet<Kind>,
-    written: BTreeSet<Vec<u8>>,
+    /// The changed files, and the directories that were removed or renamed.
+    paths: BTreeSet<Vec<u8>>,
+    /// The first path with the most harmful kind of change.
+    example: Option<(Reverse<Kind>, Vec<u8>)>,
+    /// Whether it only saves a file again that was saved moments ago, as programs do with their state.
+    pub is_repeated: bool,
 }
 
 impl Activity {
@@ -71,39 +81,104 @@ impl Activity {
             },
             BTreeSet::new(),
         );
-        for what in items
-            .into_iter()
-            .filter(|item| !item.void)
-            .filter_map(|item| item.what.as_ref())
-        {
-            match what {
-                // A merge is not its author's work, and has an undo of its own.
-                What::Put(put) if put.merge.is_some() => {}
+        let items = items.into_iter().filter(|item| !item.void);
+        let items: Vec<&What> = items.filter_map(|item| item.what.as_ref()).collect();
+        // A merge is not its author's work, and has an undo of its own.
+        let has_merge = items
+            .iter()
+            .any(|it| matches!(it, What::Put(put) if put.merge.is_some()));
+        for what in items {
+            let (kind, path, from) = match what {
+                What::Put(put) if put.merge.is_some() => continue,
                 What::Put(put) if put.kind() == VersionKind::Directory => {
-                    of_dirs.extend((!put.is_metadata).then_some(Kind::Add));
+                    of_dirs.extend((!put.is_metadata).then(|| put.path.clone()));
+                    continue;
                 }
-                What::Put(put) if put.moved_from.is_empty() => {
-                    this.kinds.insert(if put.base.is_empty() {
-                        Kind::Add
-                    } else {
-                        Kind::Edit
-                    });
-                    this.written.insert(put.path.clone());
+                What::Put(put) if !put.moved_from.is_empty() => {
+                    (Kind::Move, &put.path, Some(&put.moved_from))
                 }
-                What::Del(del) if del.moved_to.is_empty() => drop(this.kinds.insert(Kind::Delete)),
-                What::Put(_) | What::Del(_) | What::DirMove(_) => drop(this.kinds.insert(Kind::Move)),
+                What::Put(put) if put.base.is_empty() => (Kind::Add, &put.path, None),
+                What::Put(put) => (Kind::Edit, &put.path, None),
+                What::Del(del) if del.moved_to.is_empty() => (Kind::Delete, &del.path, None),
+                What::Del(del) => (Kind::Move, &del.moved_to, Some(&del.path)),
+                What::DirMove(moved) => (Kind::Move, &moved.to, Some(&moved.from)),
+                What::Discard(discard) if !has_merge => (Kind::Delete, &discard.path, None),
                 What::Other(other)
                     if [TAG_RESTORE, TAG_REWIND, TAG_REWIND_CONTINUED].contains(&other.tag) =>
                 {
                     this.mark = Some(other.tag);
+                    continue;
                 }
-                _ => {}
-            }
+                _ => continue,
+            };
+            this.kinds.insert(kind);
+            this.example = this
+                .example
+                .take()
+                .into_iter()
+                .chain([(Reverse(kind), path.clone())])
+                .min();
+            this.paths.extend([path].into_iter().chain(from).cloned());
         }
-        if this.kinds.is_empty() {
-            this.kinds = of_dirs;
+        if this.kinds.is_empty() && !of_dirs.is_empty() {
+            (this.kinds, this.paths) = ([Kind::Add].into(), of_dirs);
         }
         (!this.kinds.is_empty() || this.mark.is_some_and(|tag| tag != TAG_RESTORE)).then_some(this)
+    }
+
+    /// Returns its files, if it only edits them.
+    #[must_use]
+    pub fn only_edits(&self) -> Option<&BTreeSet<Vec<u8>>> {
+        (self.kinds == [Kind::Edit].into()).then_some(&self.paths)
+    }
+
+    /// Returns whether it edits one file, and nothing else.
+    #[must_use]
+    pub fn is_one_edit(&self) -> bool {
+        self.only_edits().is_some_and(|paths| paths.len() == 1)
+    }
+
+    /// Returns whether it changes something at or below a path.
+    #[must_use]
+    pub fn touches(&self, top: &[u8]) -> bool {
+        self.paths
+            .iter()
+            .any(|path| matches!(path.strip_prefix(top), Some([] | [b'/', ..])))
+    }
+
+    /// Returns whether both make one kind of change. A rewind or restore counts as one kind.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        self.mark.is_some() || !self.kinds.is_disjoint(&other.kinds)
+    }
+
+    /// Returns whether they change different files, as the parts of one command do.
+    #[must_use]
+    pub fn is_apart_from(&self, other: &Self) -> bool {
+        self.paths.is_disjoint(&other.paths)
+    }
+
+    /// Adds the changes of another event of its burst.
+    pub fn extend(&mut self, other: &Self) {
+        self.kinds.extend(&other.kinds);
+        self.example = self.example.iter().chain(&other.example).min().cloned();
+        self.paths.extend(other.paths.iter().cloned());
+    }
+
+    /// Returns a text such as `added, deleted: diary and 20 more`.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let verbs: Vec<&str> = self
+            .kinds
+            .iter()
+            .map(|kind| ["added", "changed", "moved", "deleted"][*kind as usize])
+            .collect();
+        let first = self.example.as_ref().map(|(_, path)| path).or(self.paths.first());
+        let first = first.map(|path| escape(path)).unwrap_or_default();
+        match self.paths.len() as u64 {
+            0 | 1 => format!("{}: {first}", verbs.join(", ")),
+            count => format!("{}: {first} and {} more", verbs.join(", "), number(count - 1)),
+        }
     }
 
     /// Returns whether it belongs to the same burst as its neighbour in the log.
@@ -114,14 +189,17 @@ impl Activity {
         } else {
             (other, self)
         };
-        let is_close = earlier.time_ms.abs_diff(later.time_ms) <= MAX_GAP_MS;
+        let gap_ms = earlier.time_ms.abs_diff(later.time_ms);
+        let is_close = gap_ms <= MAX_GAP_MS;
         match (earlier.mark, later.mark) {
             (Some(TAG_REWIND | TAG_REWIND_CONTINUED), Some(TAG_REWIND_CONTINUED)) => true,
             (Some(TAG_RESTORE), Some(TAG_RESTORE)) => is_close,
             (None, None) => {
                 let is_saved_again =
-                    later.kinds == [Kind::Edit].into() && later.written.is_subset(&earlier.written);
-                is_close && !is_saved_again && !earlier.kinds.is_disjoint(&later.kinds)
+                    later.is_repeated || later.only_edits().is_some_and(|it| it.is_subset(&earlier.paths));
+                let is_one_command =
+                    gap_ms <= MAX_COMMAND_GAP_MS && !earlier.is_repeated && earlier.is_apart_from(later);
+                is_close && !is_saved_again && (is_one_command || earlier.is_like(later))
             }
             _ => false,
         }
@@ -193,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_one_kind_of_work_without_a_pause() {
+    fn a_burst_is_one_command_or_one_kind_of_work_without_a_pause() {
         for (earlier, gap_ms, later, joins) in [
             ("-a", 10_000, "-b", true),
             ("-a", 10_001, "-b", false),
@@ -201,6 +279,8 @@ mod tests {
             ("=a", 1, "=b", true),
             ("=a =b", 1, "=a", false),
             ("+a", 1, "-a", false),
+            ("+a =b", 2_000, "-c", true),
+            ("+a =b", 2_001, "-c", false),
             ("-a", 1, "38 -b", false),
             ("38 -a", 60_000, "39 +b", true),
             ("39 -a", 1, "38 -b", false),

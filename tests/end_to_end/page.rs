@@ -14,6 +14,7 @@ mod other_device;
 mod pausing;
 mod recorded;
 mod restarting;
+mod rewinding;
 mod rule_editor;
 mod selection;
 mod settings;

@@ -1,5 +1,7 @@
 //! `rewind` and `undo` return to an earlier state exactly, lose nothing, and name what they leave.
 
+mod scope;
+
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
@@ -13,9 +15,14 @@ use serde_json::Value;
 use crate::page::Browser;
 
 /// Returns a time that is after all changes so far, and before all later ones.
-fn now() -> Result<String> {
+pub(crate) fn now() -> Result<String> {
     // Events are dated to the millisecond.
-    let time = jiff::Timestamp::now().checked_add(Duration::from_millis(2))?;
+    after(Duration::from_millis(2))
+}
+
+/// Waits until the clock has advanced, and returns the time.
+fn after(pause: Duration) -> Result<String> {
+    let time = jiff::Timestamp::now().checked_add(pause)?;
     wait_until("the clock", PATIENCE, || {
         Ok((jiff::Timestamp::now() > time)
             .then(|| time.to_string())
@@ -23,7 +30,7 @@ fn now() -> Result<String> {
     })
 }
 
-fn published(device: &Device) -> Result<Tree> {
+pub(crate) fn published(device: &Device) -> Result<Tree> {
     device.ctl_ok(["wait", "--for", "in-sync"])?;
     device.tree()
 }
@@ -45,7 +52,7 @@ fn paths(result: &Value, action: &str) -> Vec<String> {
         .collect()
 }
 
-fn text(device: &Device, path: &str) -> Result<String> {
+pub(crate) fn text(device: &Device, path: &str) -> Result<String> {
     fs::read_to_string(device.path(path)).with_context(|| format!("{path} on {}", device.name))
 }
 
@@ -165,6 +172,7 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
         device.write(&format!("many/{number}"), number.to_string())?;
     }
     let all = published(&device)?;
+    after(scope::PAUSE)?;
     for number in 0..300 {
         fs::remove_file(device.path(&format!("many/{number}")))?;
         if number % 50 == 0 {
@@ -188,7 +196,7 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
     ensure!(preview.contains("300 to restore"), "{preview}");
     let action = preview
         .split('"')
-        .find(|it| it.starts_with("/rewind?plan"))
+        .find(|it| it.starts_with("/rewind?") && it.contains("plan="))
         .context("No form")?
         .replace("&amp;", "&");
     browser.answer(&action.replace("plan=", "plan=0"), "")?;
@@ -207,6 +215,7 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
         .lines()
         .find(|line| line.contains("write many/1 ("))
         .and_then(|line| line.split(' ').next());
+    after(scope::PAUSE)?;
     // Without a wait: the command sees a change that was made just before it.
     fs::remove_file(device.path("many/2"))?;
     let undone = device.ctl_json(["undo", "--yes", "--json"])?;
@@ -241,11 +250,11 @@ fn private_files_the_rules_and_locked_files_are_listed_and_stay() -> Result<()> 
     let done = anna.ctl(["rewind", ".", "--to", &then, "--yes", "--json"])?;
     let result: Value = serde_json::from_str(done.stdout.lines().next().unwrap_or_default())?;
     ensure!(
-        done.code == Some(1) && paths(&result, "fail") == ["locked"],
+        done.code == Some(1) && paths(&result, "fail") == ["in use", "locked"],
         "{done:?}"
     );
     ensure!(
-        paths(&result, "skip") == [".p2psyncignore", "ignored later", "in use", "new"],
+        paths(&result, "skip") == [".p2psyncignore", "ignored later", "new"],
         "{result}"
     );
     ensure!(
@@ -408,7 +417,12 @@ fn the_undo_that_status_suggests_uses_the_newest_versions_that_exist() -> Result
 #[test]
 fn a_rewind_restores_a_held_mass_change() -> Result<()> {
     let (group, then) = edited_and_deleted()?;
-    let done = rewind(&group[0], "photos", &then, &["--device", "ben"])?;
+    let done = rewind(
+        &group[0],
+        "photos",
+        &then,
+        &["--device", "ben", "--allow-earlier"],
+    )?;
     ensure!(done.to_string().matches("nearest earlier").count() == 3, "{done}");
     has_all_photos(&group)
 }

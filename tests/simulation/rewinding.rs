@@ -125,10 +125,16 @@ impl Group {
         assert_eq!(entries.collect::<Vec<_>>().join(" "), expected, "{}", self.script);
     }
 
-    /// One change by a random device: few names, so that they are reused, swapped and change their type.
     fn random_step(&mut self, rng: &mut Rng, number: u64) {
-        let (device, tree) = (rng.index(3), self.tree(0));
-        let existing: Vec<_> = tree.keys().collect();
+        if let Some(step) = self.draw_step(rng.index(3), rng, number) {
+            self.play(&step);
+        }
+    }
+
+    /// One change by a device: few names, so that they are reused, swapped and change their type.
+    fn draw_step(&self, device: usize, rng: &mut Rng, number: u64) -> Option<String> {
+        let tree = self.tree(0);
+        let existing: Vec<_> = tree.keys().filter(|it| !it.as_bytes().contains(&b' ')).collect();
         let dirs = existing
             .iter()
             .filter(|it| tree[**it].0.is_dir() && it.components().count() < 4);
@@ -156,15 +162,15 @@ impl Group {
             (8, Some(old)) => {
                 let inode = self.world.devices[device].disk.lstat(old).unwrap();
                 if matches!(inode.kind, Kind::Link(_)) {
-                    return;
+                    return None;
                 }
                 format!("chmod {old} {:o}", inode.mode ^ 0o044)
             }
             (9, _) if is_free => format!("ln {new} {number}"),
             _ if is_free || tree[&path(&new)].0.content().is_some() => format!("write {new} {number}"),
-            _ => return,
+            _ => return None,
         };
-        self.play(&format!("{device} {step}"));
+        Some(format!("{device} {step}"))
     }
 
     /// Returns the time and the tree in the middle of a random history.
@@ -253,6 +259,76 @@ fn naming_the_events_of_all_devices_gives_the_past_tree() {
 }
 
 #[test]
+fn taking_back_one_devices_changes_loses_no_version_of_another() {
+    for seed in seeds() {
+        let (mut group, mut rng) = (Group::new(seed), Rng::new(seed));
+        (0..12).for_each(|number| group.random_step(&mut rng, number));
+        let then = group.play("");
+        // A file's number tells its author. Some steps are concurrent, and so cause conflicts and carries.
+        for round in 0..rng.between(2, 12) {
+            let (first, count) = (rng.index(3), 1 + rng.index(2));
+            let devices = (first..first + count).map(|device| device % 3);
+            let draw = |device| group.draw_step(device, &mut rng, 100 * (device as u64 + 1) + round);
+            let steps: Vec<String> = devices.filter_map(draw).collect();
+            group.play(&steps.join(" & "));
+        }
+        let others = |group: &Group, device| -> BTreeSet<u64> {
+            let contents = group
+                .tree(device)
+                .into_values()
+                .filter_map(|(node, _)| node.content());
+            let numbers = contents.map(|it| String::from_utf8(bytes(&it)).unwrap().parse().unwrap());
+            numbers.filter(|number| number / 100 != 2).collect()
+        };
+        let before = others(&group, 0);
+        group.rewind_device(1, then);
+        for after in [0, 1, 2].map(|device| others(&group, device)) {
+            assert!(
+                before.is_subset(&after),
+                "{before:?}, {after:?}: {}",
+                group.script
+            );
+        }
+    }
+}
+
+#[test]
+fn the_work_of_others_survives_the_undo_of_renames() {
+    for (script, expected) in [
+        (
+            "1 write d/new 2; 2 write d/new 3; 1 mv d e",
+            "d/f=1 d/g=9 e/new=3 f=0",
+        ),
+        ("1 mv d e; 2 write e/f 2; 1 mv e g", "d/f=2 d/g=9 f=0"),
+        ("1 mv f f1; 2 write f 2; 1 mv f f2", "d/f=1 d/g=9 f1=0 f2=2"),
+        ("1 mv d e; 2 rm e/g", "d/f=1 f=0"),
+        ("1 mv d e; 2 mv e/g final", "d/f=1 f=0 final=9"),
+        ("1 write new 2; 2 mv new kept", "d/f=1 d/g=9 f=0 kept=2"),
+        ("1 mv d e & 2 write d/f 2", "d/f=2 d/g=9 f=0"),
+        (
+            "1 write new 2; 2 write new 3; 1 mv new later; 1 write later 4",
+            "d/f=1 d/g=9 f=0 later=4",
+        ),
+    ] {
+        let mut group = Group::new(0);
+        let then = group.play("0 write f 0 & 0 write d/f 1 & 0 write d/g 9");
+        group.play(script);
+        group.rewind_device(1, then);
+        group.shows(expected);
+    }
+}
+
+#[test]
+fn a_discarded_version_does_not_return_and_a_file_can_be_left_out() {
+    let mut group = Group::new(0);
+    group.play("0 write d/f 1 & 1 write d/f 2; 0 write e/g 3");
+    let then = group.play("0 rm d");
+    group.play("0 write d/f 4; 0 mv e x; 0 write x/new 5");
+    group.rewind("", then, |request| request.left_out = [path("e/new")].into());
+    group.shows("e/g=3 e/new=5");
+}
+
+#[test]
 fn moves_into_and_out_of_a_directory_are_taken_back() {
     let mut group = Group::new(0);
     let then = group.play("0 write a/out 1 & 0 write a/sub/x 2 & 0 write b/in 3 & 0 write b/other 4");
@@ -302,7 +378,12 @@ fn a_gone_version_gives_way_to_an_earlier_one_but_an_offline_one_does_not() {
         .map(|(text, reason)| (ContentHash::of(text.as_bytes()), reason))
         .into();
     group.known.refused.insert(path("d"));
-    let plan = group.rewind("", then, |_| {});
+    assert_eq!(
+        group.rewind("", then, |_| {}).left[&path("a")],
+        Reason::OnlyEarlier
+    );
+    group.shows("e=4");
+    let plan = group.rewind("", then, |request| request.allows_earlier = true);
     group.shows("a=1 e=4");
     assert_eq!(plan.earlier, [path("a")].into());
     assert_eq!(

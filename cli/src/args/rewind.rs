@@ -14,9 +14,9 @@ Shows what would change, and asks. Moved files are moved back, and later files
 are deleted. Everything that is replaced stays as an old version, so
 `syncctl undo` takes the rewind back.
 
-Conflict copies, ignored and unpublished files, the ignore rules, files in use
-and the history of existing git repositories are left alone. Exits with 1 if a
-role, a lock or missing content prevents a change.
+Conflict copies, ignored and unpublished files, the ignore rules and the history
+of existing git repositories are left alone. Exits with 1 if a role, a lock, an
+open file or missing content prevents a change.
 
 Examples:
   syncctl rewind . --to 2h
@@ -24,12 +24,13 @@ Examples:
   syncctl rewind . --to 14:30 --device laptop   # only laptop's changes";
 
 pub(super) const UNDO_HELP: &str = "\
-A burst is one kind of work by one device without a pause of ten seconds, such
-as deleting a directory. Shows what would change, and asks. Files that were
-changed again since are left alone. A second undo takes back the first.
+A burst is one command, or one kind of work by one device without a pause of ten
+seconds. Shows what would change and the earlier bursts, and asks. Files that
+were changed again since are left alone. A second undo takes back the first.
 
 Examples:
   syncctl undo                   # this device's latest changes
+  syncctl undo --path diary      # its latest changes there
   syncctl undo --device laptop
   syncctl undo 8f3a0b0c21d7      # an EVENT from syncctl log";
 
@@ -52,6 +53,9 @@ pub(crate) struct UndoArgs {
     /// An event of the burst from `syncctl log`, or an ID from `syncctl status`
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub(crate) id: Option<String>,
+    /// Take back only the changes in this file or directory
+    #[arg(long, value_name = "PATH", value_hint = ValueHint::AnyPath, value_parser = PathBufValueParser::new().map(OsString::from))]
+    pub(crate) path: Option<OsString>,
     #[command(flatten)]
     pub(crate) common: CommonArgs,
 }
@@ -61,6 +65,9 @@ pub(crate) struct CommonArgs {
     /// Take back only this device's changes
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) device: Option<String>,
+    /// If a version is gone, use the nearest earlier one
+    #[arg(long)]
+    pub(crate) allow_earlier: bool,
     /// List what would change, and change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

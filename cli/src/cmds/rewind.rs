@@ -14,7 +14,7 @@ use crate::args::{CommonArgs, RewindArgs, UndoArgs};
 use crate::confirm::confirm;
 use crate::exit::{Exit, Failure};
 use crate::guard::undo as mass;
-use crate::output::{JsonPath, Stop, escape, number, or_null, shell};
+use crate::output::{JsonPath, Stop, escape, number, or_null, prose, shell};
 use crate::view::DeviceJson;
 use crate::{Session, place, queries, when};
 
@@ -35,6 +35,14 @@ struct Json<'a> {
     may_be_held: bool,
     failed: u64,
     paths: Vec<PathJson<'a>>,
+    earlier_bursts: Vec<BurstJson<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct BurstJson<'a> {
+    event: &'a str,
+    time: Option<String>,
+    summary: &'a str,
 }
 
 #[derive(Debug, Serialize)]
@@ -64,8 +72,11 @@ pub(crate) async fn rewind(session: &mut Session<'_>, args: RewindArgs) -> Resul
     run(session, request, args.common).await
 }
 
-pub(crate) async fn undo(session: &mut Session<'_>, UndoArgs { id, common }: UndoArgs) -> Result<(), Stop> {
-    let is_latest = id.is_none() && common.device.is_none();
+pub(crate) async fn undo(
+    session: &mut Session<'_>,
+    UndoArgs { id, path, common }: UndoArgs,
+) -> Result<(), Stop> {
+    let is_latest = id.is_none() && common.device.is_none() && path.is_none();
     let is_held = is_latest && {
         let status = queries::status(session).await?;
         status.has_warning(Code::DELETIONS_HELD) || status.has_warning(Code::DELETIONS_WAITING)
@@ -78,6 +89,10 @@ pub(crate) async fn undo(session: &mut Session<'_>, UndoArgs { id, common }: Und
     if id != HELD && !id.contains('@') {
         let request = v1::RewindRequest {
             event: id,
+            path: match &path {
+                Some(path) => place::of(session, path).await?,
+                None => Vec::new(),
+            },
             ..Default::default()
         };
         return run(session, request, common).await;
@@ -87,6 +102,14 @@ pub(crate) async fn undo(session: &mut Session<'_>, UndoArgs { id, common }: Und
         .strip_suffix(HELD)
         .filter(|rest| rest.is_empty() || rest.ends_with('@'));
     let name = name.map_or(&*id, |rest| rest.trim_end_matches('@')).to_owned();
+    if path.is_some() {
+        let hint = format!("run: syncctl confirm-deletes {name} --restore --only DIR");
+        return Err(
+            Failure::new(Exit::Usage, "USAGE", "--path does not apply to a mass change")
+                .hint(hint)
+                .into(),
+        );
+    }
     if !common.dry_run && !common.yes {
         let preview = mass::preview(session, &name).await?;
         session.note(&preview);
@@ -101,9 +124,22 @@ async fn run(
     args: CommonArgs,
 ) -> Result<(), Stop> {
     (request.device, request.dry_run) = (args.device.unwrap_or_default(), args.dry_run || !args.yes);
+    request.allow_earlier = args.allow_earlier;
     let mut result = call(session, request.clone()).await?;
-    let mut text = [heading(&request, &result), listing(&result, args.dry_run)].concat();
-    if request.dry_run && !args.dry_run && result.has_changes() {
+    let asks = request.dry_run && !args.dry_run;
+    if asks && result.earlier_available > 0 && session.input.is_terminal {
+        let files = counted(result.earlier_available, "file", "files");
+        let question = format!("The right version of {files} is gone. Use the nearest earlier one instead?");
+        request.allow_earlier = confirm(session, false, &question).is_ok();
+        result = call(session, request.clone()).await?;
+    }
+    let mut text = [
+        heading(&request, &result),
+        listing(&result, args.dry_run),
+        earlier_bursts(&result),
+    ]
+    .concat();
+    if asks && result.has_changes() {
         text.extend(summary(&result, true));
         session.note(&text.join("\n"));
         confirm(session, false, "Continue?")?;
@@ -130,10 +166,17 @@ async fn run(
         return Ok(());
     }
     let message = format!("{} cannot be changed", counted(json.failed, "path", "paths"));
-    let again = match result.event.get(..12) {
-        Some(id) => format!("fix the cause, then run: syncctl undo {id}"),
-        None => "fix the cause, then run this command again".to_owned(),
+    let mut again = match (result.event.get(..12), &request.path[..]) {
+        (Some(id), []) => format!("fix the cause, then run: syncctl undo {id}"),
+        (Some(id), path) => format!(
+            "fix the cause, then run: syncctl undo {id} --path {}",
+            shell(path)
+        ),
+        (None, _) => "fix the cause, then run this command again".to_owned(),
     };
+    if result.earlier_available > 0 {
+        again += "\nto use the nearest earlier version where the right one is gone, add --allow-earlier";
+    }
     Err(Failure::new(Exit::No, "NOT_ALL_REWOUND", message)
         .hint(again)
         .into())
@@ -185,6 +228,25 @@ fn heading(request: &v1::RewindRequest, result: &v1::RewindResponse) -> Vec<Stri
     lines
 }
 
+fn earlier_bursts(result: &v1::RewindResponse) -> Vec<String> {
+    let title = result
+        .earlier_bursts
+        .first()
+        .map(|_| "Earlier changes, for syncctl undo ID:".to_owned());
+    let line = |it: &v1::EarlierBurst| {
+        format!(
+            "  {:.12}  {}  {}",
+            it.event,
+            it.time.map(when::exact).unwrap_or_default(),
+            prose(&it.summary)
+        )
+    };
+    title
+        .into_iter()
+        .chain(result.earlier_bursts.iter().map(line))
+        .collect()
+}
+
 fn summary(result: &v1::RewindResponse, is_preview: bool) -> impl Iterator<Item = String> {
     let held = "Other devices may hold this as a mass change until you run: syncctl confirm-deletes";
     std::iter::once(result.summary(is_preview)).chain(result.may_be_held.then(|| held.to_owned()))
@@ -227,5 +289,10 @@ fn json(result: &v1::RewindResponse, dry_run: bool) -> Json<'_> {
         may_be_held: result.may_be_held,
         failed: result.count(RewindAction::Fail),
         paths: paths.collect(),
+        earlier_bursts: Vec::from_iter(result.earlier_bursts.iter().map(|it| BurstJson {
+            event: &it.event,
+            time: it.time.map(|time| time.to_string()),
+            summary: &it.summary,
+        })),
     }
 }

@@ -14,7 +14,7 @@ pub mod proof;
 mod samples;
 
 pub(crate) use annotation::Annotation;
-pub use annotation::{DirMove, Restore};
+pub use annotation::{DirMove, Restore, Rewind};
 pub use event::{
     Body, BodyError, EventError, EventKind, FORMAT_VERSION, Header, ItemProof, MAX_BODY, MAX_HEADER,
     MAX_ITEMS, Seen, SignedEvent, VerifiedEvent,

@@ -84,14 +84,21 @@ pub fn what(item: &Item, device: ToDevice) -> Option<What> {
 #[must_use]
 pub fn activity(event: &VerifiedEvent) -> Option<Activity> {
     let moves = event.dir_moves();
-    let is_moved = |path: &RelPath| moves.iter().any(|it| path.rebased(&it.from, &it.to).is_some());
+    let new_path = |path: &RelPath| moves.iter().find_map(|it| path.rebased(&it.from, &it.to));
     let merges = event.merge_notes();
-    let items = (0..)
-        .zip(&event.body.items)
-        .filter(|(index, _)| merges.iter().all(|(put, _)| put != index));
+    let items = (0..).zip(&event.body.items).filter(|(index, item)| {
+        merges
+            .iter()
+            .all(|(put, _)| put != index && !matches!(item, Item::Discard { .. }))
+    });
     let items = items.map(|(_, item)| v1::EventItem {
         what: match *item {
-            Item::Del { ref path, .. } if is_moved(path) => Some(What::DirMove(v1::DirMoveItem::default())),
+            Item::Del { ref path, .. } if let Some(to) = new_path(path) => {
+                Some(What::DirMove(v1::DirMoveItem {
+                    from: path.as_bytes().to_vec(),
+                    to: to.as_bytes().to_vec(),
+                }))
+            }
             Item::Unknown { tag } => Some(What::Other(v1::OtherItem {
                 tag,
                 ..Default::default()

@@ -287,6 +287,12 @@ fn device(text: &str, names: &StatusSnapshot) -> Result<ShortId, Status> {
         .filter(|(_, name)| *name == text)
         .map(|d| d.0)
         .collect();
+    if found.is_empty() {
+        let alike = all
+            .iter()
+            .filter(|(_, name)| name.to_lowercase() == text.to_lowercase());
+        found = alike.map(|d| d.0).collect();
+    }
     if found.is_empty() && digits {
         found = all.iter().map(|d| d.0).collect();
         found.retain(|id| id.to_hex().starts_with(text));

@@ -3,7 +3,8 @@
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::DELETE_GUARD;
-use p2p_sync_core::engine::rewind::{Plan, RewindStep};
+use p2p_sync_core::engine::rewind::{ChangeKind, Plan, Reason, RewindRequest, RewindStep};
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::reason;
 use p2p_sync_proto::v1::rewind_service_server::RewindService;
@@ -16,7 +17,7 @@ use super::service::Rpcs;
 use super::status::{bad_argument, with_reason};
 use super::{convert, history, naming};
 use crate::sync::api::files::FilesCommand;
-use crate::sync::api::rewind::{RewindCommand, Selection};
+use crate::sync::api::rewind::{RewindCommand, Rewound, Selection};
 use crate::sync::api::{LoopRequest, other_members};
 
 /// Entries in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
@@ -34,13 +35,27 @@ impl RewindService for Rpcs {
         let selection = selection(&self.client, &request).await?;
         let device = match selection {
             Selection::Since(_, device) => device,
-            Selection::Burst(..) | Selection::LatestBurst(_) => None,
+            _ => None,
         };
+        let only = match request.only() {
+            RewindAction::Restore => Some(ChangeKind::Delete),
+            RewindAction::Move => Some(ChangeKind::Move),
+            RewindAction::Revert => Some(ChangeKind::Write),
+            RewindAction::Unspecified => None,
+            _ => return Err(bad_argument("`only` must be RESTORE, MOVE or REVERT")),
+        };
+        let left_out: Result<Vec<_>, _> = request.leave_out.into_iter().map(convert::rel_path).collect();
         let expected = Some(request.expected_plan).filter(|plan| !plan.is_empty());
         let command = RewindCommand {
-            path: convert::rel_path(request.path)?,
+            request: RewindRequest {
+                path: convert::rel_path(request.path)?,
+                keep_new: request.keep_new,
+                allows_earlier: request.allow_earlier,
+                only,
+                left_out: left_out?.into_iter().flatten().collect(),
+                ..RewindRequest::default()
+            },
             selection,
-            keep_new: request.keep_new,
             dry_run: request.dry_run,
             expected: expected.clone(),
         };
@@ -53,26 +68,7 @@ impl RewindService for Rpcs {
             let message = "The folder has changed since the preview, so nothing was done; review it again";
             return Err(with_reason(Code::Aborted, reason::CHANGED_MEANWHILE, message));
         }
-        let names = self.client.status().clone();
-        let replaced = result
-            .plan
-            .steps
-            .iter()
-            .filter(|step| step.replaces_file())
-            .count();
-        let author = result.burst.map(|(author, _)| author).or(device);
-        let head = v1::RewindResponse {
-            entries: Vec::new(),
-            plan: result.digest,
-            event: result.burst.map(|(_, id)| id.to_hex()).unwrap_or_default(),
-            device: author.and_then(|author| history::author(author.short(), &names).0),
-            time: Some(p2p_sync_item_messages::time(result.time_ms)),
-            former_path: result
-                .former_path
-                .map(|path| path.as_bytes().to_vec())
-                .unwrap_or_default(),
-            may_be_held: replaced > DELETE_GUARD && other_members(&names.engine).next().is_some(),
-        };
+        let head = head(&self.client, &result, device);
         let mut entries = entries(result.plan).into_iter();
         let parts =
             (0..entries.len().div_ceil(ENTRIES_PER_MESSAGE).max(1)).map(move |_| v1::RewindResponse {
@@ -80,6 +76,46 @@ impl RewindService for Rpcs {
                 ..head.clone()
             });
         Ok(Response::new(Box::pin(tokio_stream::iter(parts.map(Ok)))))
+    }
+}
+
+/// Returns what all parts of a response have in common. `device` is the one that the request names.
+fn head(client: &LoopClient, result: &Rewound, device: Option<DeviceId>) -> v1::RewindResponse {
+    let names = client.status().clone();
+    let replaced = result
+        .plan
+        .steps
+        .iter()
+        .filter(|step| step.replaces_file())
+        .count();
+    let author = result.burst.map(|(author, _)| author).or(device);
+    let earlier_bursts = result
+        .earlier_bursts
+        .iter()
+        .map(|(id, time_ms, summary)| v1::EarlierBurst {
+            event: id.to_hex(),
+            time: Some(p2p_sync_item_messages::time(*time_ms)),
+            summary: summary.clone(),
+        });
+    v1::RewindResponse {
+        earlier_bursts: earlier_bursts.collect(),
+        earlier_available: result
+            .plan
+            .left
+            .values()
+            .filter(|it| **it == Reason::OnlyEarlier)
+            .count() as u64,
+        entries: Vec::new(),
+        plan: result.digest.clone(),
+        event: result.burst.map(|(_, id)| id.to_hex()).unwrap_or_default(),
+        device: author.and_then(|author| history::author(author.short(), &names).0),
+        time: Some(p2p_sync_item_messages::time(result.time_ms)),
+        former_path: result
+            .former_path
+            .as_ref()
+            .map(|path| path.as_bytes().to_vec())
+            .unwrap_or_default(),
+        may_be_held: replaced > DELETE_GUARD && other_members(&names.engine).next().is_some(),
     }
 }
 
@@ -108,7 +144,14 @@ async fn selection(client: &LoopClient, request: &v1::RewindRequest) -> Result<S
                     "Event {name} belongs to another device; see: syncctl log"
                 )));
             }
-            Ok(Selection::Burst(event.log, event.seq))
+            if request.first_event.is_empty() {
+                return Ok(Selection::Burst(event.log, event.seq));
+            }
+            let first = client.event(&request.first_event).await?.0.event.stored;
+            let events = first.seq.min(event.seq)..first.seq.max(event.seq) + 1;
+            (first.author == event.author)
+                .then_some(Selection::Events(event.log, events))
+                .ok_or_else(|| bad_argument("The two events belong to different devices"))
         }
     }
 }

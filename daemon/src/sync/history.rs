@@ -55,7 +55,9 @@ use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 pub(crate) use self::ancestors::AncestorCache;
+pub(crate) use self::availability::local_time;
 use self::choice::SelectionAsk;
+pub(crate) use self::locked::NEEDS_LOCK;
 pub(crate) use self::merge_program::Mergers;
 pub(crate) use self::merging::MergeAsk;
 pub(crate) use self::quarantine::HeldDecision;

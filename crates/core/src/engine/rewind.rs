@@ -6,7 +6,9 @@
 //! [`Reversal`] reads the ledger once. [`Reversal::plan`] adds what only the caller knows ([`Facts`]), and may be repeated as it learns
 //! more.
 
+mod adjusting;
 mod changes;
+mod provenance;
 mod repository;
 mod steps;
 mod timeline;
@@ -16,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 pub use self::changes::Reversal;
+pub use self::provenance::Provenance;
 pub use self::timeline::{Moment, Timeline};
 use crate::ids::{ContentHash, ShortId};
 use crate::rel_path::RelPath;
@@ -30,12 +33,30 @@ pub struct RewindRequest {
     pub former_path: Option<RelPath>,
     /// Nothing before this is taken back.
     pub since: Moment,
-    /// The events to take back, by log; `None` for all. Files that other events changed afterwards stay.
+    /// The events to take back, by log; `None` for all. Files that other events changed afterwards stay, and so
+    /// does what is [no user's action](Provenance).
     pub events: Option<BTreeMap<ShortId, Range<u64>>>,
     /// Whether files that were created since stay.
     pub keep_new: bool,
     /// Entries that are missing from the disk, and whose deletion is held. They come back too.
     pub missing: BTreeSet<RelPath>,
+    /// The time of `since`, if the user gave one. A file that a later start found with an earlier date is not taken back.
+    pub time_ms: Option<u64>,
+    /// Whether a file gets an earlier version if the right one is gone.
+    pub allows_earlier: bool,
+    /// The only kind of change to take back.
+    pub only: Option<ChangeKind>,
+    /// Paths that stay as they are, with everything below them.
+    pub left_out: BTreeSet<RelPath>,
+}
+
+/// What happened to a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the names have no further meaning")]
+pub enum ChangeKind {
+    Write,
+    Move,
+    Delete,
 }
 
 /// What the ledger does not say.
@@ -60,7 +81,11 @@ pub enum Reason {
     Unpublished,
     #[error("older ignore rules could publish ignored files")]
     IgnoreRules,
-    #[error("a program has it open or locked")]
+    #[error("you left it out")]
+    LeftOut,
+    #[error("it was found later, but its date is before that time")]
+    SavedBefore,
+    #[error("a program has it open or locked; close that")]
     InUse,
     #[error("it holds a repository's history")]
     Repository,
@@ -72,6 +97,8 @@ pub enum Reason {
     Blocked,
     #[error("no device has that version, or an earlier one")]
     Gone,
+    #[error("that version is gone, but an earlier one is available")]
+    OnlyEarlier,
     #[error("no connected device has that version")]
     Offline,
     /// A role, a lock or the disk forbids the change.
@@ -85,7 +112,7 @@ impl Reason {
     pub const fn is_failure(&self) -> bool {
         matches!(
             self,
-            Self::Blocked | Self::Gone | Self::Offline | Self::Refused(_)
+            Self::InUse | Self::Blocked | Self::Gone | Self::OnlyEarlier | Self::Offline | Self::Refused(_)
         )
     }
 }

@@ -15,7 +15,7 @@ use p2p_sync_proto::words::{counted, device_text};
 use tokio::time::Instant;
 use tonic::Status;
 
-use self::filter::{FIELDS, Filter, Found, KINDS};
+use self::filter::{FIELDS, Filter, Found, KINDS, Scope};
 use crate::auth::Visitor;
 use crate::http::{Query, link};
 use crate::paths::REWIND;
@@ -39,11 +39,11 @@ const MAX_LISTED: usize = 500;
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
-    let (mut found, next, problem) = match search(site, query).await {
-        Ok((found, next)) => (found, next, None),
+    let (mut found, next, scope, problem) = match search(site, query).await {
+        Ok((found, next, scope)) => (found, next, scope, None),
         Err(status) if !query.text("from").is_empty() => return Err(status),
         // The form stays, so that a typo can be corrected.
-        Err(status) => (Vec::new(), String::new(), Some(status)),
+        Err(status) => (Vec::new(), String::new(), None, Some(status)),
     };
     group::name_former(site, devices_in(&mut found)).await;
     origins::mark(&*site.rpcs, &mut found).await;
@@ -59,7 +59,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         @else {
             section {
                 @if !found.is_empty() {
-                    ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, site.may_write())) } }
+                    ul.rows.log { @for burst in bursts::split(&found) { (row(visitor, burst, site.may_write(), scope.as_ref())) } }
                 }
                 @else if next.is_empty() { (ui::empty("log", "No matching changes", "Change or clear the filters. Enter part of a name, or a whole path such as docs/budget.csv.")) }
                 @else { (ui::empty("log", "No matches so far", "Older changes have not been searched yet.")) }
@@ -85,7 +85,7 @@ fn devices_in(found: &mut Found) -> Vec<&mut v1::Device> {
     devices
 }
 
-async fn search(site: &Site, query: &Query) -> Result<(Found, String), Status> {
+async fn search(site: &Site, query: &Query) -> Result<(Found, String, Option<Scope>), Status> {
     let filter = Filter::of(&*site.rpcs, query).await?;
     let (mut found, mut token, deadline) = (Vec::new(), query.text("from"), Instant::now() + SEARCH_TIME);
     loop {
@@ -94,7 +94,7 @@ async fn search(site: &Site, query: &Query) -> Result<(Found, String), Status> {
         let changes: usize = found.iter().map(|(_, changes)| changes.len()).sum();
         let is_full = changes >= ENOUGH_CHANGES || bursts::split(&found).count() >= ENOUGH;
         if next.is_empty() || is_full || Instant::now() >= deadline {
-            return Ok((found, next));
+            return Ok((found, next, filter.scope()));
         }
         token = next;
     }
@@ -137,7 +137,12 @@ fn form(site: &Site, visitor: &Visitor, query: &Query) -> Markup {
     }
 }
 
-fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -> Markup {
+fn row(
+    visitor: &Visitor,
+    burst: &[(v1::Event, Vec<Change>)],
+    may_write: bool,
+    scope: Option<&Scope>,
+) -> Markup {
     let (event, changes) = &burst[0];
     let [began, ended] =
         [&burst[burst.len() - 1].0, event].map(|it| it.time.map(time::local).unwrap_or_default());
@@ -177,20 +182,33 @@ fn row(visitor: &Visitor, burst: &[(v1::Event, Vec<Change>)], may_write: bool) -
         || notable
             .iter()
             .any(|it| !it.item.void && kind(&it.item).0 == "move");
-    let actions = html! { @if may_write { (ways_back(visitor, event, changes_files)) } };
+    let actions = html! { @if let Some(scope) = scope.filter(|_| may_write) { (ways_back(visitor, [&burst[burst.len() - 1].0, event], scope, changes_files)) } };
     ui::row(&ui::tile(mood, symbol), &content, &actions)
 }
 
-/// `last` is the newest event of a row. A rewind keeps it.
-fn ways_back(visitor: &Visitor, last: &v1::Event, changes_files: bool) -> Markup {
-    let url = |name, value: &str| link(&visitor.at(REWIND), name, value.as_bytes());
+/// Takes the oldest and the newest event of a row. An undo takes back what the row shows, and a rewind keeps it.
+fn ways_back(
+    visitor: &Visitor,
+    [first, last]: [&v1::Event; 2],
+    scope: &Scope,
+    changes_files: bool,
+) -> Markup {
+    let url = |fields: &[(&str, &str)]| {
+        let fields = fields
+            .iter()
+            .map(|(name, value)| (*name, value.as_bytes()))
+            .chain([("path", &scope.path[..])]);
+        fields
+            .filter(|(_, value)| !value.is_empty())
+            .fold(visitor.at(REWIND), |url, (name, value)| link(&url, name, value))
+    };
     let time = last
         .time
         .and_then(|time| jiff::Timestamp::new(time.seconds, time.nanos).ok());
     let after = time.and_then(|time| time.checked_add(Duration::from_millis(1)).ok());
     html! {
-        @if changes_files { a href=(url("event", &last.id)) { "Undo" } }
-        @if let Some(after) = after { a href=(url("at", &after.to_string())) { "Rewind to here" } }
+        @if changes_files { a href=(url(&[("event", &last.id), ("first", &first.id), ("only", &scope.kind)])) { "Undo" } }
+        @if let Some(after) = after { a href=(url(&[("at", &after.to_string())])) { "Rewind to here" } }
     }
 }
 

@@ -119,7 +119,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
             files::actions::delete(site, query, form).await,
         ),
         "/restore" => restore::apply(site, query).await,
-        REWIND => files::rewind::apply(site, query).await,
+        REWIND => files::rewind::apply(site, query, form).await,
         files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
         "/mkdir" => files::upload::make_directory(site, query, form).await,
         "/unmerge" => restore::undo_merge(site, query).await,

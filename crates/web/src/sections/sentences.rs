@@ -8,7 +8,7 @@ use p2p_sync_proto::words::{device_text, escape, role, size};
 use super::locks;
 use crate::auth::Visitor;
 use crate::http::link;
-use crate::state::changes::{Change, RecentChange, Withdrawn};
+use crate::state::changes::{Change, Origin, RecentChange, Withdrawn};
 use crate::{time, ui};
 
 impl RecentChange {
@@ -92,7 +92,7 @@ pub(crate) fn sentence(change: &Change) -> Sentence<'_> {
         Some(What::Del(del)) if change.withdrawal.is_some() => {
             return Sentence("ignored and withdrew ".to_owned(), &del.path, String::new());
         }
-        Some(What::Put(put)) => return put_sentence(put, change.is_restore),
+        Some(What::Put(put)) => return put_sentence(put, change.origin),
         Some(What::Del(del)) if !del.moved_to.is_empty() => {
             let after = format!(" by moving it to {}", escape(&del.moved_to));
             return Sentence("removed ".to_owned(), &del.path, after);
@@ -128,7 +128,8 @@ pub(crate) fn sentence(change: &Change) -> Sentence<'_> {
     Sentence(text, &[], String::new())
 }
 
-fn put_sentence(put: &v1::PutItem, is_restore: bool) -> Sentence<'_> {
+fn put_sentence(put: &v1::PutItem, origin: Option<Origin>) -> Sentence<'_> {
+    let is_restore = origin == Some(Origin::Restore);
     if let Some(merge) = &put.merge {
         return Sentence(String::new(), &merge.path, format!(": {}", merge.sentence()));
     }
@@ -138,6 +139,7 @@ fn put_sentence(put: &v1::PutItem, is_restore: bool) -> Sentence<'_> {
         _ if put.is_metadata => ("changed the timestamp or permissions of ", String::new()),
         v1::VersionKind::Directory => ("created the directory ", String::new()),
         v1::VersionKind::Link => ("linked ", format!(" to {}", escape(&put.target))),
+        _ if origin == Some(Origin::Choice) => ("resolved a conflict in ", String::new()),
         _ if is_restore && put.base.is_empty() => ("restored ", format!(", {}", size(put.size))),
         _ if is_restore => ("restored an earlier version of ", format!(", {}", size(put.size))),
         _ if put.base.is_empty() => ("added ", format!(", {}", size(put.size))),

@@ -54,14 +54,22 @@ pub(crate) async fn base_of(rpcs: &dyn FolderApi, id: &str) -> Vec<String> {
     }
 }
 
+/// What a write is known to be, if it is no edit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// It brings back a deleted file or an earlier version.
+    Restore,
+    /// It replaces a version by one that was concurrent with it.
+    Choice,
+}
+
 /// One change, with the paths that it concerns.
 #[derive(Debug)]
 pub(crate) struct Change {
     pub(crate) item: v1::EventItem,
     /// The path that a move leads to comes first.
     pub(crate) paths: Vec<Vec<u8>>,
-    /// Whether it is known to bring back a deleted file or an earlier version.
-    pub(crate) is_restore: bool,
+    pub(crate) origin: Option<Origin>,
     pub(crate) withdrawal: Option<Withdrawn>,
 }
 
@@ -70,7 +78,7 @@ impl Change {
         Self {
             item,
             paths,
-            is_restore: false,
+            origin: None,
             withdrawal: None,
         }
     }

@@ -155,6 +155,17 @@ const fn applies_to_all(item: &Item) -> bool {
     )
 }
 
+fn describe_rewind(rewind: p2p_sync_core::ledger::Rewind) -> String {
+    let place = rewind
+        .path
+        .map_or_else(|| "the folder".to_owned(), |path| path.to_string());
+    let time = crate::sync::history::local_time(rewind.time_ms);
+    match rewind.is_undo {
+        true => format!("undid the changes of {time} in {place}"),
+        false => format!("rewound {place} to {time}"),
+    }
+}
+
 /// Describes an annotation that has no message of its own, starting with a verb.
 fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
     let description = match tag {
@@ -165,7 +176,11 @@ fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
         TAG_WITHDRAWAL => Some("withdrew ignored files".to_owned()),
         TAG_CANCELLATION => Some("withdrew ignored changes before they reached another device".to_owned()),
         TAG_LOSS => Some("cancelled changes that it lost and that no device has".to_owned()),
-        TAG_REWIND => Some("began a rewind or undo".to_owned()),
+        TAG_REWIND => Some(
+            event
+                .rewind()
+                .map_or_else(|| "began a rewind or undo".to_owned(), describe_rewind),
+        ),
         TAG_REWIND_CONTINUED => Some("continued a rewind or undo".to_owned()),
         TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
         TAG_RESTORE => event.restore().map(|restore| {

@@ -1,10 +1,12 @@
 //! Requests and results of rewinds and undos.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
-use p2p_sync_core::engine::rewind::Plan;
+use p2p_sync_core::engine::rewind::{Plan, Reason, RewindRequest};
 use p2p_sync_core::engine::{RestoreReport, Unsettled};
 use p2p_sync_core::ids::{DeviceId, EventId, ShortId};
+use p2p_sync_core::ledger::Rewind;
 use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::oneshot;
 
@@ -17,14 +19,17 @@ pub(crate) enum Selection {
     Since(u64, Option<DeviceId>),
     /// The burst that contains an event of a log.
     Burst(ShortId, u64),
+    /// These events of a log, as a row of the log shows them.
+    Events(ShortId, Range<u64>),
+    /// The latest burst that changed something at the command's path.
     LatestBurst(DeviceId),
 }
 
 #[derive(Debug)]
 pub(crate) struct RewindCommand {
-    pub(crate) path: Option<RelPath>,
+    /// The path and the user's options; the rest follows from `selection`.
+    pub(crate) request: RewindRequest,
     pub(crate) selection: Selection,
-    pub(crate) keep_new: bool,
     pub(crate) dry_run: bool,
     /// The [`Rewound::digest`] of a dry run. With another digest, this is a dry run too.
     pub(crate) expected: Option<String>,
@@ -41,6 +46,8 @@ pub(crate) struct Rewound {
     pub(crate) burst: Option<(DeviceId, EventId)>,
     pub(crate) time_ms: u64,
     pub(crate) former_path: Option<RelPath>,
+    /// The bursts before the latest one: their last events, times and summaries.
+    pub(crate) earlier_bursts: Vec<(EventId, u64, String)>,
 }
 
 /// A rewind's request to the event loop.
@@ -50,7 +57,10 @@ pub(crate) enum RewindAsk {
     Unsettled(ReplyTo<Unsettled>),
     /// Report whether local changes are being scanned or published.
     IsPublishing(oneshot::Sender<bool>),
-    SetRewinding(bool),
+    /// Report why the engine would not publish a change of each path, or would overwrite it. The flag says that the disk is
+    /// expected to differ from the ledger there.
+    Refusals(Vec<(RelPath, bool)>, ReplyTo<Vec<Option<Reason>>>),
+    SetRewinding(Option<Rewind>),
     /// Undo a device's held changes at these paths.
     RestoreHeld(DeviceId, BTreeSet<RelPath>, ReplyTo<RestoreReport>),
     /// Reply once the changes so far are synced, or at once while paused.

@@ -67,15 +67,17 @@ impl EventLoop {
                 let _ = reply.send(!self.services.changing.now.retention.keep.is_zero());
             }
             Ask::Why { path, reply } => return self.submit(Command::Why { path }, Waiting::Why(reply)),
-            Ask::Name { device, reply } => {
-                let status = self.services.status.borrow();
-                let peer = status.engine.known_devices().find(|peer| peer.device == device);
-                let name = peer.map(|peer| peer.name.clone()).filter(|name| !name.is_empty());
-                let _ = reply.send(name.unwrap_or_else(|| device.short().to_hex()));
-            }
+            Ask::Name { device, reply } => drop(reply.send(self.name_of(device))),
             Ask::Cause { path, reply } => return self.submit(Command::Why { path }, Waiting::Cause(reply)),
         }
         Ok(())
+    }
+
+    pub(super) fn name_of(&self, device: p2p_sync_core::ids::DeviceId) -> String {
+        let status = self.services.status.borrow();
+        let peer = status.engine.known_devices().find(|peer| peer.device == device);
+        let name = peer.map(|peer| peer.name.clone()).filter(|name| !name.is_empty());
+        name.unwrap_or_else(|| device.short().to_hex())
     }
 
     fn decide_held(
@@ -165,8 +167,15 @@ impl EventLoop {
         if let Err(error) = self.engine.mode().check_sends() {
             return Some(error.into());
         }
-        let (path, role) = (path.clone(), self.engine.status().role);
-        if role.is_some() && !self.engine.may_write(&path) {
+        self.path_refusal(path).or_else(|| self.may_not_restore())
+    }
+
+    /// Returns the part of [`Self::may_not_accept`] that depends on the path.
+    pub(super) fn path_refusal(&self, path: &RelPath) -> Option<ControlError> {
+        let path = path.clone();
+        if !self.engine.may_write(&path)
+            && let role @ Some(_) = self.engine.status().role
+        {
             return Some(ControlError::MayNotWrite { path, role });
         }
         if self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none() {
@@ -182,9 +191,8 @@ impl EventLoop {
                 }
             });
         }
-        if self.ignore.is_ignored(&path, false) {
-            return Some(ControlError::Ignored { path });
-        }
-        self.may_not_restore()
+        self.ignore
+            .is_ignored(&path, false)
+            .then_some(ControlError::Ignored { path })
     }
 }

@@ -1,11 +1,17 @@
 //! Handles the requests of a rewind.
 
-use p2p_sync_core::engine::MassInput;
+use p2p_sync_core::engine::rewind::Reason;
+use p2p_sync_core::engine::{Cause, MassInput, WhyReport};
+use p2p_sync_core::file_set::IN_USE;
+use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::clock;
+use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::rewind::RewindAsk;
 use crate::sync::api::waiting::WaitCommand;
+use crate::sync::api::{ControlError, Obstacle};
+use crate::sync::history::NEEDS_LOCK;
 
 /// A task that has gone needs no reply.
 pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), LoopError> {
@@ -17,7 +23,24 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
         RewindAsk::IsPublishing(reply) => {
             let _ = reply.send(event_loop.has_unscanned_changes() || event_loop.engine.local_backlog() > 0);
         }
-        RewindAsk::SetRewinding(is_rewinding) => event_loop.apply(MassInput::Rewinding { is_rewinding }),
+        RewindAsk::Refusals(_, reply) if let Some(error) = event_loop.may_not_restore() => {
+            drop(reply.send(Err(error)));
+        }
+        RewindAsk::Refusals(paths, reply) => {
+            let (paths, expected): (_, Vec<bool>) = paths.into_iter().unzip();
+            let explain =
+                |view: &StoreView| WhyReport::of_all(paths, &mut event_loop.engine, clock::now(), view);
+            let reports = event_loop
+                .services
+                .view
+                .together(explain)
+                .into_iter()
+                .zip(expected);
+            let reasons = reports.map(|(report, is_expected)| refusal(event_loop, report, is_expected));
+            drop(reply.send(Ok(reasons.collect())));
+            event_loop.drain()?;
+        }
+        RewindAsk::SetRewinding(rewind) => event_loop.apply(MassInput::Rewinding(rewind)),
         RewindAsk::RestoreHeld(device, paths, reply) => {
             let id = event_loop.callers.await_reply(Waiting::Undo(reply));
             event_loop.input(MassInput::Restore {
@@ -38,4 +61,44 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
         }
     }
     Ok(())
+}
+
+fn refusal(event_loop: &EventLoop, why: WhyReport, is_expected: bool) -> Option<Reason> {
+    let refused = |why: &str| Some(Reason::Refused(why.to_owned()));
+    match event_loop.path_refusal(&why.path) {
+        Some(ControlError::Ignored { .. } | ControlError::LeftOutAbove { .. }) => {
+            return Some(Reason::Ignored);
+        }
+        Some(ControlError::MayNotWrite { .. }) => {
+            return refused("this device's role does not allow changing it");
+        }
+        Some(error) => return refused(&error.to_string()),
+        None => {}
+    }
+    // A write waits for a lease to end, so only durable locks are refused.
+    if let Some(lock) = why.locks.iter().find(|lock| lock.durable && !lock.is_own) {
+        return refused(&format!(
+            "it is locked by {}",
+            escape(event_loop.name_of(lock.holder).as_bytes())
+        ));
+    }
+    if let Some(Obstacle::Unreadable(why)) = event_loop.scan_problems.obstacle(&why.path) {
+        return refused(&why);
+    }
+    match why.cause {
+        _ if event_loop.engine.is_withheld(&why.path) => Some(Reason::Withheld),
+        _ if is_expected => None,
+        _ if why.needs_lock && why.present => refused(NEEDS_LOCK),
+        Cause::InSync | Cause::Deleted | Cause::Unknown => None,
+        Cause::Publishing | Cause::Leased { .. } | Cause::NeedsLock | Cause::JoinHeld => {
+            Some(Reason::Unpublished)
+        }
+        Cause::Parked {
+            reason: Some(why), ..
+        } if why == IN_USE => Some(Reason::InUse),
+        Cause::Parked {
+            reason: Some(why), ..
+        } => refused(&why),
+        _ => refused("its latest version has not arrived here; try again when it is in sync"),
+    }
 }

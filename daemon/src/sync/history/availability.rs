@@ -295,7 +295,7 @@ fn names<'m>(members: impl Iterator<Item = (&'m PeerStatus, bool)>) -> String {
     listed(names.collect()).unwrap_or_default()
 }
 
-fn local_time(ms: u64) -> String {
+pub(crate) fn local_time(ms: u64) -> String {
     let time = jiff::Timestamp::from_millisecond(ms.cast_signed()).unwrap_or_default();
     time.to_zoned_datetime(jiff::tz::TimeZone::system())
         .strftime("%Y-%m-%d %H:%M")

@@ -17,7 +17,7 @@ use crate::sync::api::{ControlError, WITHHELD_REASON};
 
 pub(super) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
 
-pub(super) const NEEDS_LOCK: &str = "it requires a lock; lock it or its directory first";
+pub(crate) const NEEDS_LOCK: &str = "it requires a lock; lock it or its directory first";
 
 impl History {
     /// Fails if a write of `node` is refused. For a merge, the engine checks everything but required locks.

@@ -3,15 +3,21 @@
 //! No progress is stored. After a crash the scanner publishes what was done, and the same request plans the rest.
 
 mod apply;
+mod bursts;
 mod facts;
 mod selection;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::Unsettled;
 use p2p_sync_core::engine::rewind::{Plan, Reason, Reversal, RewindStep};
+use p2p_sync_core::engine::{StateView as _, Unsettled};
+use p2p_sync_core::ids::ShortId;
+use p2p_sync_core::ledger::Rewind;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_store::StoreView;
+use p2p_sync_folder::file_set::is_locked;
+use p2p_sync_folder::vfs::Root;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -32,7 +38,7 @@ struct Marking<'r>(&'r Rewinder);
 
 impl Drop for Marking<'_> {
     fn drop(&mut self) {
-        let _ = self.0.0.ask(Ask::Rewind(RewindAsk::SetRewinding(false)));
+        let _ = self.0.0.ask(Ask::Rewind(RewindAsk::SetRewinding(None)));
     }
 }
 
@@ -79,7 +85,8 @@ impl Rewinder {
         let (changes, mut result) = select.await??;
         let (mut changes, mut known) = (Arc::new(changes), Known::new(&unsettled, true));
         result.plan = self.plan(&changes, &mut known).await?;
-        result.digest = digest(&result.plan);
+        let (plan, own) = (result.plan.clone(), unsettled.device);
+        result.digest = self.0.query(move |view| digest(view, &plan, own)).await?;
         self.check_keeps_versions(&result.plan).await?;
         if !command.dry_run && command.expected.as_ref().is_none_or(|it| *it == result.digest) {
             let held: BTreeSet<_> = unsettled
@@ -94,7 +101,12 @@ impl Rewinder {
                 known = Known::new(&self.ask(RewindAsk::Unsettled).await??, false);
                 result.plan = self.plan(&changes, &mut known).await?;
             }
-            self.0.ask(Ask::Rewind(RewindAsk::SetRewinding(true)))?;
+            let rewind = Rewind {
+                time_ms: result.time_ms,
+                is_undo: result.burst.is_some(),
+                path: command.request.path.clone(),
+            };
+            self.0.ask(Ask::Rewind(RewindAsk::SetRewinding(Some(rewind))))?;
             let _marking = Marking(self);
             self.apply(&mut result.plan, known.fingerprints, is_cancelled)
                 .await?;
@@ -108,9 +120,11 @@ impl Rewinder {
             }
         }
         if result.burst.is_none() {
-            list_private(&mut result.plan, command.path.as_ref(), unsettled);
+            list_private(&mut result.plan, command.request.path.as_ref(), unsettled);
         }
-        Ok(result)
+        self.0
+            .blocking(move |this| Ok(name_open_databases(this, result)))
+            .await
     }
 
     async fn check_keeps_versions(&self, plan: &Plan) -> Result<(), ControlError> {
@@ -159,6 +173,19 @@ impl Rewinder {
     }
 }
 
+/// The changes of an open database are not published either, but only closing it helps.
+fn name_open_databases(history: &History, mut result: Rewound) -> Rewound {
+    let root = Root::open(history.installer.folder()).ok();
+    for (path, reason) in &mut result.plan.left {
+        if *reason == Reason::Unpublished
+            && root.as_ref().and_then(|root| is_locked(root, path)) == Some(true)
+        {
+            *reason = Reason::InUse;
+        }
+    }
+    result
+}
+
 /// Adds the local changes that the ledger, and so the plan, does not know.
 fn list_private(plan: &mut Plan, top: Option<&RelPath>, unsettled: Unsettled) {
     let unpublished = unsettled
@@ -175,16 +202,27 @@ fn list_private(plan: &mut Plan, top: Option<&RelPath>, unsettled: Unsettled) {
         .extend(private.filter(|(path, _)| top.is_none_or(|top| path == top || path.is_below(top))));
 }
 
-/// Leaves out the contents, so that a program which keeps saving one file does not prevent every confirmation.
-fn digest(plan: &Plan) -> String {
+/// Covers the versions by other devices, but not this one's: a program that keeps saving one file must not prevent every confirmation.
+fn digest(view: &StoreView, plan: &Plan, own: Option<ShortId>) -> String {
     let mut hasher = blake3::Hasher::new();
     for step in &plan.steps {
         let kind = match step {
             RewindStep::Move { .. } => 1,
             RewindStep::Remove { .. } => 2,
-            RewindStep::Put { was, .. } => 3 + u8::from(was.is_some()),
+            RewindStep::Put { was, .. } => {
+                3 + u8::from(was.is_some()) + 2 * u8::from(plan.earlier.contains(step.path()))
+            }
         };
         hasher.update(step.path().as_bytes()).update(&[0, kind]);
+        let heads = step
+            .replaces_file()
+            .then(|| view.path_state(step.path()))
+            .flatten()
+            .unwrap_or_default()
+            .heads;
+        for version in heads.iter().filter(|it| Some(it.dot.device) != own) {
+            hasher.update(version.event.as_bytes());
+        }
     }
     hasher.finalize().to_hex()[..16].to_owned()
 }

@@ -5,6 +5,7 @@ use p2p_sync_core::engine::{FoundBy, MassInput};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::ledger::Header;
+use p2p_sync_core::ledger::Rewind;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 
@@ -115,6 +116,7 @@ impl World {
         }
         let mut request = RewindRequest::default();
         (request.path, request.since) = (top, self.timeline(device).before(self.wall_ms(device) - ago_ms));
+        request.allows_earlier = true;
         request.events = author.map(|author| [(self.devices[author].id.short(), 0..u64::MAX)].into());
         let (view, texts) = (self.devices[device].store.durable(), self.texts_on(device));
         let plan = Reversal::of(view, request).plan(
@@ -159,7 +161,7 @@ impl World {
     }
 
     pub(super) fn set_rewinding(&mut self, device: usize, is_rewinding: bool) {
-        self.give(device, MassInput::Rewinding { is_rewinding });
+        self.give(device, MassInput::Rewinding(is_rewinding.then(Rewind::default)));
     }
 
     /// Refuses what the installer would: a missing parent, an unexpected entry, or a directory that is not empty.
@@ -184,7 +186,11 @@ impl World {
                 {
                     disk.remove_all(path);
                 }
-                RewindStep::Put { entry, was, .. } if found.as_ref() == was.as_ref().map(|it| &it.node) => {
+                // A directory may be there only because of its contents.
+                RewindStep::Put { entry, was, .. }
+                    if found.as_ref() == was.as_ref().map(|it| &it.node)
+                        || (found == Some(Node::Dir) && entry.node.is_dir()) =>
+                {
                     let Entry { node, mode, mtime_ns } = entry;
                     match node {
                         _ if found.as_ref() == Some(node) => disk.set_meta(path, *mode, *mtime_ns),

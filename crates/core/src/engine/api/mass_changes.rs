@@ -7,6 +7,7 @@ use crate::engine::SyncEngine;
 use crate::engine::folder::mass::report::{MassReport, RestorePreview, needed_content};
 use crate::engine::io::{CommandError, CommandId, Output, RestoreOutcome, RestoreReport, StateView};
 use crate::ids::{ContentHash, DeviceId, ShortId};
+use crate::ledger::Rewind;
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
@@ -26,7 +27,7 @@ pub enum MassInput {
     /// See [`SyncEngine::restore_held_deletions`].
     RestoreDeletions { id: CommandId },
     /// While set, the local changes that are published are marked as one rewind.
-    Rewinding { is_rewinding: bool },
+    Rewinding(Option<Rewind>),
 }
 
 impl MassInput {
@@ -61,9 +62,9 @@ impl MassInput {
                     reply => cx.emit(Output::Reply { id, reply }),
                 }
             }),
-            Self::Rewinding { is_rewinding } => {
-                engine.parts.global.is_rewinding = is_rewinding;
-                engine.parts.folder.mass.begin_rewind();
+            Self::Rewinding(rewind) => {
+                engine.parts.global.is_rewinding = rewind.is_some();
+                engine.parts.folder.mass.begin_rewind(rewind);
             }
         }
     }

@@ -3,12 +3,16 @@
 use std::collections::BTreeSet;
 
 use crate::engine::SyncEngine;
-use crate::ids::DeviceId;
+use crate::engine::io::{StateView, WhyReport};
+use crate::ids::{DeviceId, ShortId};
 use crate::rel_path::RelPath;
+use crate::time::Now;
 
 /// The paths at which the folder differs from the ledger for a reason other than a transfer.
 #[derive(Debug, Default)]
 pub struct Unsettled {
+    /// This device.
+    pub device: Option<ShortId>,
     /// Missing entries whose deletion is held.
     pub missing: BTreeSet<RelPath>,
     /// Paths that keep their entry until a mass change is answered.
@@ -32,6 +36,7 @@ impl SyncEngine {
             .chain(self.local_only())
             .filter(|path| !self.held_deletions().contains(*path));
         Unsettled {
+            device: Some(self.device().short()),
             missing: self.held_deletions().clone(),
             held: folder.mass.held_paths().cloned().collect(),
             questioned: reports
@@ -41,5 +46,18 @@ impl SyncEngine {
             unpublished: unpublished.cloned().collect(),
             withheld: self.withheld().cloned().collect(),
         }
+    }
+}
+
+impl WhyReport {
+    /// Explains many paths at once.
+    pub fn of_all(paths: Vec<RelPath>, engine: &mut SyncEngine, now: Now, view: &dyn StateView) -> Vec<Self> {
+        let mut reports = Vec::new();
+        engine.with(now, view, |parts, cx| {
+            let locks = parts.holding.reports(cx.now, &parts.global, cx.store());
+            let explain = |path| (parts.peers).explain(path, locks.clone(), &parts.global, &parts.folder, cx);
+            reports.extend(paths.into_iter().map(explain));
+        });
+        reports
     }
 }

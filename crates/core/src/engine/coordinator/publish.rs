@@ -10,15 +10,30 @@ use crate::engine::folder::publish::decisions::Decisions;
 use crate::engine::folder::publish::drafting::Drafting;
 use crate::engine::folder::publish::overriding::OverrideReport;
 use crate::engine::folder::publish::{lost, withdrawing};
+use crate::engine::folder::run_state::Phase;
 use crate::engine::global::draft::{Draft, MovedCopy};
 use crate::engine::io::{CommandError, JoinChoice};
 use crate::engine::peers::receipts::{stuck_everywhere, stuck_here_too};
+use crate::ledger::annotation::Circumstances;
 use crate::ledger::{EventKind, MAX_ITEMS};
 use crate::rel_path::RelPath;
+
+/// Marks events that are no user's action, so that no undo takes them back.
+fn automatic(mut drafts: Vec<Draft>) -> Vec<Draft> {
+    let facts = Circumstances {
+        is_automatic: true,
+        ..Circumstances::default()
+    };
+    drafts.iter_mut().for_each(|draft| draft.annotate(&facts));
+    drafts
+}
 
 impl Parts {
     /// Publishes waiting changes as an event, if one is due.
     pub(super) fn publish_local(&mut self, cx: &mut Context<'_>) {
+        if self.folder.state.phase == Phase::Running && self.folder.unpublished.queue().is_empty() {
+            self.folder.mass.caught_up();
+        }
         if !self.peers.prepare_publishing(&self.global, &mut self.folder, cx) {
             return;
         }
@@ -116,18 +131,18 @@ impl Parts {
             self.publish_drafts(drafts, cx);
         }
         let discards = withdrawing::draft_overtaken(&mut self.folder, &self.global, cx.store());
-        self.publish_drafts(discards, cx);
+        self.publish_drafts(automatic(discards), cx);
         let (followers, deps) = self.folder.split_followers();
         let deletions = followers.repeated_deletions(deps, &self.global, cx.store());
-        self.publish_drafts(deletions, cx);
+        self.publish_drafts(automatic(deletions), cx);
         let unmerged = self.folder.auto_merge.take_unmerged();
         let (followers, deps) = self.folder.split_followers();
         unmerged.iter().for_each(|path| followers.note_conflict(path));
         let late_saves = followers.yield_late_saves(deps, &self.global, cx.store());
-        self.publish_drafts(late_saves, cx);
+        self.publish_drafts(automatic(late_saves), cx);
         let (followers, deps) = self.folder.split_followers();
         if let Some(draft) = followers.draft_due(&self.peers, deps, &self.global, cx) {
-            self.publish_draft(draft, cx);
+            self.publish_drafts(automatic(vec![draft]), cx);
             self.hold(cx);
         }
     }

@@ -99,8 +99,10 @@ pub(in crate::engine) struct MassChanges {
     waiting: BTreeMap<RelPath, ()>,
     /// Locally changed files that git can recreate.
     tracked: BTreeSet<RelPath>,
-    /// Whether the current rewind has published an event.
-    has_rewound: bool,
+    /// The current rewind, until it has published an event.
+    rewind: Option<crate::ledger::Rewind>,
+    /// Whether all that the first scan of this run found is published.
+    has_caught_up: bool,
     /// Deletions by this device that need no further answer, and when that expires.
     confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
     restoring: Option<Restoring>,

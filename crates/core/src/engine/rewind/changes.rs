@@ -7,7 +7,8 @@ use super::trace::{Touched, Trace};
 use super::{Reason, RewindRequest, below, is_dir};
 use crate::engine::io::StateView;
 use crate::engine::lineage::former_versions;
-use crate::fold::{PathState, Version, WriteOrder};
+use crate::fold::{Version, WriteOrder};
+use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Node};
 
@@ -55,7 +56,11 @@ impl PathTarget {
 /// What a request changes according to the ledger.
 #[derive(Debug, Clone)]
 pub struct Reversal {
-    request: RewindRequest,
+    pub(super) request: RewindRequest,
+    /// The versions of the requested events that are not taken back.
+    spared: BTreeSet<Dot>,
+    /// The requested files that stay only because of their dates.
+    pub(super) saved_before: Vec<RelPath>,
     pub(super) paths: BTreeMap<RelPath, PathTarget>,
     /// The path to which each moved entry returns, by its present one.
     pub(super) homes: BTreeMap<RelPath, RelPath>,
@@ -65,14 +70,20 @@ impl Reversal {
     /// Reads the events since the request's moment. The cost does not depend on the size of the folder.
     #[must_use]
     pub fn of(view: &dyn StateView, request: RewindRequest) -> Self {
-        let trace = Trace::of(view, &request);
+        let mut trace = Trace::of(view, &request);
         let mut this = Self {
             request,
+            spared: std::mem::take(&mut trace.spared),
+            saved_before: Vec::new(),
             paths: BTreeMap::new(),
             homes: BTreeMap::new(),
         };
         this.add_requested(view, &trace);
         this.add_moved(view, &trace);
+        this.take_edits_along(&trace);
+        this.add_copies(view, &trace);
+        let is_unchanged = |path: &&RelPath| this.is_requested(path) && !trace.touched.contains_key(*path);
+        this.saved_before = trace.saved_before.iter().filter(is_unchanged).cloned().collect();
         // The fold lets a directory win over a file of the same name.
         let is_crowded = |(path, it): &(&RelPath, &PathTarget)| {
             it.wanted.is_some()
@@ -94,6 +105,8 @@ impl Reversal {
                 change.wanted.clone_from(&change.now);
             }
         }
+        this.keep_work_of_others(view, &trace);
+        this.narrow();
         this
     }
 
@@ -111,7 +124,7 @@ impl Reversal {
             .and_modify(|it| it.now = present(view, path));
     }
 
-    fn is_requested(&self, path: &RelPath) -> bool {
+    pub(super) fn is_requested(&self, path: &RelPath) -> bool {
         self.request.path.as_ref().is_none_or(|top| path.is_within(top))
     }
 
@@ -124,7 +137,10 @@ impl Reversal {
         for (path, touched) in &trace.touched {
             let renamed = self.rename().and_then(|(old, new)| path.rebased(old, new));
             for path in renamed.into_iter().chain([path.clone()]) {
-                if self.is_requested(&path) {
+                // Another event may have moved it out of the requested path since.
+                if self.is_requested(&path)
+                    || (self.request.events.is_some() && self.is_requested(&touched.path))
+                {
                     self.add(view, path, touched);
                 }
             }
@@ -224,14 +240,20 @@ impl Reversal {
             None => touched.path.clone(),
         };
         let before = self.before(view.versions_of(&source), touched.first);
-        let wanted = PathState::of(before).winner().and_then(|it| it.entry.clone());
+        let wanted = self
+            .request
+            .since
+            .winner_of(view, &source, before)
+            .and_then(|it| it.entry);
         let (now, key) = (present(view, path), |entry: &Entry| {
             (entry.node.clone(), entry.mode)
         });
         let is_mixed = touched.other.as_ref().is_some_and(|(node, is_followed)| {
             *is_followed && node.as_ref() != wanted.as_ref().map(|entry| &entry.node)
         });
-        let is_changed = is_mixed || now.as_ref().map(key) != touched.result.as_ref().map(key);
+        let is_changed = is_mixed
+            || (touched.is_renamed && wanted.is_none())
+            || now.as_ref().map(key) != touched.result.as_ref().map(key);
         let left = match () {
             () if touched.is_withdrawn => Some(Reason::Ignored),
             () if self.request.events.is_some() && is_changed => Some(Reason::ChangedSince),
@@ -247,9 +269,17 @@ impl Reversal {
 
     /// Keeps the versions that precede a write which is taken back.
     fn before(&self, mut versions: Vec<Version>, first: WriteOrder) -> Vec<Version> {
-        let stays = |it: &Version| it.order() < first && !self.request.takes(it.dot.device, it.dot.seq);
-        versions.retain(|it| self.request.since.includes(it.dot) || stays(it));
+        // An earlier write of the requested events belongs to a file that others have moved away, and may have replaced versions.
+        let counts = |it: &Version| self.request.events.is_some() || self.stays(it.dot);
+        versions.retain(|it| self.request.since.includes(it.dot) || (it.order() < first && counts(it)));
         versions
+    }
+
+    /// Returns whether a version is not taken back.
+    pub(super) fn stays(&self, dot: Dot) -> bool {
+        self.request.since.includes(dot)
+            || !self.request.takes(dot.device, dot.seq)
+            || self.spared.contains(&dot)
     }
 
     /// Returns the versions of a file that precede the wanted one, newest first.

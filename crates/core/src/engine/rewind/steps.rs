@@ -37,12 +37,22 @@ impl Reversal {
                 .left
                 .extend(copies.map(|(name, _)| (name, Reason::ConflictCopy)));
         }
+        planner.plan.left.extend(
+            self.saved_before
+                .iter()
+                .map(|path| (path.clone(), Reason::SavedBefore)),
+        );
         planner.move_directories();
         let repositories = repository::adjust(view, planner.facts, &mut planner.paths);
         planner.plan.left.extend(repositories);
         planner.check_paths(self);
+        planner.leave_both_ends();
         planner.move_files();
         planner.check_nesting();
+        // A file stays if the path to which it should return is blocked, which may block others.
+        while planner.leave_both_ends() {
+            planner.check_nesting();
+        }
         planner.finish()
     }
 }
@@ -147,7 +157,7 @@ impl Planner<'_> {
         is_movable.then_some(pairs)
     }
 
-    /// Leaves the paths that have an obstacle or no content, and both ends of their moves.
+    /// Leaves the paths that have an obstacle or no content.
     fn check_paths(&mut self, changes: &Reversal) {
         for (path, change) in self
             .paths
@@ -157,6 +167,8 @@ impl Planner<'_> {
             let is_dir = is_dir(change.wanted.as_ref().or(change.now.as_ref()));
             change.left = match path.as_bytes() == GROUP_FILE.as_bytes() {
                 true => Some(Reason::IgnoreRules),
+                // A plan names the path that a file has after its directory's move.
+                false if changes.request.left_out.contains(path) => Some(Reason::LeftOut),
                 false => self.facts.obstacle(path, is_dir),
             };
             if change.left.is_some() {
@@ -172,27 +184,36 @@ impl Planner<'_> {
                     .map(|entry| (absence(self.facts, &entry), entry))
                     .collect();
                 if let Some((reason, entry)) = earlier.into_iter().find(|(it, _)| *it != Some(Reason::Gone)) {
+                    let reason = reason.or((!changes.request.allows_earlier).then_some(Reason::OnlyEarlier));
                     self.plan.earlier.extend(reason.is_none().then(|| path.clone()));
                     (change.left, change.wanted) = (reason, Some(entry));
                 }
             }
         }
-        for (path, home) in &self.homes {
-            let ends = [path, home].map(|end| self.paths.get(end));
+    }
+
+    /// Leaves both ends of a file's move if either is left, and forgets that move. Returns whether there was any.
+    fn leave_both_ends(&mut self) -> bool {
+        let count = self.homes.len();
+        self.homes.retain(|path, home| {
+            let ends = [path, &*home].map(|end| self.paths.get(end));
             let is_file = !is_dir(ends[0].and_then(|it| it.now.as_ref()));
-            if let Some(reason) = ends
+            let Some(reason) = ends
                 .iter()
                 .flatten()
                 .find_map(|it| it.left.clone())
                 .filter(|_| is_file)
-            {
-                for end in [path, home] {
-                    if let Some(change) = self.paths.get_mut(end) {
-                        change.left.get_or_insert_with(|| reason.clone());
-                    }
+            else {
+                return true;
+            };
+            for end in [path, home] {
+                if let Some(change) = self.paths.get_mut(end) {
+                    change.left.get_or_insert_with(|| reason.clone());
                 }
             }
-        }
+            false
+        });
+        self.homes.len() < count
     }
 
     /// Renames the files whose former path is free. The others return as copies.
@@ -212,6 +233,8 @@ impl Planner<'_> {
                     to,
                     is_dir: false,
                 });
+            } else {
+                self.homes.insert(from, to);
             }
         }
     }
@@ -221,7 +244,7 @@ impl Planner<'_> {
         let all: Vec<RelPath> = self.paths.keys().cloned().collect();
         for path in all.iter().rev() {
             let change = &self.paths[path];
-            if is_dir(change.now.as_ref())
+            if (is_dir(change.now.as_ref()) || change.differs())
                 && !is_dir(change.outcome())
                 && (below(&self.paths, path).any(|(_, it)| it.outcome().is_some())
                     || live_below(self.view, path).any(|it| !self.paths.contains_key(&it)))
@@ -237,15 +260,18 @@ impl Planner<'_> {
             if self.wanted(path).is_none() || !self.paths[path].differs() {
                 continue;
             }
+            if path
+                .ancestors()
+                .any(|dir| self.change(&dir).outcome().is_some_and(|it| !it.node.is_dir()))
+            {
+                self.change(path).left = Some(Reason::Blocked);
+                continue;
+            }
             for dir in path.ancestors() {
-                match self.change(&dir).outcome().map(|it| it.node.is_dir()) {
-                    Some(true) => {}
-                    Some(false) => self.change(path).left = Some(Reason::Blocked),
-                    None => {
-                        let wanted = Some(directory(self.view, &dir));
-                        let parent = self.change(&dir);
-                        (parent.wanted, parent.left) = (wanted, None);
-                    }
+                if self.change(&dir).outcome().is_none() {
+                    let wanted = Some(directory(self.view, &dir));
+                    let parent = self.change(&dir);
+                    (parent.wanted, parent.left) = (wanted, None);
                 }
             }
         }

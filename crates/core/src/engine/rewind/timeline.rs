@@ -12,7 +12,7 @@ use std::ops::Range;
 use crate::engine::io::StateView;
 use crate::fold::{PathState, Version};
 use crate::ids::{Dot, ShortId};
-use crate::ledger::Header;
+use crate::ledger::{Header, Item};
 use crate::rel_path::RelPath;
 
 /// The dates of all events, in milliseconds since 1970.
@@ -130,11 +130,38 @@ impl Moment {
         self.0.get(&dot.device).is_some_and(|later| dot.seq < later.start)
     }
 
-    /// Returns the version that a path had; it may be a deletion. Discards are ignored, since they only remove conflict copies.
+    /// Returns the version that a path had; it may be a deletion.
     #[must_use]
     pub fn version_at(&self, view: &dyn StateView, path: &RelPath) -> Option<Version> {
         let mut versions = view.versions_of(path);
         versions.retain(|version| self.includes(version.dot));
-        PathState::of(versions).winner().cloned()
+        self.winner_of(view, path, versions)
+    }
+
+    /// Folds versions of a path, and applies the earlier Discards. A discarded version would otherwise win over a deletion.
+    pub(super) fn winner_of(
+        &self,
+        view: &dyn StateView,
+        path: &RelPath,
+        versions: Vec<Version>,
+    ) -> Option<Version> {
+        let mut state = PathState::of(versions);
+        let mentions = (state.heads.len() > 1)
+            .then(|| view.mentions(path))
+            .into_iter()
+            .flatten();
+        for dot in mentions.filter(|dot| self.includes(*dot) && view.version(path, *dot).is_none()) {
+            let event = view
+                .event(dot.device, dot.seq)
+                .and_then(|it| it.event.read_stored().ok());
+            if let Some(Item::Discard { drop, .. }) =
+                event.as_ref().and_then(|it| it.body.items.get(dot.item as usize))
+            {
+                state.discard(&Vec::from_iter(
+                    drop.iter().filter_map(|dot| view.version(path, *dot)),
+                ));
+            }
+        }
+        state.winner().cloned()
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                     (path_field(dir)) (search_field(query, "Search deleted files"))
                 }
                 @if let Some(last) = found.first().filter(|_| found.len() > 1 && words.is_empty() && skip == 0 && site.may_write()) {
-                    a.button.quiet href=(link(&link(&visitor.at(REWIND), "path", dir), "event", format!("{}:{}", last.by.to_hex(), last.seq).as_bytes())) {
+                    a.button.quiet href=(link(&link(&link(&visitor.at(REWIND), "only", b"delete"), "path", dir), "event", format!("{}:{}", last.by.to_hex(), last.seq).as_bytes())) {
                         (icon("restore")) "Undo the last deletions\u{2026}"
                     }
                 }

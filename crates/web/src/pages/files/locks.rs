@@ -62,7 +62,7 @@ impl Locks {
         match self.own(path) {
             Some(lock) if lock.paths.contains(&file(path)) => html! {
                 div.acts {
-                    (form("/unlock", html! { button.quiet { "Unlock" } }))
+                    (form(&unlock_address(lock), html! { button.quiet { "Unlock" } }))
                     a.button.quiet href=(link(&visitor.at(files::upload::PATH), "path", path)) { "Upload and unlock\u{2026}" }
                 }
             },
@@ -160,7 +160,20 @@ async fn is_left_out(site: &Site, path: &[u8]) -> bool {
     why.is_ok_and(|why| why.cause() == v1::PathCause::Ignored)
 }
 
+pub(super) fn unlock_address(lock: &v1::Lock) -> String {
+    link("/unlock", "lock", locks::grant(lock).as_bytes())
+}
+
 pub(crate) async fn unlock(site: &Site, query: &Query) -> Result<String, Status> {
+    let held = Locks::held(site).await;
+    if held
+        .own(&target(query).path)
+        .is_some_and(|lock| locks::grant(lock) != query.text("lock"))
+    {
+        return Err(Status::aborted(
+            "That lock has already ended. The file was locked again, and stays locked.",
+        ));
+    }
     locks::release(site, target(query)).await
 }
 

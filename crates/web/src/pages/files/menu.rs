@@ -36,8 +36,8 @@ pub(super) fn changes(
     };
     let is_file = details.kind == Kind::File;
     html! {
-        @if locks.own(path.as_bytes()).is_some() {
-            (lock_form("/unlock", html! { button.item { (icon("unlock")) "Unlock" } }))
+        @if let Some(lock) = locks.own(path.as_bytes()) {
+            (lock_form(&super::locks::unlock_address(lock), html! { button.item { (icon("unlock")) "Unlock" } }))
             @if is_file { (item(&visitor.at(&url(upload::PATH)), "upload", "Upload and unlock\u{2026}")) }
         } @else if locks.can_lock(path.as_bytes()) {
             (lock_form("/lock", html! {

@@ -124,6 +124,14 @@ async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
 }
 
 async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> {
+    if let Some(file) = path_of(query)?.filter(|_| query.get("deleted").is_some())
+        && site.rpcs.path_state(file).await?.present
+    {
+        return Err(Status::aborted(format!(
+            "{} exists again, so it was not replaced. Open it to see its versions.",
+            escape(path)
+        )));
+    }
     let at = time::parse(&query.text("at"))?;
     let request = v1::RestoreRequest {
         path: path.to_vec(),

@@ -16,7 +16,7 @@ fn verb(change: &Change) -> Option<&'static str> {
         (Some(v1::event_item::What::DirMove(_)), _) => None,
         _ if change.withdrawal == Some(changes::Withdrawn::Lost) => None,
         (_, "change" | "delete") if change.withdrawal.is_some() => Some("withdrew"),
-        (_, "add" | "change") if change.is_restore => Some("restored"),
+        (_, "add" | "change") if change.origin == Some(changes::Origin::Restore) => Some("restored"),
         (_, "add") => Some("added"),
         (_, "change" | "metadata") => Some("changed"),
         (_, "delete") => Some("deleted"),

@@ -49,9 +49,24 @@ pub(super) struct Filter {
 /// Events without their items, each with the changes that match.
 pub(super) type Found = Vec<(v1::Event, Vec<Change>)>;
 
+/// The part of its events that a row shows.
+pub(super) struct Scope {
+    pub(super) path: Vec<u8>,
+    pub(super) kind: String,
+}
+
 impl Filter {
+    /// Returns `None` for a search by words, to which no undo can be limited.
+    pub(super) fn scope(&self) -> Option<Scope> {
+        (self.words.is_none() || self.path.is_empty()).then(|| Scope {
+            path: self.path.clone(),
+            kind: self.kind.clone(),
+        })
+    }
+
     pub(super) async fn of(rpcs: &dyn FolderApi, query: &Query) -> Result<Self, Status> {
         let typed = query.get("path").unwrap_or_default();
+        let typed = typed.strip_prefix(b"/").unwrap_or(typed);
         let path = typed.strip_suffix(b"/").unwrap_or(typed).to_vec();
         let kind = query.text("kind");
         if !KINDS.iter().any(|(known, _)| *known == kind) {
@@ -110,9 +125,13 @@ impl Filter {
                 continue;
             }
             let (mut changes, withdrawal) = (Vec::new(), changes::Withdrawn::of(&event));
+            let mut has_dates = false;
             for mut item in std::mem::take(&mut event.items) {
                 item.void |= event.void;
-                if self.has_kind(&item) {
+                // A directory's date follows its entries.
+                let is_dir_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory && !item.void);
+                has_dates |= is_dir_date;
+                if self.has_kind(&item) && !(is_dir_date && is_brief && self.kind.is_empty()) {
                     let paths = paths(rpcs, &item).await;
                     changes.extend(self.has_path(&paths).then_some(Change {
                         withdrawal,
@@ -120,7 +139,7 @@ impl Filter {
                     }));
                 }
             }
-            if !(filters_items && changes.is_empty()) {
+            if !((filters_items || has_dates) && changes.is_empty()) {
                 found.push((event, changes));
             }
         }

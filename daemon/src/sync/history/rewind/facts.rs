@@ -3,22 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures::future::try_join_all;
 use p2p_sync_core::engine::rewind::{Facts, Plan, Reason, Reversal};
-use p2p_sync_core::engine::{Cause, StateView as _, Unsettled};
+use p2p_sync_core::engine::{StateView as _, Unsettled};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_folder::vfs::is_dir_fingerprint;
-use p2p_sync_proto::words::escape;
-use tokio::sync::oneshot;
 
 use super::Rewinder;
+use crate::sync::api::ControlError;
 use crate::sync::api::history::{Content, Location};
-use crate::sync::api::{ControlError, Obstacle};
-use crate::sync::history::locked::NEEDS_LOCK;
-use crate::sync::history::{Ask, History};
+use crate::sync::api::rewind::RewindAsk;
+use crate::sync::history::History;
 
 /// The paths, or contents, that are asked about at once.
 const BATCH: usize = 256;
@@ -104,12 +101,11 @@ impl Rewinder {
 
     async fn check_paths(&self, paths: &[(RelPath, bool)], known: &mut Known) -> Result<(), ControlError> {
         let rules = self.0.ignore_rules().await?;
-        let reasons = try_join_all(
-            paths
-                .iter()
-                .map(|(path, _)| self.refusal(path, known.expected.contains(path))),
-        )
-        .await?;
+        let asked = paths
+            .iter()
+            .map(|(path, _)| (path.clone(), known.expected.contains(path)))
+            .collect();
+        let reasons = self.ask(|reply| RewindAsk::Refusals(asked, reply)).await??;
         let mut unchecked = Vec::new();
         for ((path, is_dir), reason) in paths.iter().zip(reasons) {
             let reason = rules
@@ -132,60 +128,6 @@ impl Rewinder {
             }
         }
         Ok(())
-    }
-
-    /// Returns why the engine would not publish a change of a path, or would overwrite it.
-    async fn refusal(&self, path: &RelPath, is_expected: bool) -> Result<Option<Reason>, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.0.ask(Ask::Writable {
-            path: path.clone(),
-            reply,
-        })?;
-        let refused = |why: &str| Some(Reason::Refused(why.to_owned()));
-        let why = match answer.await.map_err(|_| ControlError::Stopping)? {
-            Ok(why) => why,
-            Err(ControlError::Ignored { .. } | ControlError::LeftOutAbove { .. }) => {
-                return Ok(Some(Reason::Ignored));
-            }
-            Err(ControlError::MayNotWrite { .. }) => {
-                return Ok(refused("this device's role does not allow changing it"));
-            }
-            Err(error @ (ControlError::Stopping | ControlError::NotReady)) => return Err(error),
-            Err(error) => return Ok(refused(&error.to_string())),
-        };
-        // A write waits for a lease to end, so only durable locks are refused.
-        if let Some(lock) = why.report.locks.iter().find(|lock| lock.durable && !lock.is_own) {
-            let (reply, answer) = oneshot::channel();
-            self.0.ask(Ask::Name {
-                device: lock.holder,
-                reply,
-            })?;
-            let name = answer.await.map_err(|_| ControlError::Stopping)?;
-            return Ok(refused(&format!("it is locked by {}", escape(name.as_bytes()))));
-        }
-        Ok(match (why.obstacle, why.report.cause) {
-            (Some(Obstacle::Ignored), _) => Some(Reason::Ignored),
-            (Some(Obstacle::Unreadable(why)), _) => refused(&why),
-            _ if why.report.needs_lock && why.report.present && !is_expected => refused(NEEDS_LOCK),
-            (_, Cause::InSync | Cause::Deleted | Cause::Unknown) => None,
-            _ if is_expected => None,
-            (_, Cause::Publishing | Cause::Leased { .. } | Cause::NeedsLock | Cause::JoinHeld) => {
-                Some(Reason::Unpublished)
-            }
-            (
-                _,
-                Cause::Parked {
-                    reason: Some(why), ..
-                },
-            ) if why == p2p_sync_core::file_set::IN_USE => Some(Reason::InUse),
-            (
-                _,
-                Cause::Parked {
-                    reason: Some(why), ..
-                },
-            ) => refused(&why),
-            _ => refused("its latest version has not arrived here; try again when it is in sync"),
-        })
     }
 }
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use p2p_sync_core::engine::StateView as _;
-use p2p_sync_core::engine::rewind::{Plan, Reversal, RewindRequest, Timeline};
-use p2p_sync_core::ids::{DeviceId, ShortId};
+use p2p_sync_core::engine::rewind::{Plan, Reversal, Timeline};
+use p2p_sync_core::ids::{DeviceId, EventId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::bursts::{Activity, MAX_GAP_MS};
 
+use super::bursts::{Burst, Log};
 use crate::sync::api::ControlError;
 use crate::sync::api::rewind::{RewindCommand, Rewound, Selection};
 use crate::sync::history::lookup::path_then;
@@ -21,32 +21,26 @@ pub(super) fn changes(
     command: &RewindCommand,
     missing: BTreeSet<RelPath>,
 ) -> Result<(Reversal, Rewound), ControlError> {
-    let mut request = RewindRequest::default();
-    (request.path, request.keep_new) = (command.path.clone(), command.keep_new);
-    let (time_ms, burst) = match command.selection {
-        Selection::Since(time_ms, _) => (time_ms, None),
-        Selection::Burst(log, seq) => {
-            dated(timeline, burst_of(view, log, seq), "That event changed no files")?
-        }
-        Selection::LatestBurst(device) => dated(
-            timeline,
-            latest_burst(view, device),
-            "That device has not changed any files",
-        )?,
-    };
+    let (mut request, path) = (command.request.clone(), command.request.path.as_ref());
+    if let Selection::Since(time_ms, _) = command.selection {
+        request.time_ms = Some(time_ms);
+    }
+    let mut earlier_bursts = Vec::new();
+    let burst = burst(view, timeline, command, &mut earlier_bursts)?;
+    let began_ms = burst
+        .as_ref()
+        .and_then(|(log, events)| timeline.date(*log, events.start));
+    let time_ms = request.time_ms.or(began_ms).unwrap_or_default();
     request.since = timeline.before(time_ms);
     match command.selection {
         // The files of the first scan are older than the ledger, so their absence says nothing about that time.
-        Selection::Since(_, None) if !command.keep_new && request.since.is_start() => {
+        Selection::Since(_, None) if !request.keep_new && request.since.is_start() => {
             let why = "The folder's history begins after that time, so a rewind would delete everything";
             return Err(ControlError::NoVersion(why.to_owned()));
         }
         Selection::Since(_, None) => {
-            let former = command
-                .path
-                .as_ref()
-                .map(|path| path_then(view, path, &request.since));
-            request.former_path = former.filter(|it| Some(it) != command.path.as_ref());
+            let former = path.map(|path| path_then(view, path, &request.since));
+            request.former_path = former.filter(|it| Some(it) != path);
             request.missing = missing;
         }
         Selection::Since(_, Some(device)) => {
@@ -56,13 +50,13 @@ pub(super) fn changes(
                 .filter(|(_, end)| end.author == device);
             request.events = Some(logs.map(|(log, end)| (log, 0..end.seq + 1)).collect());
         }
-        Selection::Burst(..) | Selection::LatestBurst(_) => {
+        Selection::Burst(..) | Selection::Events(..) | Selection::LatestBurst(_) => {
             request.events = Some(burst.clone().into_iter().collect());
         }
     }
     let last = burst.and_then(|(log, events)| view.event(log, events.end - 1));
     let burst = last.map(|event| (event.author, event.id));
-    if let Some(path) = &command.path
+    if let Some(path) = path
         && request.former_path.is_none()
         && !view.has_history(path)
         && view.next_with_history(Some(path), None).is_none()
@@ -75,64 +69,67 @@ pub(super) fn changes(
         burst,
         time_ms,
         former_path: request.former_path.clone(),
+        earlier_bursts,
     };
     Ok((Reversal::of(view, request), result))
 }
 
-/// A log, and a range of its events.
-type Burst = (ShortId, Range<u64>);
-
-/// Returns when a burst began, and the burst.
-fn dated(
+/// Returns the events of the burst that a command names, if any. For the latest one, it also lists those before it.
+fn burst(
+    view: &StoreView,
     timeline: &Timeline,
-    burst: Option<Burst>,
-    missing: &str,
-) -> Result<(u64, Option<Burst>), ControlError> {
-    let (log, events) = burst
-        .as_ref()
-        .ok_or_else(|| ControlError::NoVersion(missing.to_owned()))?;
-    Ok((timeline.date(*log, events.start).unwrap_or_default(), burst))
-}
-
-fn latest_burst(view: &StoreView, device: DeviceId) -> Option<Burst> {
-    let logs = view
-        .log_ends()
-        .into_iter()
-        .filter(|(_, end)| end.author == device);
-    let (log, end) = logs.max_by_key(|(_, end)| end.hlc)?;
-    let seq = (0..=end.seq)
-        .rev()
-        .find(|seq| activity(view, log, *seq).is_some())?;
-    burst_of(view, log, seq)
-}
-
-/// Returns the burst at an event. One without file changes stands for the burst before it, as in a row of the log.
-fn burst_of(view: &StoreView, log: ShortId, seq: u64) -> Option<Burst> {
-    let time_of = |seq| Some(view.event(log, seq)?.event.read_stored().ok()?.header.wall_ms);
-    let (seq, _) = (0..=seq)
-        .rev()
-        .map(|at| (at, activity(view, log, at)))
-        .find(|(_, it)| it.is_some())
-        .filter(|(at, _)| {
-            time_of(*at)
-                .zip(time_of(seq))
-                .is_some_and(|(a, b)| a.abs_diff(b) <= MAX_GAP_MS)
-        })?;
-    let end = |events: &mut dyn Iterator<Item = u64>| {
-        let mut last = (seq, activity(view, log, seq)?);
-        for next in events.filter_map(|at| Some((at, activity(view, log, at)?))) {
-            if !last.1.joins(&next.1) {
-                break;
-            }
-            last = next;
+    command: &RewindCommand,
+    earlier_bursts: &mut Vec<(EventId, u64, String)>,
+) -> Result<Option<(ShortId, Range<u64>)>, ControlError> {
+    let path = command.request.path.as_ref();
+    Ok(match command.selection {
+        Selection::Since(..) => None,
+        Selection::Events(log, ref events) => Some((log, events.clone())),
+        Selection::Burst(log, seq) => {
+            let why = "That event is no user's change of files";
+            let burst = Log::new(view, log).at(seq);
+            Some((
+                log,
+                burst
+                    .ok_or_else(|| ControlError::NoVersion(why.to_owned()))?
+                    .events,
+            ))
         }
-        Some(last.0)
-    };
-    let mut later = (seq + 1..u64::MAX).take_while(|at| view.event(log, *at).is_some());
-    Some((log, end(&mut (0..seq).rev())?..end(&mut later)? + 1))
+        Selection::LatestBurst(device) => {
+            let (log, burst) = latest(view, device, path).ok_or_else(|| nothing_to_undo(view, path))?;
+            let describe = |Burst { events, changes }| {
+                let id = view.event(log.name, events.end - 1)?.id;
+                Some((id, timeline.date(log.name, events.start)?, changes.summary()))
+            };
+            earlier_bursts.extend(log.before(&burst, path).into_iter().filter_map(describe));
+            Some((log.name, burst.events))
+        }
+    })
 }
 
-fn activity(view: &StoreView, log: ShortId, seq: u64) -> Option<Activity> {
-    let event = view.event(log, seq)?.event.read_stored().ok()?;
-    p2p_sync_item_messages::activity(&event)
+fn latest<'v>(view: &'v StoreView, device: DeviceId, path: Option<&RelPath>) -> Option<(Log<'v>, Burst)> {
+    let (log, size) = Log::of(view, device)?;
+    let burst = log.latest(0..size, path)?;
+    Some((log, burst))
+}
+
+/// Returns the error for a device without changes. It names the latest change of any other.
+fn nothing_to_undo(view: &StoreView, path: Option<&RelPath>) -> ControlError {
+    let others = view.log_ends().into_iter().filter_map(|(_, end)| {
+        let (log, burst) = latest(view, end.author, path)?;
+        let event = view
+            .event(log.name, burst.events.end - 1)?
+            .event
+            .read_stored()
+            .ok()?;
+        Some((event.header.hlc, event.id.to_hex(), burst.changes.summary()))
+    });
+    let hint = others.max().map(|(_, id, summary)| {
+        format!(". Another one has ({summary}); to take that back: syncctl undo {id:.12}")
+    });
+    let place = path.map(|path| format!(" in {path}")).unwrap_or_default();
+    ControlError::NoVersion(format!(
+        "That device has not changed any files{place} since its first scan{}",
+        hint.unwrap_or_default()
+    ))
 }

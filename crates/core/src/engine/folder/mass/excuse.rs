@@ -11,7 +11,7 @@ use crate::engine::global::draft::Draft;
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
 use crate::ledger::annotation::Circumstances;
-use crate::ledger::annotation::Rewind;
+use crate::ledger::annotation::RewindContinued;
 use crate::ledger::{DirMove, Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::Hlc;
@@ -182,6 +182,8 @@ impl MassChanges {
                 continue;
             };
             facts.is_joining = state.is_joining();
+            facts.is_from_start |=
+                !self.has_caught_up && matches!(item, Item::Put(put) if !put.entry.node.is_dir());
             facts.is_send_only |= matches!(item, Item::Del { .. }) && !global.replica.mode.receives();
             if self.tracked.remove(path) && !base.is_empty() {
                 facts.dispensable.insert(number);
@@ -192,16 +194,20 @@ impl MassChanges {
         }
         let is_change = |item: &Item| matches!(item, Item::Put(_) | Item::Del { .. });
         if global.is_rewinding && draft.items.iter().any(is_change) {
-            if std::mem::replace(&mut self.has_rewound, true) {
-                draft.annotate(&Rewind::<false>);
-            } else {
-                draft.annotate(&Rewind::<true>);
+            match self.rewind.take() {
+                Some(rewind) => draft.annotate(&rewind),
+                None => draft.annotate(&RewindContinued),
             }
         }
     }
 
-    pub(in crate::engine) const fn begin_rewind(&mut self) {
-        self.has_rewound = false;
+    pub(in crate::engine) fn begin_rewind(&mut self, rewind: Option<crate::ledger::Rewind>) {
+        self.rewind = rewind;
+    }
+
+    /// Notes that nothing waits to be published, so that later changes are not from the start.
+    pub(in crate::engine) const fn caught_up(&mut self) {
+        self.has_caught_up = true;
     }
 
     /// Records whether git can recreate a file.
