@@ -56,7 +56,7 @@ Architecture: $arch
 Maintainer: $maintainer
 Installed-Size: $size
 Depends: $depends
-Recommends: acl, systemd
+Recommends: acl, ca-certificates, systemd
 Suggests: fuse3, samba (>= 2:4.17), libnotify-bin, xdg-utils, python3-nautilus
 Section: net
 Priority: optional

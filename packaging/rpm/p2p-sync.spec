@@ -18,7 +18,7 @@ Summary: Peer-to-peer file sync with locks, roles and signed history
 # After the project's own, those of .ci/deny.toml.
 License: (Apache-2.0 OR MIT) AND Apache-2.0 AND BlueOak-1.0.0 AND BSD-2-Clause AND BSD-3-Clause AND BSL-1.0 AND CC0-1.0 AND ISC AND MIT AND MPL-2.0 AND Unicode-3.0 AND Zlib
 Requires(post): /usr/sbin/useradd
-Recommends: acl, systemd
+Recommends: acl, ca-certificates, systemd
 Suggests: fuse3, samba, libnotify, xdg-utils, nautilus-python
 
 %description

@@ -107,4 +107,6 @@ pub struct Traits {
     pub keeps_inodes: bool,
     /// [`ReleaseWatch`](crate::watch::ReleaseWatch) accounts for every open file.
     pub tracks_open_files: bool,
+    /// A synced file may not have reached its server yet.
+    pub uploads_late: bool,
 }

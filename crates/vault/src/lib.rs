@@ -83,6 +83,21 @@ impl Error {
         let (action, source) = (action.into(), source.into());
         Self::Io { action, source }
     }
+
+    /// Returns the cause, if it is that there is no space left.
+    fn lack_of_space(&self) -> Option<String> {
+        match self {
+            Self::Io { source, .. } if is_full(source) => Some(format!("{self}: {source}")),
+            _ => None,
+        }
+    }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+    )
 }
 
 /// Bytes that do not follow the format, or fail authentication.

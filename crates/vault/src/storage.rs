@@ -4,6 +4,7 @@ pub(crate) mod directory;
 pub(crate) mod s3;
 pub(crate) mod site;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use data_encoding::HEXLOWER;
@@ -80,7 +81,7 @@ pub trait Storage: Send + Sync {
     /// [`Error::Offline`] rather than an empty list if the storage is absent.
     fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error>;
 
-    /// Returns a range of an object; `None` if the object is absent, too short, or on an unreadable part of the medium.
+    /// Returns a range of an object; `None` if the object is absent, too short, archived, or on an unreadable part of the medium.
     ///
     /// # Errors
     /// [`Error::Offline`], [`Error::Io`] or [`Error::Bucket`], here and below.
@@ -92,6 +93,21 @@ pub trait Storage: Send + Sync {
     /// Removes an object, which may be absent. Returns `false` if the storage forbids that. A pack is durably gone;
     /// a crash may bring other objects back.
     fn delete(&self, id: ObjectId) -> Result<bool, Error>;
+
+    /// Removes what the storage keeps of a deleted object, as a bucket with versioning does. Returns `false` if it forbids that.
+    fn erase(&self, _: ObjectId) -> Result<bool, Error> {
+        Ok(true)
+    }
+
+    /// Returns the objects of the last listings that cannot be read until the provider has restored them from an archive.
+    fn archived(&self) -> BTreeSet<ObjectId> {
+        BTreeSet::new()
+    }
+
+    /// Returns whether an object may still be only in a local cache after [`Self::put`], as on a mounted cloud drive.
+    fn uploads_late(&self) -> bool {
+        false
+    }
 
     /// Returns whether the storage is present; `None` if finding out would cost a request.
     fn is_present(&self) -> Option<bool> {

@@ -66,6 +66,7 @@ pub fn traits(kind: u32) -> Traits {
         has_link_times: kind != FUSE,
         keeps_inodes: !RENUMBERED.contains(&kind),
         tracks_open_files: LOCAL.contains(&kind),
+        uploads_late: kind == FUSE,
     }
 }
 

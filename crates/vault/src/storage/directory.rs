@@ -10,6 +10,7 @@ use data_encoding::HEXLOWER;
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_platform::Errno;
 use p2p_sync_platform::ext::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use p2p_sync_platform::fs::{kind, open_unfollowed, traits};
 
 use super::{Kind, Name, ObjectId, Storage, is_group_name};
 use crate::Error;
@@ -98,7 +99,18 @@ impl Directory {
             .create_new(true)
             .mode(mode & 0o666)
             .open(&path)?;
-        if let Err(error) = file.write_all(bytes).and_then(|()| file.sync_all()) {
+        let written = file.write_all(bytes).and_then(|()| match file.sync_all() {
+            // Such a share sends the file when it is closed.
+            Err(error) if is_unsupported(&error) => {
+                drop(file);
+                let is_stored = fs::read(&path)? == bytes;
+                is_stored
+                    .then_some(())
+                    .ok_or_else(|| io::Error::other("the file has other bytes than were written"))
+            }
+            synced => synced,
+        });
+        if let Err(error) = written {
             // It must not keep a disk full; `clean` is the fallback.
             let _ = fs::remove_file(&path);
             return Err(error);
@@ -121,6 +133,18 @@ impl Directory {
             _ => Err(error),
         })?;
         dirs.into_iter().chain([&*self.root]).try_for_each(sync_dir)
+    }
+
+    fn read(&self, id: ObjectId, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; len];
+        let file = open_unfollowed(&self.root.join(id.to_string()))?;
+        file.read_exact_at(&mut bytes, offset).map(|()| bytes)
+    }
+
+    /// Tells a bad sector from an outage, which a network mount also reports as an I/O error.
+    fn can_read_any_key(&self) -> Result<bool, Error> {
+        let keys = self.list(Kind::Key)?;
+        Ok(keys.is_empty() || keys.into_iter().any(|(id, _)| self.read(id, 0, 1).is_ok()))
     }
 
     fn walk(
@@ -172,10 +196,11 @@ impl Storage for Directory {
     }
 
     fn get(&self, id: ObjectId, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Error> {
-        let mut bytes = vec![0; len];
-        let file = p2p_sync_platform::fs::open_unfollowed(&self.root.join(id.to_string()));
-        match file.and_then(|file| file.read_exact_at(&mut bytes, offset)) {
-            Ok(()) => Ok(Some(bytes)),
+        match self.read(id, offset, len) {
+            Ok(bytes) => Ok(Some(bytes)),
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) && !self.can_read_any_key()? => {
+                Err(Error::Offline)
+            }
             Err(error) if is_lost(&error) && self.is_online() => Ok(None),
             Err(error) => Err(self.failure("read from", error)),
         }
@@ -195,6 +220,10 @@ impl Storage for Directory {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(false),
             Err(error) => Err(self.failure("delete from", error)),
         }
+    }
+
+    fn uploads_late(&self) -> bool {
+        File::open(&self.root).is_ok_and(|dir| traits(kind(dir)).uploads_late)
     }
 
     fn is_present(&self) -> Option<bool> {
@@ -221,6 +250,10 @@ fn is_lost(error: &io::Error) -> bool {
         || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
 }
 
+fn is_unsupported(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported)
+}
+
 fn mode_of(dir: &Path) -> io::Result<u32> {
     Ok(fs::metadata(dir)?.permissions().mode() & 0o777 | 0o700)
 }
@@ -235,7 +268,7 @@ fn make_dir(dir: &Path, mode: u32) -> io::Result<()> {
 /// Some network file systems cannot sync a directory; their servers make a rename durable before they confirm it.
 fn sync_dir(dir: &Path) -> io::Result<()> {
     match File::open(dir)?.sync_all() {
-        Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => Ok(()),
+        Err(error) if is_unsupported(&error) => Ok(()),
         synced => synced,
     }
 }

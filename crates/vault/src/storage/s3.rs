@@ -1,17 +1,18 @@
 //! Storage in an S3 bucket. It needs only `ListObjectsV2`, `GetObject`, `PutObject` and, optionally, `DeleteObject`.
+//! A purge in a bucket with versioning also lists and deletes versions.
 
 mod address;
 mod client;
 mod connection;
 
-use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use data_encoding::BASE64;
 use hyper::Response;
 use hyper::body::Bytes;
-use hyper::header::{CONTENT_RANGE, RANGE};
+use hyper::header::{CONTENT_RANGE, ETAG, RANGE};
 use md5::{Digest as _, Md5};
 use p2p_sync_core::ids::GroupId;
 use rusty_s3::S3Action as _;
@@ -22,8 +23,8 @@ pub(crate) use self::client::Timing;
 use self::client::{Client, Failure};
 pub use self::connection::{Connection, Shaper};
 use super::{Kind, ObjectId, Storage, is_group_name};
-use crate::Error;
 use crate::keys::directory_name;
+use crate::{Error, lock};
 
 const TIMING: Timing = Timing {
     stall: Duration::from_secs(60),
@@ -31,6 +32,10 @@ const TIMING: Timing = Timing {
 };
 /// The pages of one listing; a server that sends more never ends.
 const MAX_PAGES: usize = 100_000;
+/// The start of a listing as the parser expects it. Other providers use other namespaces.
+const LISTING: &str = r#"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#;
+/// The storage classes whose objects must be restored before they can be read.
+const ARCHIVES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
 
 /// The objects below one prefix of a bucket.
 #[derive(Debug, Clone)]
@@ -38,6 +43,7 @@ pub struct Bucket {
     client: Arc<Client>,
     /// Empty, or ends with a slash.
     root: String,
+    archived: Arc<Mutex<BTreeSet<ObjectId>>>,
 }
 
 impl Bucket {
@@ -57,7 +63,11 @@ impl Bucket {
     ) -> Result<Self, Error> {
         let root = address.prefix.clone();
         let client = Arc::new(Client::new(address, credentials, shaper, timing)?);
-        Ok(Self { client, root })
+        Ok(Self {
+            client,
+            root,
+            archived: Arc::default(),
+        })
     }
 
     /// Checks that a group's objects can be listed, written and read. It never creates the bucket.
@@ -71,14 +81,22 @@ impl Bucket {
             group.pages("keys/", false, drop)?;
             group.write("probe", b"probe")?;
             group.read("probe", 0, 1)?;
-            group.remove("probe")
+            group.remove("probe", None)
         };
         probe().map(drop).map_err(Failure::explained)
     }
 
     pub(super) fn group(&self, name: &str) -> Self {
         let (client, root) = (self.client.clone(), format!("{}{name}/", self.root));
-        Self { client, root }
+        Self {
+            client,
+            root,
+            archived: Arc::default(),
+        }
+    }
+
+    pub(super) fn persist(&self, notify: fn(&str)) {
+        self.client.notify.get_or_init(|| notify);
     }
 
     pub(super) fn find_all(&self) -> Result<BTreeMap<String, Self>, Error> {
@@ -114,10 +132,8 @@ impl Bucket {
         let (mut action, mut tokens) = (first.clone(), HashSet::new());
         loop {
             let parse = |it: Response<Bytes>| {
-                let xml = str::from_utf8(it.body())
-                    .ok()
-                    .filter(|it| it.trim_end().ends_with("</ListBucketResult>"));
-                ListObjectsV2::parse_response(xml?).ok()
+                let content = content_of(it.body(), "ListBucketResult")?;
+                ListObjectsV2::parse_response(&format!("{LISTING}{content}</ListBucketResult>")).ok()
             };
             let mut page = self.client.send(action, &[], parse)?;
             let token = page.next_continuation_token.take();
@@ -174,7 +190,11 @@ impl Bucket {
             }
         };
         match self.client.send(action, &[], range) {
-            Err(Failure::Final(_, Some((status, code)))) if status == 416 || code == "NoSuchKey" => Ok(None),
+            Err(Failure::Final(_, Some((status, code))))
+                if status == 416 || matches!(&*code, "NoSuchKey" | "InvalidObjectState") =>
+            {
+                Ok(None)
+            }
             result => result,
         }
     }
@@ -191,34 +211,77 @@ impl Bucket {
         action
             .headers_mut()
             .insert("content-md5", BASE64.encode(&Md5::digest(bytes)));
-        self.client.send(action, bytes, |_| Some(()))
+        // A gateway may report an error with the status 200.
+        let is_stored =
+            |it: Response<Bytes>| it.headers().contains_key(ETAG) && content_of(it.body(), "Error").is_none();
+        self.client.send(action, bytes, |it| is_stored(it).then_some(()))
     }
 
-    fn remove(&self, path: &str) -> Result<bool, Failure> {
+    fn remove(&self, path: &str, version: Option<&str>) -> Result<bool, Failure> {
         let (
             Client {
                 address, credentials, ..
             },
             key,
         ) = (&*self.client, format!("{}{path}", self.root));
-        let action = address.bucket.delete_object(Some(&credentials.0), &key);
+        let mut action = address.bucket.delete_object(Some(&credentials.0), &key);
+        if let Some(version) = version {
+            action.query_mut().insert("versionId", version);
+        }
         match self.client.send(action, &[], |_| Some(true)) {
             Err(Failure::Final(_, Some((_, code)))) if code == "NoSuchKey" => Ok(true),
-            Err(Failure::Final(_, Some((400 | 401 | 403 | 405 | 409 | 501, _)))) => Ok(false),
+            Err(failure) if failure.is_forbidden() => Ok(false),
             result => result,
         }
     }
+
+    /// Returns the ids of an object's versions, and then those of its delete markers.
+    fn versions(&self, path: &str) -> Result<Vec<String>, Failure> {
+        let Client {
+            address, credentials, ..
+        } = &*self.client;
+        let mut action = address.bucket.list_objects_v2(Some(&credentials.0));
+        action.query_mut().remove("list-type");
+        action.query_mut().insert("versions", "");
+        action.with_prefix(format!("{}{path}", self.root));
+        self.client.send(action, &[], |it| {
+            let content = content_of(it.body(), "ListVersionsResult")?;
+            let entries = ["<Version>", "<DeleteMarker>"]
+                .into_iter()
+                .flat_map(|tag| content.split(tag).skip(1));
+            entries
+                .map(|entry| Some(entry.split_once("<VersionId>")?.1.split_once('<')?.0.to_owned()))
+                .collect()
+        })
+    }
+}
+
+/// Returns what is inside the root element of a document; `None` if it has another name, or is incomplete.
+fn content_of<'x>(xml: &'x [u8], name: &str) -> Option<&'x str> {
+    let (_, rest) = str::from_utf8(xml).ok()?.split_once(&format!("<{name}"))?;
+    rest.split_once('>')?
+        .1
+        .trim_end()
+        .strip_suffix(&format!("</{name}>"))
 }
 
 impl Storage for Bucket {
     fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
-        let mut found = BTreeMap::new();
+        let (mut found, mut archived) = (BTreeMap::new(), BTreeSet::new());
         self.pages(&format!("{}/", kind.directory()), false, |page| {
-            let objects = page.contents.iter();
-            found.extend(
-                objects.filter_map(|it| ObjectId::parse(kind, it.key.strip_prefix(&self.root)?).zip(it.size)),
-            );
+            for object in page.contents {
+                let id = object
+                    .key
+                    .strip_prefix(&self.root)
+                    .and_then(|it| ObjectId::parse(kind, it));
+                found.extend(id.zip(object.size));
+                archived
+                    .extend(id.filter(|_| object.storage_class.is_some_and(|it| ARCHIVES.contains(&&*it))));
+            }
         })?;
+        let mut all = lock(&self.archived);
+        all.retain(|id| id.kind != kind);
+        all.extend(archived);
         Ok(Vec::from_iter(found))
     }
 
@@ -231,6 +294,29 @@ impl Storage for Bucket {
     }
 
     fn delete(&self, id: ObjectId) -> Result<bool, Error> {
-        Ok(self.remove(&id.to_string())?)
+        Ok(self.remove(&id.to_string(), None)?)
+    }
+
+    fn erase(&self, id: ObjectId) -> Result<bool, Error> {
+        let path = id.to_string();
+        // The answer shows whether the bucket has versions. If not, the key need not be allowed to list them.
+        self.read(&path, 0, 1)?;
+        if !self.client.has_versions() {
+            return Ok(true);
+        }
+        let versions = match self.versions(&path) {
+            Err(failure) if failure.is_forbidden() => return Ok(false),
+            versions => versions?,
+        };
+        for version in &versions {
+            if !self.remove(&path, Some(version))? {
+                return Ok(false);
+            }
+        }
+        Ok(versions.is_empty() || self.versions(&path)?.is_empty())
+    }
+
+    fn archived(&self) -> BTreeSet<ObjectId> {
+        lock(&self.archived).clone()
     }
 }

@@ -78,6 +78,13 @@ impl Site {
         }
     }
 
+    /// Makes a bucket wait for a server that fails after it has worked. `notify` gets the cause of each long outage.
+    pub fn persist(&self, notify: fn(&str)) {
+        if let Self::Bucket(bucket) = self {
+            bucket.persist(notify);
+        }
+    }
+
     /// Returns all groups, for reading.
     ///
     /// # Errors

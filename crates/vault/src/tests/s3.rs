@@ -55,7 +55,86 @@ fn a_bucket_conforms() {
     conforms(&*site.storage(group, &[0; 32]));
     let mut found = site.find_all().unwrap();
     found.retain(|(name, _)| *name == directory_name(group));
-    assert_eq!(found[0].1.list(Kind::Pack).unwrap().len(), 1);
+    let storage = &found[0].1;
+    let [(pack, _)] = storage.list(Kind::Pack).unwrap()[..] else {
+        panic!("one pack remains")
+    };
+    assert!(storage.delete(pack).unwrap() && storage.erase(pack).unwrap());
+    assert_eq!(storage.get(pack, 0, 1).unwrap(), None);
+}
+
+#[test]
+fn an_upload_counts_only_with_an_etag_and_without_an_error() {
+    for header in ["", "etag: \"0\"\r\n"] {
+        let (storage, id, server) = filled(60_000);
+        lock(&server).faults = vec![Fault::Refuse(200, header.to_owned(), String::new()); 5].into();
+        assert!(storage.put(id, b"an object").is_err());
+    }
+}
+
+#[test]
+fn a_limit_is_named() {
+    let cap = "<Code>AccessDenied</Code><Message>Cannot upload files, storage cap exceeded.</Message>";
+    for (fault, words, is_full) in [
+        (
+            Fault::Refuse(403, String::new(), cap.to_owned()),
+            "storage cap",
+            true,
+        ),
+        (refusal(400, "XMinioAdminBucketQuotaExceeded"), "is full", true),
+        (refusal(507, "XMinioStorageFull"), "is full", true),
+        (refusal(413, ""), "size of an upload", false),
+    ] {
+        let (storage, id, server) = filled(60_000);
+        lock(&server).faults = [fault].into();
+        let error = storage.put(id, b"an object").unwrap_err();
+        assert!(
+            format!("{error:?}").contains(words) && error.lack_of_space().is_some() == is_full,
+            "{error:?}"
+        );
+    }
+}
+
+#[test]
+fn an_archived_object_is_listed_and_unreadable() {
+    let (storage, id, server) = filled(60_000);
+    let keys = lock(&server).objects.keys().cloned().collect();
+    lock(&server).archived = keys;
+    assert_eq!(
+        (
+            storage.list(Kind::Log).unwrap().len(),
+            storage.get(id, 0, 1).unwrap()
+        ),
+        (1, None)
+    );
+    assert_eq!(storage.archived(), [id].into());
+}
+
+#[test]
+fn erasing_deletes_the_versions_or_says_that_they_stay() {
+    let (storage, id, server) = filled(60_000);
+    lock(&server).hidden = Some([].into());
+    assert!(storage.delete(id).unwrap());
+    for allowed in 1..=2 {
+        // This fault changes nothing in these requests.
+        lock(&server).faults = vec![Fault::IgnoreRange; allowed].into();
+        lock(&server).faults.push_back(refusal(403, "AccessDenied"));
+        assert!(!storage.erase(id).unwrap());
+    }
+    assert!(storage.erase(id).unwrap() && lock(&server).hidden == Some([].into()));
+}
+
+#[test]
+fn a_persistent_client_outlasts_an_outage_but_not_a_wrong_address() {
+    let (endpoint, server) = s3_server::start();
+    let site = Site::Bucket(bucket(&endpoint, KEY, 60_000));
+    site.persist(|_| {});
+    for has_worked in [false, true] {
+        lock(&server).faults = vec![Fault::Close; 12].into();
+        assert_eq!(site.find_all().is_ok(), has_worked);
+        lock(&server).faults.clear();
+        site.find_all().unwrap();
+    }
 }
 
 #[test]
@@ -190,6 +269,8 @@ fn a_refusal_names_its_cause_but_no_secret_and_no_redirect_is_followed() {
     let (storage, id, server) = filled(60_000);
     lock(&server).faults = [refusal(403, "AccessDenied")].into();
     assert!(!storage.delete(id).unwrap());
+    lock(&server).faults = [refusal(400, "ExpiredToken")].into();
+    assert!(storage.delete(id).is_err());
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A small S3 server on loopback. Its listings are unsorted and have an empty page, and it fails as it is told to.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -41,6 +41,10 @@ pub(super) struct State {
     pub(super) requests: usize,
     /// The seconds by which its clock is ahead.
     pub(super) skew: i64,
+    /// The keys of the objects in `DEEP_ARCHIVE`.
+    pub(super) archived: BTreeSet<String>,
+    /// With versioning, the keys of the deleted objects whose bytes remain.
+    pub(super) hidden: Option<BTreeSet<String>>,
 }
 
 pub(super) fn refusal(status: u16, code: &str) -> Fault {
@@ -87,7 +91,9 @@ fn read_request(stream: &TcpStream) -> io::Result<Request> {
             .ok_or(io::ErrorKind::UnexpectedEof)?
             .split([' ', '?']),
     );
-    let parameters = start[2].split('&').filter_map(|it| it.split_once('='));
+    let parameters = start[2]
+        .split('&')
+        .map(|it| it.split_once('=').unwrap_or((it, "")));
     let fields = parameters.chain(lines[1..].iter().filter_map(|it| it.split_once(": ")));
     let fields: HashMap<_, _> = fields
         .map(|(name, value)| (name.to_lowercase(), value.replace("%2F", "/")))
@@ -127,7 +133,7 @@ fn serve(mut stream: &TcpStream, state: &Mutex<State>) -> io::Result<bool> {
     let (status, mut headers, body) = match &fault {
         Some(Fault::Refuse(status, headers, content)) => (*status, headers.clone(), error(content)),
         Some(Fault::Repeat) => (200, String::new(), listing("", Some(1))),
-        _ => perform(request, &mut state.objects),
+        _ => perform(request, &mut state),
     };
     drop(state);
     if !matches!(fault, Some(Fault::Truncate { has_length: false })) {
@@ -156,13 +162,14 @@ fn error(content: &str) -> Vec<u8> {
 
 fn listing(content: &str, next: Option<usize>) -> Vec<u8> {
     let token = next.map(|it| format!("<NextContinuationToken>{it}</NextContinuationToken>"));
-    let start = r#"<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">"#;
+    // The namespace of Google Cloud Storage.
+    let start = "<?xml version='1.0'?><ListBucketResult xmlns='http://doc.s3.amazonaws.com/2006-03-01'>";
     let (is_truncated, token) = (next.is_some(), token.unwrap_or_default());
     format!("{start}<IsTruncated>{is_truncated}</IsTruncated>{token}{content}</ListBucketResult>")
         .into_bytes()
 }
 
-fn perform(request: Request, objects: &mut BTreeMap<String, Vec<u8>>) -> (u16, String, Vec<u8>) {
+fn perform(request: Request, state: &mut State) -> (u16, String, Vec<u8>) {
     let Request {
         method,
         key,
@@ -170,8 +177,24 @@ fn perform(request: Request, objects: &mut BTreeMap<String, Vec<u8>>) -> (u16, S
         body,
     } = request;
     let refuse = |status, code| (status, String::new(), error(&format!("<Code>{code}</Code>")));
-    match (&*method, objects.get(&key), fields.get("range")) {
-        ("GET", ..) if key.is_empty() => (200, String::new(), list(&fields, objects)),
+    let is_hidden = |key: &String| state.hidden.iter().any(|all| all.contains(key));
+    match (&*method, state.objects.get(&key), fields.get("range")) {
+        ("GET", ..) if fields.contains_key("versions") => {
+            let version =
+                is_hidden(&fields["prefix"]).then_some("<Version><VersionId>v1</VersionId></Version>");
+            let listing = format!(
+                "<ListVersionsResult>{}</ListVersionsResult>",
+                version.unwrap_or_default()
+            );
+            (200, String::new(), listing.into_bytes())
+        }
+        ("GET", ..) if key.is_empty() => (200, String::new(), list(&fields, state)),
+        ("GET", None, _) if is_hidden(&key) => (
+            404,
+            "x-amz-delete-marker: true\r\n".to_owned(),
+            error("<Code>NoSuchKey</Code>"),
+        ),
+        ("GET", ..) if state.archived.contains(&key) => refuse(403, "InvalidObjectState"),
         ("GET", None, _) => refuse(404, "NoSuchKey"),
         ("GET", Some(bytes), None) => (200, String::new(), bytes.clone()),
         ("GET", Some(bytes), Some(range)) => {
@@ -190,26 +213,38 @@ fn perform(request: Request, objects: &mut BTreeMap<String, Vec<u8>>) -> (u16, S
         ("PUT", ..) if fields["content-md5"] != BASE64.encode(&Md5::digest(&body)) => {
             refuse(400, "BadDigest")
         }
+        ("PUT", ..) => {
+            state.objects.insert(key, body);
+            (200, "etag: \"0\"\r\n".to_owned(), Vec::new())
+        }
         _ => {
-            objects.remove(&key);
-            objects.extend((method == "PUT").then_some((key, body)));
+            state.objects.remove(&key);
+            match &mut state.hidden {
+                Some(hidden) if fields.contains_key("versionid") => hidden.remove(&key),
+                hidden => hidden.as_mut().is_some_and(|it| it.insert(key)),
+            };
             (200, String::new(), Vec::new())
         }
     }
 }
 
-fn list(fields: &HashMap<String, String>, objects: &BTreeMap<String, Vec<u8>>) -> Vec<u8> {
+fn list(fields: &HashMap<String, String>, state: &State) -> Vec<u8> {
     let prefix = &fields["prefix"];
     let entry = |(key, bytes): (&String, &Vec<u8>)| match key.strip_prefix(prefix)?.split_once('/') {
         Some((dir, _)) if fields.contains_key("delimiter") => Some(format!(
             "<CommonPrefixes><Prefix>{prefix}{dir}/</Prefix></CommonPrefixes>"
         )),
         _ => Some(format!(
-            "<Contents><Key>{key}</Key><Size>{}</Size></Contents>",
-            bytes.len()
+            "<Contents><Key>{key}</Key><Size>{}</Size><StorageClass>{}</StorageClass></Contents>",
+            bytes.len(),
+            if state.archived.contains(key) {
+                "DEEP_ARCHIVE"
+            } else {
+                "STANDARD"
+            }
         )),
     };
-    let entries = Vec::from_iter(objects.iter().rev().filter_map(entry));
+    let entries = Vec::from_iter(state.objects.iter().rev().filter_map(entry));
     let mut pages = Vec::from_iter(entries.chunks(PAGE).map(<[_]>::concat));
     if pages.len() > 1 {
         pages.insert(1, String::new());

@@ -3,9 +3,9 @@
 //! **Only the endpoint is contacted**: no redirect is followed, and no proxy or metadata service is asked. A signed URL contains
 //! the key's id and token, and a server may echo them, so errors quote neither URLs nor the server's messages.
 
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, LazyLock};
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
 
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
@@ -26,6 +26,10 @@ use crate::object::MAX_OBJECT;
 const ATTEMPTS: u32 = 5;
 /// A server that cannot be reached or does not answer is tried less often, since being offline is normal.
 const ATTEMPTS_IF_SILENT: u32 = 2;
+/// How long a persistent client goes on trying.
+const PATIENCE: Duration = Duration::from_mins(15);
+/// The status of a full storage, which providers report in different ways.
+const FULL: u16 = 507;
 /// How long a signature is valid.
 const VALIDITY: Duration = Duration::from_mins(15);
 /// A refusal from a server whose clock differs by more than this is tried again with its time.
@@ -59,8 +63,24 @@ pub(super) enum Failure {
 impl Failure {
     /// Returns an error that names the cause even if the server is unreachable, for a user who has just given the address.
     pub(super) fn explained(self) -> Error {
-        let (Self::Silent(why) | Self::Temporary(why, _) | Self::Final(why, _)) = self;
-        Error::Bucket(why)
+        match self {
+            Self::Final(why, Some((FULL, _))) => Error::io(
+                "write to the bucket",
+                std::io::Error::new(std::io::ErrorKind::StorageFull, why),
+            ),
+            Self::Silent(why) | Self::Temporary(why, _) | Self::Final(why, _) => Error::Bucket(why),
+        }
+    }
+
+    /// Returns whether the server has accepted the key, but does not allow the action.
+    pub(super) fn is_forbidden(&self) -> bool {
+        let bad_key = [
+            "ExpiredToken",
+            "InvalidToken",
+            "InvalidAccessKeyId",
+            "SignatureDoesNotMatch",
+        ];
+        matches!(self, Self::Final(_, Some((400 | 401 | 403 | 405 | 409 | 501, code))) if !bad_key.contains(&&**code))
     }
 }
 
@@ -84,6 +104,10 @@ pub(super) struct Client {
     pause: Duration,
     /// The seconds by which the server's clock is ahead.
     skew: AtomicI64,
+    has_worked: AtomicBool,
+    has_versions: AtomicBool,
+    /// Set if the client is persistent.
+    pub(super) notify: OnceLock<fn(&str)>,
 }
 
 impl Client {
@@ -121,7 +145,15 @@ impl Client {
             http: http.build(HttpsConnector::from((connector, tls.with_no_client_auth()))),
             pause: timing.pause,
             skew: AtomicI64::new(0),
+            has_worked: AtomicBool::new(false),
+            has_versions: AtomicBool::new(false),
+            notify: OnceLock::new(),
         })
+    }
+
+    /// Returns whether any answer so far has named a version of an object.
+    pub(super) fn has_versions(&self) -> bool {
+        self.has_versions.load(Ordering::Relaxed)
     }
 
     /// Performs an action. `read` gets each successful response, and returns `None` if it is malformed or truncated.
@@ -135,6 +167,7 @@ impl Client {
             .as_ref()
             .map_err(|error| Failure::Final(format!("Cannot start a thread: {error}"), None))?;
         let (headers, body, mut attempt) = (action.headers_mut().clone(), Bytes::copy_from_slice(body), 0);
+        let start = Instant::now();
         loop {
             let skew = self.skew.load(Ordering::Relaxed);
             let time = Timestamp::from_second(now().saturating_add(skew)).unwrap_or_default();
@@ -148,6 +181,10 @@ impl Client {
             let request =
                 request.map_err(|error| Failure::Final(format!("Cannot build a request: {error}"), None))?;
             let result = runtime.block_on(self.exchange(request)).and_then(|response| {
+                let header = |name| response.headers().get(name);
+                let has_version = header("x-amz-version-id").is_some_and(|it| it != "null")
+                    || header("x-amz-delete-marker").is_some_and(|it| it == "true");
+                self.has_versions.fetch_or(has_version, Ordering::Relaxed);
                 if !response.status().is_success() {
                     return Err(self.refusal(&response, A::METHOD.to_str(), skew));
                 }
@@ -158,14 +195,28 @@ impl Client {
                 read(response).ok_or(Failure::Temporary(why, Duration::ZERO))
             });
             attempt += 1;
+            self.has_worked.fetch_or(result.is_ok(), Ordering::Relaxed);
+            // A mistyped address must still fail at once.
+            let may_wait = self.has_worked.load(Ordering::Relaxed) && start.elapsed() < PATIENCE;
             let least = match result {
+                Err(Failure::Silent(why) | Failure::Temporary(why, _))
+                    if may_wait && let Some(notify) = self.notify.get() =>
+                {
+                    if attempt == ATTEMPTS_IF_SILENT {
+                        notify(&format!(
+                            "{why}; trying for up to {} minutes",
+                            PATIENCE.as_secs() / 60
+                        ));
+                    }
+                    Duration::ZERO
+                }
                 Err(Failure::Silent(_)) if attempt < ATTEMPTS_IF_SILENT => Duration::ZERO,
                 Err(Failure::Temporary(_, least)) if attempt < ATTEMPTS => least,
                 result => return result,
             };
             // Devices that were throttled together must not return together.
             let jitter = crate::random().map_or(0, |bytes| u32::from(bytes[0]));
-            let pause = self.pause * (1 << (attempt - 1)) * (256 + jitter) / 256;
+            let pause = self.pause * (1 << (attempt - 1).min(ATTEMPTS)) * (256 + jitter) / 256;
             std::thread::sleep(pause.max(least.min(self.pause * 64)));
         }
     }
@@ -182,7 +233,10 @@ impl Client {
             let cause = root_cause(&error);
             let kind = cause.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
             if cause.is::<rustls::Error>() {
-                Failure::Final(format!("Cannot establish TLS with {endpoint}: {cause}"), None)
+                let remedy = cause.to_string().contains("CaUsedAsEndEntity").then_some(
+                    "; its certificate is that of a CA, so make another with: openssl req -x509 -addext basicConstraints=critical,CA:FALSE -addext subjectAltName=DNS:HOST",
+                );
+                Failure::Final(format!("Cannot establish TLS with {endpoint}: {cause}{}", remedy.unwrap_or_default()), None)
             } else if error.is_connect() || kind == Some(std::io::ErrorKind::TimedOut) {
                 Failure::Silent(format!("Cannot reach {endpoint}: {cause}"))
             } else {
@@ -220,6 +274,9 @@ impl Client {
                 format!("{answer}, and its clock differs from this device's"),
                 Duration::ZERO,
             );
+        }
+        if let Some(failure) = exceeded_limit(status, &body, method, &answer) {
+            return failure;
         }
         let expected =
             element(&body, "Region").or_else(|| header("x-amz-bucket-region").filter(|it| is_word(it)));
@@ -266,6 +323,26 @@ impl Client {
         };
         Failure::Final(why, Some((status, code.to_owned())))
     }
+}
+
+/// Interprets the answers that mean a quota or a limit, whatever their status suggests.
+fn exceeded_limit(status: u16, body: &str, method: &str, answer: &str) -> Option<Failure> {
+    let is_quota = status == FULL
+        || body.contains("cap exceeded")
+        || element(body, "Code").is_some_and(|code| code.contains("QuotaExceeded"));
+    let (why, status) = match method {
+        "PUT" if status == 413 => (
+            "The server, or a proxy before it, limits the size of an upload; allow 32 MiB",
+            None,
+        ),
+        "PUT" if is_quota => (
+            "The bucket is full, or has reached its storage cap",
+            Some((FULL, String::new())),
+        ),
+        _ if is_quota => ("The account has reached its cap on downloads or requests", None),
+        _ => return None,
+    };
+    Some(Failure::Final(format!("{why}: {answer}"), status))
 }
 
 fn now() -> i64 {
