@@ -45,6 +45,10 @@ impl BucketAccess {
     }
 }
 
+/// What an inviter should know if the folder has a vault.
+pub const HISTORY_NOTICE: &str =
+    "A new member can get every version in the vault, including those from before it joined.";
+
 /// Describes a group in a vault by its id, its founder, its last change and some of its names.
 #[must_use]
 pub fn describe(id: &str, founder: &str, changed: Option<String>, names: &[String]) -> String {

@@ -113,6 +113,9 @@ pub(crate) async fn create(session: &mut Session<'_>, wanted: InviteWanted) -> R
             *ticket != invite.ticket,
         );
         session.note(&format!("\n{advice}"));
+        if matches!(crate::queries::vault(session).await, Ok(Some(_))) {
+            session.note(&format!("\n{}", p2p_sync_proto::vault::HISTORY_NOTICE));
+        }
         if invite.role() != v1::Role::Viewer {
             name_sole_voter(session).await;
         }

@@ -149,13 +149,28 @@ async fn status(session: &mut Session<'_>) -> Result<(), Stop> {
     }
     if vault.missing_count > 0 {
         let files = counted(vault.missing_count, "file", "files");
-        rows.push(("Missing", format!("{files}; {}", vault::WHY_MISSING)));
+        rows.push((
+            "Missing",
+            format!(
+                "{files}; {}",
+                Some(prose(&vault.lack_of_space))
+                    .filter(|it| !it.is_empty())
+                    .as_deref()
+                    .unwrap_or(vault::WHY_MISSING)
+            ),
+        ));
         rows.extend(
             vault::missing(&vault, usize::MAX)
                 .into_iter()
                 .map(|name| ("", name)),
         );
     }
+    rows.extend(
+        vault
+            .skipped
+            .iter()
+            .map(|path| ("Did not fit", format!("an old version of {}", escape(path)))),
+    );
     let lines = rows.iter().map(|(name, value)| format!("{name:<15}{value}\n"));
     session.out.answer(&json, || lines.collect())
 }

@@ -11,6 +11,7 @@ use crate::when;
 const MAX_NAMED: usize = 5;
 pub(crate) const WHY_MISSING: &str =
     "they are excluded, ignored, unreadable or not yet downloaded on this device; see: syncctl why FILE";
+const MAKE_ROOM: &str = "give the vault more space, or free some: syncctl vault prune";
 
 const fn state_name(state: VaultState) -> &'static str {
     match state {
@@ -88,6 +89,19 @@ pub(crate) fn missing(vault: &Vault, most: usize) -> Vec<String> {
 pub(crate) fn require_complete(vault: &Vault) -> Result<(), Failure> {
     let (text, hint) = match vault.missing_count {
         _ if vault.state() == VaultState::Complete => return Ok(()),
+        count if !vault.lack_of_space.is_empty() => {
+            let (files, names) = (
+                counted(count, "file", "files"),
+                missing(vault, MAX_NAMED).join(", "),
+            );
+            (
+                format!(
+                    "The backup lacks {files}: {names}. {}",
+                    prose(&vault.lack_of_space)
+                ),
+                MAKE_ROOM,
+            )
+        }
         0 => (format!("The backup is {}", state(vault)), "see: syncctl status"),
         count => {
             let (files, names) = (counted(count, "file", "files"), missing(vault, MAX_NAMED));
@@ -121,6 +135,8 @@ pub(crate) fn to_json(vault: &Vault) -> Value {
         "prunable": vault.prunable,
         "prune_obstacle": Some(&vault.prune_obstacle).filter(|it| !it.is_empty()),
         "purge_obstacle": Some(&vault.purge_obstacle).filter(|it| !it.is_empty()),
+        "lack_of_space": Some(&vault.lack_of_space).filter(|it| !it.is_empty()),
+        "skipped": vault.skipped.iter().map(|path| JsonPath::new(path)).collect::<Vec<_>>(),
         "bytes_done": vault.bytes_done,
         "bytes_total": vault.bytes_total,
         "missing_count": vault.missing_count,

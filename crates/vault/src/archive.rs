@@ -1,27 +1,29 @@
 //! Opens a vault with nothing but a secret key. It trusts no writer: contents are verified here, and events by the caller.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use p2p_sync_core::ids::{DeviceId, EventId, GroupId};
+use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ledger::{Header as EventHeader, SignedEvent};
 
 use crate::index::{Index, Trust};
-use crate::keys::{self, DataKey};
+use crate::keys;
 use crate::object::{self, Cipher, Header};
 use crate::pack::PackInfo;
 use crate::reader::{Reader, Unusable};
 use crate::record::{self, Record};
 use crate::storage::{Kind, ObjectId, Storage};
+use crate::writer::retention::files_of;
 use crate::{Error, lock};
 
 /// One group's vault, opened for reading.
 #[derive(Debug)]
 pub struct Archive {
     pub(crate) reader: Reader,
-    /// The removals that the writers of its keys knew.
-    removals: BTreeSet<EventId>,
+    /// The packs that no record describes.
+    pub(crate) undescribed: Vec<PackInfo>,
+    orphans: Vec<(ObjectId, u64)>,
 }
 
 impl Archive {
@@ -37,8 +39,14 @@ impl Archive {
     ) -> Result<Result<(Self, Vec<SignedEvent>), usize>, Error> {
         let (logs, key_objects) = (storage.list(Kind::Log)?, storage.list(Kind::Key)?);
         let mut archive = Self {
-            reader: Reader::new(storage, GroupId::new([0; 32]), Index::in_memory()?),
-            removals: BTreeSet::new(),
+            reader: Reader::new(
+                storage,
+                GroupId::new([0; 32]),
+                Index::in_memory()?,
+                Arc::default(),
+            ),
+            undescribed: Vec::new(),
+            orphans: Vec::new(),
         };
         let secret = SigningKey::from_bytes(secret);
         for (id, size) in key_objects {
@@ -54,6 +62,7 @@ impl Archive {
         }
         let events = archive.read_logs(&logs)?;
         archive.read_undescribed()?;
+        archive.find_orphans(&events)?;
         Ok(Ok((archive, events)))
     }
 
@@ -68,25 +77,45 @@ impl Archive {
     pub fn unusable(&self) -> Vec<(ObjectId, Unusable)> {
         let mut all = Vec::from_iter(lock(&self.reader.unusable).clone());
         all.retain(|(id, _)| !lock(&self.reader.index).is_given_up(id.name).unwrap_or(false));
+        let archived = self.reader.storage.archived();
+        all.iter_mut()
+            .filter(|(id, _)| archived.contains(id))
+            .for_each(|(_, why)| *why = Unusable::Archived);
         all
     }
 
-    /// Stores a key object that lets a new device, which has this secret key, read everything that the archive can.
-    ///
-    /// # Errors
-    /// If the storage fails.
-    pub fn admit(&self, storage: &dyn Storage, secret: &[u8; 32], now_ms: u64) -> Result<(), Error> {
-        let (signer, group) = (SigningKey::from_bytes(secret), self.group());
-        let (key, readers) = (
-            DataKey(crate::random()?),
-            [DeviceId::new(signer.verifying_key().to_bytes())].into(),
-        );
-        let record = Record::Keys {
-            removals: Vec::from_iter(self.removals.clone()),
-            keys: lock(&self.reader.index).keys()?,
-        };
-        let bytes = keys::seal((&key, group), &readers, &record.sign(&signer, group, now_ms))?;
-        storage.put(ObjectId::of(Kind::Key, &bytes), &bytes)
+    /// Returns the packs with chunks that no event refers to, and their number. The newest events are lost, or were never stored.
+    #[must_use]
+    pub fn orphans(&self) -> &[(ObjectId, u64)] {
+        &self.orphans
+    }
+
+    fn find_orphans(&mut self, events: &[SignedEvent]) -> Result<(), Error> {
+        let chunks = self.undescribed.iter().flat_map(PackInfo::entries);
+        let mut unnamed = HashSet::<_>::from_iter(chunks.map(|it| it.chunk.hash));
+        for file in events
+            .iter()
+            .filter(|_| !self.undescribed.is_empty())
+            .flat_map(files_of)
+        {
+            for hash in self
+                .reader
+                .chunks_of((file.content, file.size))?
+                .unwrap_or_default()
+                .iter()
+            {
+                unnamed.remove(hash);
+            }
+        }
+        for pack in &self.undescribed {
+            let count = pack
+                .entries()
+                .filter(|it| unnamed.contains(&it.chunk.hash))
+                .count();
+            self.orphans
+                .extend((count > 0).then_some((pack.id(), count as u64)));
+        }
+        Ok(())
     }
 
     /// An object that does not match its name is reported, and still tried: its parts are authenticated one by one.
@@ -126,11 +155,9 @@ impl Archive {
         };
         index.add_key(&key, true)?;
         let group = self.reader.group;
-        let Ok((removals, older, _)) = keys::open_body(object, &Cipher::new(&key, group, header), group)
-        else {
+        let Ok((_, older, _)) = keys::open_body(object, &Cipher::new(&key, group, header), group) else {
             return Ok(Err(Unusable::Damaged));
         };
-        self.removals.extend(removals);
         older
             .iter()
             .try_for_each(|key| index.add_key(key, true).map(drop))
@@ -182,7 +209,7 @@ impl Archive {
     }
 
     /// Reads the lists in the packs whose records are lost or were never written. Nothing is known to need the unreadable ones.
-    fn read_undescribed(&self) -> Result<(), Error> {
+    fn read_undescribed(&mut self) -> Result<(), Error> {
         let Reader { storage, index, .. } = &self.reader;
         for (id, size) in storage.list(Kind::Pack)? {
             let is_described = !lock(index).descriptions(id.name)?.is_empty();
@@ -196,6 +223,7 @@ impl Archive {
             {
                 let index = lock(index);
                 index.together(|| index.add_pack(&pack))?;
+                self.undescribed.push(pack);
             }
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! What a vault is known to hold, in SQLite. It follows from the vault's objects, so losing it only costs time.
 
+mod due;
 mod inbox;
 mod objects;
 mod pruning;
@@ -44,6 +45,7 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS chunks (hash, pack, offset, len, PRIMARY KEY (hash, pack, offset)) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS inbox (place UNIQUE, id, header, signature, body);
     CREATE TABLE IF NOT EXISTS writers (id PRIMARY KEY, time) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS due (content, size, path, is_skipped, PRIMARY KEY (content, size)) WITHOUT ROWID;
     CREATE INDEX IF NOT EXISTS records ON copies (object);
     CREATE INDEX IF NOT EXISTS own_keys ON objects (keyring) WHERE keyring IS NOT NULL;
 ";

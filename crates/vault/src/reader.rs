@@ -22,11 +22,15 @@ const MAX_MANIFESTS: usize = 16;
 /// A content's hash and size.
 pub(crate) type ContentRef = (ContentHash, u64);
 
+pub(crate) type Problems = Arc<Mutex<BTreeMap<ObjectId, Unusable>>>;
+
 /// Why an object could not be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unusable {
     /// It is missing, oversized, unreadable or fails verification.
     Damaged,
+    /// The provider must first restore it from an archive.
+    Archived,
     /// The secret key does not open it.
     NoKey,
     /// It needs a later release.
@@ -44,7 +48,7 @@ pub struct Reader {
     pub(crate) storage: Arc<dyn Storage>,
     pub(crate) group: GroupId,
     pub(crate) index: Mutex<Index>,
-    pub(crate) unusable: Mutex<BTreeMap<ObjectId, Unusable>>,
+    pub(crate) unusable: Problems,
     manifests: Mutex<VecDeque<(ContentRef, Arc<[ChunkHash]>)>>,
 }
 
@@ -64,12 +68,12 @@ struct Wanted {
 }
 
 impl Reader {
-    pub(crate) fn new(storage: Arc<dyn Storage>, group: GroupId, index: Index) -> Self {
+    pub(crate) fn new(storage: Arc<dyn Storage>, group: GroupId, index: Index, unusable: Problems) -> Self {
         Self {
             storage,
             group,
             index: Mutex::new(index),
-            unusable: Mutex::default(),
+            unusable,
             manifests: Mutex::default(),
         }
     }

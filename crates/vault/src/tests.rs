@@ -2,6 +2,7 @@
 
 mod damage;
 mod interleaving;
+mod interrupted;
 mod members;
 mod memory;
 mod merging;

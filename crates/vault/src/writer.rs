@@ -1,14 +1,14 @@
 //! Reads a vault, and brings it up to date with a folder (docs/internals/vault.md).
 //!
-//! **An update stores each object after those that it depends on.** Contents precede their events, so an interrupted update
-//! leaves the previous tree whole. **Everything is sealed under a key that this device generated after the last removal it knows.**
+//! **An update stores each object after those that it depends on**, in [stages]. **Everything is sealed under a key that this device generated after the last removal it knows.**
 
 mod delete;
 mod import;
 mod log;
 mod merge;
 mod prune;
-mod retention;
+pub(crate) mod retention;
+mod stages;
 mod survey;
 mod upload;
 
@@ -29,10 +29,10 @@ use self::log::Batch;
 pub use self::prune::{Prune, Pruning};
 use crate::index::{Index, PackNo};
 use crate::keys::{self, DataKey};
-use crate::reader::ContentRef;
+use crate::reader::Problems;
 use crate::record::{Mark, Record};
 use crate::storage::{Kind, ObjectId, Storage};
-use crate::{Error, Reader};
+use crate::{Archive, Error, Reader, lock};
 
 /// Key objects and records are stored this often.
 const COPIES: u32 = 2;
@@ -85,8 +85,8 @@ pub struct Snapshot {
     pub gap: Option<String>,
 }
 
-/// A current file.
-#[derive(Debug)]
+/// A version of a file.
+#[derive(Debug, Clone)]
 pub struct File {
     /// Its path; for a conflict copy, that of the original.
     pub path: RelPath,
@@ -96,15 +96,22 @@ pub struct File {
     pub size: u64,
 }
 
+impl File {
+    const fn bytes(&self) -> Content {
+        Content {
+            hash: self.content,
+            size: self.size,
+        }
+    }
+}
+
 /// The bytes of a file that are to be uploaded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Content {
     /// Their hash.
     pub hash: ContentHash,
     /// Their number.
     pub size: u64,
-    /// Whether they are in the snapshot, rather than an old version.
-    pub is_current: bool,
 }
 
 /// The long parts of an update.
@@ -145,8 +152,12 @@ pub struct Fault {
 pub struct Outcome {
     /// The current files that it lacks.
     pub missing: Vec<RelPath>,
-    /// [`Snapshot::gap`], or that the vault has changes that this device cannot read.
+    /// [`Snapshot::gap`], or that the vault has objects that this device cannot read.
     pub gap: Option<String>,
+    /// The storage's error, if some of the missing files did not fit.
+    pub lack_of_space: Option<String>,
+    /// The files with an old version that did not fit.
+    pub skipped: Vec<RelPath>,
     /// The faults that are unreported, were not fully repaired, or block prunes.
     pub faults: Vec<Fault>,
     /// The number of its objects.
@@ -197,6 +208,11 @@ pub struct Writer {
     observed_ms: u64,
     /// Whether changes were read that no [`Reading`] has reported.
     has_read_news: bool,
+    shortage: Option<stages::Shortage>,
+    /// When merged log objects may be deleted, and the number of small ones when that was found.
+    merged: Option<(u64, usize)>,
+    /// The objects that its readers could not use.
+    problems: Problems,
 }
 
 impl std::fmt::Debug for Writer {
@@ -235,6 +251,9 @@ impl Writer {
             now_ms: 0,
             observed_ms: 0,
             has_read_news: false,
+            shortage: None,
+            merged: None,
+            problems: Problems::default(),
         })
     }
 
@@ -247,7 +266,40 @@ impl Writer {
             self.storage.clone(),
             self.group,
             Index::connect(&self.index_path)?,
+            self.problems.clone(),
         ))
+    }
+
+    /// Takes the keys that a recovery phrase has opened, and the packs that no record describes. It writes nothing to the storage.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn learn(&self, archive: &Archive) -> Result<(), Error> {
+        let keys = lock(&archive.reader.index).keys()?;
+        self.index.together(|| {
+            // A reading decides which keys may be passed on.
+            keys.iter()
+                .try_for_each(|key| self.index.add_key(key, false).map(drop))?;
+            archive
+                .undescribed
+                .iter()
+                .try_for_each(|pack| self.index.add_pack(pack).map(drop))?;
+            self.index.retry_locked()
+        })
+    }
+
+    /// Returns since when the vault has lacked a change, given the number of the ledger's last event. It uses no storage.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn behind_since(&self, last_event: u64, now_ms: u64) -> Result<Option<u64>, Error> {
+        if self.index.get("complete_to")? == Some(last_event.cast_signed()) {
+            return Ok(None);
+        }
+        let since = self.index.get("behind")?.unwrap_or(now_ms.cast_signed());
+        self.index
+            .set("behind", since)
+            .map(|()| Some(since.cast_unsigned()))
     }
 
     /// Returns [`Times::complete`] from an index, without the check that opening a writer takes.
@@ -282,8 +334,17 @@ impl Writer {
     /// Any [`Error`]. The next update continues where this one ended.
     pub fn update(&mut self, source: &dyn Source, reading: &Reading) -> Result<Outcome, Error> {
         let result = self.try_update(source, reading.depth);
-        if result.as_ref().is_ok_and(Outcome::is_complete) {
-            self.index.set("complete", self.now_ms.cast_signed())?;
+        match result.as_ref().map(Outcome::is_complete) {
+            Ok(true) => self.index.together(|| {
+                self.index.set("complete", self.now_ms.cast_signed())?;
+                self.index.set(
+                    "complete_to",
+                    self.cursor.map(|(arrival, _)| arrival.cast_signed()),
+                )?;
+                self.index.set("behind", None::<i64>)
+            })?,
+            Ok(false) => self.index.set("complete_to", None::<i64>)?,
+            Err(_) => {}
         }
         self.finish(result)
     }
@@ -305,36 +366,48 @@ impl Writer {
     fn try_update(&mut self, source: &dyn Source, depth: Depth) -> Result<Outcome, Error> {
         self.storage.clean();
         let mut old_versions = Vec::new();
-        let gap = loop {
-            let (gap, relies_on_packs) = self.store_changes(source, depth, &mut old_versions)?;
+        let stored = loop {
+            let (outcome, relies_on_packs) = self.store_changes(source, depth, &mut old_versions)?;
             // Either a pruner has read the new events, or this finds its retirement.
             if !relies_on_packs || !self.read_news(source)? {
-                break gap;
+                break outcome;
             }
         };
-        // If this device was removed, nobody accepts what it has uploaded.
-        let locked =
-            (self.index.count_locked_logs()? > 0).then_some("this device has no key for some of its changes");
         let has_merged = self.merge(source, depth)?;
         let [objects, size, unreadable] = self.index.totals()?;
+        let mut skipped = Vec::from_iter(self.index.due(true)?.into_iter().map(|it| it.path));
+        skipped.dedup();
         Ok(Outcome {
-            missing: self.missing.clone(),
-            gap: locked.map(str::to_owned).or(gap),
+            gap: self.unreadable_part()?.map(str::to_owned).or(stored.gap),
             faults: self.faults()?,
+            skipped,
             objects,
             size,
             unreadable,
             has_merged,
+            ..stored
         })
     }
 
-    /// Returns the snapshot's gap, and whether it had any content. `old_versions` collects those of all rounds of an update.
+    fn unreadable_part(&self) -> Result<Option<&'static str>, Error> {
+        for id in self.storage.archived() {
+            if !self.index.is_given_up(id.name)? {
+                return Ok(Some(
+                    "the bucket has archived some of its objects; remove that lifecycle rule, and restore them",
+                ));
+            }
+        }
+        // If this device was removed, nobody accepts what it has uploaded.
+        Ok((self.index.count_locked_logs()? > 0).then_some("this device has no key for some of its changes"))
+    }
+
+    /// Returns what the vault lacks, and whether the snapshot had any content. `old_versions` collects those of all rounds of an update.
     fn store_changes(
         &mut self,
         source: &dyn Source,
         depth: Depth,
-        old_versions: &mut Vec<ContentRef>,
-    ) -> Result<(Option<String>, bool), Error> {
+        old_versions: &mut Vec<File>,
+    ) -> Result<(Outcome, bool), Error> {
         self.key(source)?;
         let faults = self.index.new_faults()?;
         for object in &faults {
@@ -351,6 +424,10 @@ impl Writer {
         } = source.snapshot(since, &self.missing)?;
         let events = (since, cursor.0);
         self.note_position(source)?;
+        if depth > Depth::Listing {
+            self.index.retry_skipped()?;
+        }
+        old_versions.extend(self.index.due(false)?);
         self.find_old_versions(
             source,
             events,
@@ -358,17 +435,17 @@ impl Writer {
             old_versions,
         )?;
         let relies_on_packs = !files.is_empty() || !old_versions.is_empty();
+        let current = HashSet::<_>::from_iter(files.iter().map(File::bytes));
+        let mut old = Vec::from_iter(
+            old_versions
+                .iter()
+                .filter(|it| !current.contains(&it.bytes()))
+                .cloned(),
+        );
         self.drop_stored(&mut files)?;
-        let contents = self.lacking(&files, old_versions)?;
+        self.drop_stored(&mut old)?;
+        let is_whole = self.store_all(source, events, &files, &old)?.is_empty();
         let mut batch = Batch::new(COPIES);
-        // There is no earlier tree to keep whole, and this way an interrupted first backup is of some use.
-        if !self.index.has_event(EventId::new(*self.group.as_bytes()))? {
-            self.log_events(source, events, &mut batch)?;
-            self.flush(source, &mut batch)?;
-        }
-        self.upload(source, &contents)?;
-        self.log_contents(source, &contents, &mut batch)?;
-        self.log_events(source, events, &mut batch)?;
         self.mark(
             source,
             Mark::Replaced,
@@ -379,9 +456,24 @@ impl Writer {
         self.drop_stored(&mut files)?;
         self.missing = files.into_iter().map(|file| file.path).collect();
         self.missing.dedup();
-        self.cursor = Some(cursor);
-        self.index.add_checkpoint(self.observed_ms, cursor)?;
-        Ok((gap, relies_on_packs))
+        // Otherwise some events may have been held back.
+        self.cursor = is_whole.then_some(cursor);
+        if is_whole {
+            self.index.clear_due()?;
+            self.index.add_checkpoint(self.observed_ms, cursor)?;
+        }
+        let lack_of_space = self
+            .shortage
+            .as_ref()
+            .filter(|_| !is_whole)
+            .map(|it| it.cause.clone());
+        let outcome = Outcome {
+            missing: self.missing.clone(),
+            gap,
+            lack_of_space,
+            ..Outcome::default()
+        };
+        Ok((outcome, relies_on_packs))
     }
 
     fn me(&self) -> DeviceId {
@@ -461,42 +553,26 @@ impl Writer {
         source: &dyn Source,
         events: (u64, u64),
         is_all: bool,
-        found: &mut Vec<ContentRef>,
+        found: &mut Vec<File>,
     ) -> Result<(), Error> {
         each_event(source, events, |_, event| {
             // Another device may have uploaded a recent event without its content.
             if events.0 > 0 || !self.index.has_event(event.id())? {
-                found.extend(retention::contents_of(&event));
+                found.extend(retention::files_of(&event));
             } else if is_all {
-                for (hash, size) in retention::contents_of(&event) {
-                    let chunks = self.index.chunks_of(hash, size)?.unwrap_or_default();
+                for file in retention::files_of(&event) {
+                    let chunks = self.index.chunks_of(file.content, file.size)?.unwrap_or_default();
                     let is_pruned = chunks
                         .iter()
                         .try_fold(false, |is, it| Ok::<_, Error>(is || self.index.is_pruned(it)?))?;
-                    found.extend((!is_pruned).then_some((hash, size)));
+                    found.extend((!is_pruned).then_some(file));
                 }
             }
             Ok(())
         })?;
         let purged = source.erasure()?.purged;
-        found.retain(|(hash, _)| !purged.contains(hash));
+        found.retain(|it| !purged.contains(&it.content));
         Ok(())
-    }
-
-    /// Returns the contents to upload: those of the files, then the old versions that are not stored.
-    fn lacking(&self, files: &[File], old_versions: &[ContentRef]) -> Result<Vec<Content>, Error> {
-        let current = files.iter().map(|file| ((file.content, file.size), true));
-        let (mut seen, mut contents) = (HashSet::new(), Vec::new());
-        for ((hash, size), is_current) in current.chain(old_versions.iter().map(|it| (*it, false))) {
-            if seen.insert((hash, size)) && (is_current || !self.has_content(hash, size)?) {
-                contents.push(Content {
-                    hash,
-                    size,
-                    is_current,
-                });
-            }
-        }
-        Ok(contents)
     }
 
     fn faults(&self) -> Result<Vec<Fault>, Error> {

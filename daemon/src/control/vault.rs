@@ -139,6 +139,7 @@ impl VaultService for VaultRpcs {
         let prepared = tokio::task::spawn_blocking(move || vault.prepare(&place, group)).await;
         let prepared = prepared.map_err(|_| from_error(&ControlError::Stopping))?;
         let same_disk = prepared.map_err(|error| location_status(&error))?;
+        self.vault()?.reopen();
         self.set(Some(location.encode())).await?;
         Ok(Response::new(v1::AddVaultResponse {
             vault: Some(message(&self.report()?)),
@@ -284,6 +285,14 @@ pub(super) fn message(report: &VaultReport) -> v1::Vault {
             .iter()
             .map(|path| path.as_bytes().to_vec())
             .collect(),
+        lack_of_space: report.lack_of_space.clone().unwrap_or_default(),
+        skipped: report
+            .skipped
+            .iter()
+            .map(|path| path.as_bytes().to_vec())
+            .collect(),
+        downloading: report.downloads.0,
+        download_error: report.downloads.1.clone().unwrap_or_default(),
         damaged_count: report.damaged,
         prunable: report.prunable.clone().unwrap_or(0),
         prune_obstacle: report.prunable.clone().err().unwrap_or_default(),

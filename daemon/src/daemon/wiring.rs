@@ -292,8 +292,7 @@ impl<'a> Wiring<'a> {
         let local = Local {
             device,
             store: self.store(),
-            current: transfers.backup_provider.clone(),
-            old: transfers.provider.clone(),
+            provider: transfers.backup_provider.clone(),
         };
         let dirs = (&*self.options.folder, &*self.options.state_dir);
         let access = (transfers.vault.clone(), shaper(transfers.limits.limiter.clone()));

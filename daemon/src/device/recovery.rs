@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{Backup, Batch, EngineConfig, FolderMode, Rebuilder};
+use p2p_sync_core::engine::{Backup, Batch, EngineConfig, FolderMode, Rebuilder, VaultSetting};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ledger::{Body, Item, SignedEvent};
 use p2p_sync_daemon_api::status::refused;
@@ -25,7 +25,7 @@ use crate::control::{location_status, require_own_user, with_reason};
 use crate::daemon::{STORE, make_private_dir};
 use crate::sync::missing::has_entries;
 use crate::sync::vault::archive::{Found, OpenError, Summary, open_all, replay};
-use crate::sync::vault::{Place, credentials};
+use crate::sync::vault::{LocationError, Place, credentials, inherit};
 use p2p_sync_daemon_store::{Store, StoreError};
 use p2p_sync_daemon_support::identity;
 
@@ -48,7 +48,9 @@ async fn open(request: v1::ListVaultGroupsRequest) -> Result<Opened, Status> {
     };
     let phrase: [u8; 32] = request.secret.try_into().map_err(invalid)?;
     let opened = tokio::task::spawn_blocking(move || {
-        let groups = open_all(&place.site(None)?, &phrase, "phrase")?;
+        let site = place.site(None)?;
+        site.persist(|why| tracing::warn!(why, "Cannot read the vault"));
+        let groups = open_all(&site, &phrase, "phrase")?;
         Ok(Opened {
             place,
             phrase,
@@ -232,16 +234,19 @@ fn build_state(
     };
     write(batch)?;
     write(rebuilder.finish(false, clock::now(), &view))?;
-    place
-        .prepare(plan.path(), archive.group(), &secret)
-        .map_err(failed)?;
-    let storage = place
-        .site(None)
-        .map_err(failed)?
-        .storage(archive.group(), &secret);
-    archive
-        .admit(&*storage, &secret, clock::now().wall_ms)
-        .map_err(failed)?;
+    match place.prepare(plan.path(), archive.group(), &secret) {
+        // The files can be had without writing there. The status reports it if backups fail.
+        Ok(_) | Err(LocationError::Io(..) | LocationError::Storage(_)) => {}
+        Err(error) => return Err(failed(error)),
+    }
+    let setting = VaultSetting::stored(&view).ok_or_else(|| failed(StoreError::Refused))?;
+    inherit(
+        dir,
+        &setting,
+        &secret,
+        (&place.site(None).map_err(failed)?, &archive),
+    )
+    .map_err(failed)?;
     credentials::store(dir, place).map_err(failed)?;
     identity::store(dir, secret).map_err(failed).map(|()| skipped)
 }

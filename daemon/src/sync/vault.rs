@@ -11,14 +11,16 @@ mod task;
 mod worker;
 
 use std::collections::BTreeMap;
+use std::fs::DirBuilder;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::VaultSetting;
 use p2p_sync_core::ids::{DeviceId, GroupId};
+use p2p_sync_platform::ext::DirBuilderExt as _;
 use p2p_sync_proto::words::{counted, span};
-use p2p_sync_vault::Shaper;
+use p2p_sync_vault::{Archive, Error, Shaper, Site, Storage, Writer};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
@@ -127,7 +129,7 @@ impl Vault {
         if setting.is_none() {
             credentials::delete(&self.shared.state_dir);
         }
-        let name = setting.as_ref().map(|it| format!("{}.sqlite", it.added_ms));
+        let name = setting.as_ref().map(index_name);
         for entry in std::fs::read_dir(&self.shared.index_dir)
             .into_iter()
             .flatten()
@@ -144,7 +146,7 @@ impl Vault {
             Task::start(
                 self.shared.clone(),
                 setting,
-                self.shared.index_dir.join::<String>(name),
+                &self.shared.index_dir.join::<String>(name),
             )
         };
         *task = setting.zip(name).map(start);
@@ -175,7 +177,9 @@ impl Vault {
 
     pub(crate) fn report(&self) -> Option<VaultReport> {
         let facts = lock(&self.shared.facts).clone();
-        Some(lock(&self.task).as_ref()?.report(&facts))
+        let mut report = lock(&self.task).as_ref()?.report(&facts);
+        report.downloads = self.shared.contents.state();
+        Some(report)
     }
 
     pub(crate) fn has_pending_purges(&self) -> bool {
@@ -192,6 +196,13 @@ impl Vault {
         Some(answer)
     }
 
+    /// Makes the task use the credentials that were just stored.
+    pub(crate) fn reopen(&self) {
+        if let Some(task) = &*lock(&self.task) {
+            task.send(Request::Reopen);
+        }
+    }
+
     /// Checks a place, and prepares it for the group. Returns whether it is on the folder's file system. Blocks.
     pub(crate) fn prepare(&self, place: &Place, group: GroupId) -> Result<bool, LocationError> {
         let is_same_disk = place.prepare(&self.shared.folder, group, &self.shared.secret)?;
@@ -199,11 +210,43 @@ impl Vault {
     }
 }
 
+fn index_name(setting: &VaultSetting) -> String {
+    format!("{}.sqlite", setting.added_ms)
+}
+
+fn open_writer(
+    state_dir: &Path,
+    setting: &VaultSetting,
+    secret: &[u8; 32],
+    storage: Arc<dyn Storage>,
+) -> Result<Writer, Error> {
+    let dir = state_dir.join(INDEX_DIR);
+    // Opening the index reports a failure.
+    let _ = DirBuilder::new().mode(0o700).create(&dir);
+    let index = (&*dir.join(index_name(setting)), &*setting.location);
+    Writer::open(storage, (setting.group, secret), index)
+}
+
+/// Creates the index of a recovered folder, with the keys that its phrase has opened.
+pub(crate) fn inherit(
+    state_dir: &Path,
+    setting: &VaultSetting,
+    secret: &[u8; 32],
+    (site, archive): (&Site, &Archive),
+) -> Result<(), Error> {
+    open_writer(state_dir, setting, secret, site.storage(setting.group, secret))?.learn(archive)
+}
+
 /// An offline vault is normal, until the backup is stale.
 pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let VaultState::Failed(why) = &report.state {
         warnings.push(warning!(VAULT_FAILED, "Cannot update the vault. {why}"));
+    } else if let Some(why) = &report.lack_of_space {
+        warnings.push(warning!(
+            VAULT_FAILED,
+            "Some files do not fit into the vault. {why}"
+        ));
     }
     if report.is_stale(now) {
         let age = now.duration_since(report.complete_at.unwrap_or(report.added_at));
@@ -249,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_week_without_a_complete_backup_is_a_warning_but_being_offline_is_not() {
+    fn a_week_without_a_complete_backup_or_a_day_with_a_change_is_a_warning_but_being_offline_is_not() {
         let day = |days: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(days * 24 * 3600);
         let mut report = VaultReport::new(p2p_sync_vault::Location::decode(b"/usb"), day(1));
         report.state = VaultState::Offline(day(1));
@@ -262,6 +305,11 @@ mod tests {
         report.complete_at = Some(day(5));
         assert_eq!(
             [codes(&report, 12), codes(&report, 13)],
+            [vec![], vec!["VAULT_STALE"]]
+        );
+        report.behind_since = Some(day(6));
+        assert_eq!(
+            [codes(&report, 7), codes(&report, 8)],
             [vec![], vec!["VAULT_STALE"]]
         );
     }

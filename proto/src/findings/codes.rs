@@ -288,8 +288,8 @@ codes! {
     /// The [vault](vault.md) cannot be updated, for example because its disk is full. The daemon keeps trying; after fixing the
     /// cause, `syncctl wait --for vault` tries at once.
     VAULT_FAILED: PROBLEM.notify(),
-    /// The [vault](vault.md) has not held every current file for a week. Connect its disk, or see which files it lacks with
-    /// `syncctl vault status`.
+    /// The [vault](vault.md) has lacked a change for a day, or has had no complete backup for a week. Connect its disk, or see
+    /// which files it lacks with `syncctl vault status`.
     VAULT_STALE: PROBLEM.notify(),
     /// The [vault](vault.md#syncing) has changes that this device cannot apply, so its files may be out of date. Run
     /// `syncctl wait --for vault` on another member. If the warning stays, check there whether this device was removed.

@@ -1,5 +1,7 @@
 //! `syncctl vault recover`: restores a folder from a vault, with this device as an owner of its group.
 
+use std::time::Duration;
+
 use p2p_sync_proto::v1::vault_recovery_service_client::VaultRecoveryServiceClient as Client;
 use p2p_sync_proto::{reason, v1, vault};
 use serde_json::json;
@@ -45,9 +47,21 @@ pub(super) async fn run(session: &mut Session<'_>, args: RecoverArgs) -> Result<
         session.warn(&format!("{events} could not be applied; changes may be missing"));
     }
     let folder = folder.unwrap_or_default();
-    let status = folder.status.clone().unwrap_or_default();
-    let device = status.device.unwrap_or_default().id;
     session.global.folder = Some(folder.name.clone());
+    // The answer has no status if the folder starts slowly.
+    let started = async {
+        loop {
+            match queries::status(session)
+                .await
+                .map(|it| it.device.unwrap_or_default().id)
+            {
+                Ok(id) if !id.is_empty() => return Ok(id),
+                Err(failure) if failure.exit != Exit::TempFail => return Err(failure),
+                _ => tokio::time::sleep(Duration::from_millis(200)).await,
+            }
+        }
+    };
+    let device = session.in_time(CHECK_TIMEOUT, started).await?;
     let question = "Locks need the former voters. Are they lost for good, so that this device replaces them?";
     let mut forced = Ok(false);
     if args.force_voters || (!args.yes && confirm(session, false, question).is_ok()) {

@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep};
 use super::state::{Condition, hopeless};
 use super::{Met, daemon};
 use crate::client::{Channel, Client, Vaults};
-use crate::exit::Failure;
-use crate::output::{counted, escape};
+use crate::exit::{Exit, Failure};
+use crate::output::{counted, escape, prose};
 use crate::view::vault;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -33,10 +33,21 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
     loop {
         status(&channel).await?;
         until_recorded(&channel, missing, &mut stall).await?;
-        let v1::UploadVaultResponse { vault, imported } = upload(&channel, missing).await?;
-        let has_changed = until_downloaded(&channel, missing).await? || imported > 0;
-        // Applying changes may have caused new ones, such as a merge. Those that others go on making are not waited for.
-        if std::mem::take(&mut is_first) && has_changed {
+        let v1::UploadVaultResponse { vault, imported } = match upload(&channel, missing).await {
+            // Storage that is read-only or full still supplies its files.
+            Err(failure) if failure.reason == reason::VAULT_FAILED => {
+                return until_downloaded(&channel, missing).await.and(Err(failure));
+            }
+            result => result?,
+        };
+        let Downloads {
+            has_waited,
+            needed,
+            is_stalled,
+        } = until_downloaded(&channel, missing).await?;
+        // Applying changes may have caused new ones, such as a merge, and a failed download may have found damage. The changes that
+        // others go on making are not waited for.
+        if std::mem::take(&mut is_first) && (has_waited || imported > 0 || needed > 0) {
             continue;
         }
         let vault = vault.unwrap_or_default();
@@ -46,7 +57,17 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
                 vault::unapplied(&vault)
                     .map(|why| format!(", but not all of its changes were applied: {why}")),
             );
-            if let needed @ 1.. = status(&channel).await?.folder.unwrap_or_default().files_needed {
+            if needed > 0 {
+                let error = get(&channel).await?.download_error;
+                if is_stalled || !error.is_empty() {
+                    let text = format!(
+                        "{} not arrived from the vault. {}",
+                        counted(needed, "path has", "paths have"),
+                        prose(&error)
+                    );
+                    return Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text.trim_end())
+                        .hint("see: syncctl status"));
+                }
                 text += &format!(
                     "; {} not synced yet, see: syncctl status",
                     counted(needed, "path is", "paths are")
@@ -104,17 +125,32 @@ async fn until_recorded(
     }
 }
 
-/// Waits while the folder is starting, scanning or downloading. Returns whether it was.
-async fn until_downloaded(channel: &Channel, missing: &RefCell<String>) -> Result<bool, Failure> {
+/// How a wait for downloads has ended.
+struct Downloads {
+    has_waited: bool,
+    /// The paths that are still not synced, and whether some of them made no progress for no known reason.
+    needed: u64,
+    is_stalled: bool,
+}
+
+/// Waits while the folder is starting, scanning or downloading.
+async fn until_downloaded(channel: &Channel, missing: &RefCell<String>) -> Result<Downloads, Failure> {
     let (mut stall, mut has_waited) = (Stall::default(), false);
     loop {
         let folder = status(channel).await?.folder.unwrap_or_default();
         let amount = progress(channel).await?.folder.unwrap_or_default();
-        let is_needed = folder.files_needed > folder.stuck_total;
-        match folder.state() {
-            FolderState::Starting | FolderState::Scanning => {}
-            FolderState::Syncing if is_needed && !stall.is_over(amount.files_done + amount.bytes_done) => {}
-            _ => return Ok(has_waited),
+        let is_needed = folder.state() == FolderState::Syncing && folder.files_needed > folder.stuck_total;
+        // On a slow link, one request can take longer than a stall. The storage has its own time limits.
+        if is_needed && get(channel).await?.downloading {
+            stall = Stall::default();
+        }
+        let is_scanning = matches!(folder.state(), FolderState::Starting | FolderState::Scanning);
+        if !is_scanning && (!is_needed || stall.is_over(amount.files_done + amount.bytes_done)) {
+            return Ok(Downloads {
+                has_waited,
+                needed: folder.files_needed,
+                is_stalled: is_needed,
+            });
         }
         missing.replace("files are still being scanned or downloaded".to_owned());
         has_waited = true;

@@ -27,8 +27,9 @@ pub(crate) enum State {
 const INTACT: &str = "FROM packs p JOIN objects o ON o.kind = 2 AND o.name = p.name
     WHERE NOT is_missing AND state = 1 AND p.size = o.size AND p.name NOT IN replaced AND p.name NOT IN retired
     AND key IN (SELECT id FROM keys WHERE is_accepted)";
-/// The packs that a trusted record describes, but no listing has shown, and that are not retired.
-const UNSEEN: &str = "FROM packs p WHERE is_logged AND p.name NOT IN retired AND NOT EXISTS (SELECT 1 FROM objects WHERE kind = 2 AND name = p.name)";
+/// The packs that a trusted record describes, but no listing has shown whole, and that are not retired.
+const UNSEEN: &str = "FROM packs p WHERE is_logged AND p.name NOT IN retired AND NOT EXISTS
+    (SELECT 1 FROM objects o WHERE kind = 2 AND o.name = p.name AND (o.size >= p.size OR is_missing OR state = 3))";
 const FAULTY: &str = "(is_missing OR state = 3)";
 
 /// A sound log object that has a copy of a record: its name, its size, and when it was first seen.
@@ -66,15 +67,17 @@ impl Index {
             if known == Some(*size) {
                 continue;
             }
-            has_lost |= known.is_some();
+            // A pack that grows is still arriving.
+            let is_harmed = known.is_some_and(|known| kind != Kind::Pack || known > *size);
+            has_lost |= is_harmed;
             // A damaged pack that returns with the same size is still damaged.
             let sql =
                 "INSERT INTO objects VALUES (?1, ?2, ?3, ?4, 0, 0, NULL, ?5, NULL) ON CONFLICT DO UPDATE
                 SET is_missing = 0, state = iif(kind = 2 AND size = ?3, state, ?4), size = ?3";
-            let state = if id.kind == Kind::Pack {
-                State::Sound
-            } else {
-                State::Unread
+            let state = match kind {
+                Kind::Pack if is_harmed => State::Damaged,
+                Kind::Pack => State::Sound,
+                _ => State::Unread,
             };
             self.run(
                 sql,
@@ -198,7 +201,7 @@ impl Index {
     pub(crate) fn forget_log(&self) -> Result<(), Error> {
         Ok(self.0.execute_batch(
             "DELETE FROM copies; DELETE FROM replaced; DELETE FROM events; DELETE FROM manifests; DELETE FROM inbox;
-             DELETE FROM retired; DELETE FROM holds; DELETE FROM meta WHERE name = 'is_purged';
+             DELETE FROM retired; DELETE FROM holds; DELETE FROM meta WHERE name IN ('is_purged', 'listed');
              UPDATE packs SET is_logged = 0; UPDATE objects SET state = 0 WHERE kind != 2",
         )?)
     }
@@ -224,31 +227,49 @@ impl Index {
     }
 
     /// Compares the trusted descriptions of packs with the listing. A cloud drive may deliver a pack after its record, so only a
-    /// verification takes one that was never listed for lost.
+    /// verification takes one that was never listed whole for lost.
     pub(crate) fn compare_packs(&self, is_verification: bool) -> Result<(), Error> {
         let sql = format!(
             "INSERT OR IGNORE INTO objects SELECT 2, name, size, 1, 1, 0, NULL, 0, NULL {UNSEEN} AND ?1"
         );
         self.run(&sql, [is_verification])?;
-        Ok(self.0.execute_batch(
-            "DELETE FROM objects WHERE kind = 2 AND is_missing
-                AND (name IN retired OR name NOT IN (SELECT name FROM packs WHERE is_logged OR is_verified));
-             UPDATE objects SET state = 3 WHERE kind = 2 AND state != 3 AND NOT is_missing AND EXISTS
-                (SELECT 1 FROM packs p WHERE p.name = objects.name AND (is_logged OR is_verified) AND p.size != objects.size)",
-        )?)
+        let sql = "DELETE FROM objects WHERE kind = 2 AND is_missing
+            AND (name IN retired OR name NOT IN (SELECT name FROM packs WHERE is_logged OR is_verified))";
+        self.run(sql, [])?;
+        let sql = "UPDATE objects SET state = 3 WHERE kind = 2 AND state != 3 AND NOT is_missing AND EXISTS
+            (SELECT 1 FROM packs p WHERE p.name = objects.name AND (is_logged OR is_verified)
+                AND (p.size < objects.size OR (?1 AND p.size > objects.size)))";
+        self.run(sql, [is_verification]).map(drop)
     }
 
-    /// Returns the packs to read: all, or those on which this device could rely only after verifying them.
+    /// Returns the packs to read: all, or those on which this device could rely only after verifying them, and those that seemed
+    /// damaged but are not replaced yet.
     pub(crate) fn packs_to_verify(&self, is_all: bool) -> Result<Vec<(ObjectId, u64)>, Error> {
+        let all =
+            "SELECT kind, name, size FROM objects WHERE kind = 2 AND NOT is_missing AND name NOT IN replaced";
         let sql = match is_all {
-            true => {
-                "SELECT kind, name, size FROM objects WHERE kind = 2 AND NOT is_missing AND name NOT IN replaced"
-            }
+            true => all,
             false => &format!(
-                "SELECT kind, p.name, o.size {INTACT} GROUP BY p.name HAVING NOT max(is_logged OR is_verified)"
+                "SELECT kind, p.name, o.size {INTACT} GROUP BY p.name HAVING NOT max(is_logged OR is_verified)
+                UNION {all} AND state = 3 AND name NOT IN retired"
             ),
         };
         self.rows(sql, [], sized)
+    }
+
+    /// Returns the packs that are taken to be sound, in the order of their names.
+    pub(crate) fn intact_packs(&self) -> Result<Vec<(ObjectId, u64)>, Error> {
+        self.rows(
+            &format!("SELECT DISTINCT kind, p.name, o.size {INTACT} ORDER BY p.name"),
+            [],
+            sized,
+        )
+    }
+
+    /// Returns whether more than so many packs are present.
+    pub(crate) fn has_more_packs(&self, count: usize) -> Result<bool, Error> {
+        let sql = "SELECT 1 FROM objects WHERE kind = 2 AND NOT is_missing LIMIT 1 OFFSET ?1";
+        Ok(self.first::<i64>(sql, [count as i64])?.is_some())
     }
 
     /// Returns the packs whose chunks need no upload.

@@ -15,6 +15,10 @@ pub(super) struct Memory {
     allowance: Mutex<Option<(usize, bool)>>,
     is_offline: Mutex<bool>,
     pub(super) forbids_deletion: AtomicBool,
+    pub(super) uploads_late: AtomicBool,
+    /// The bytes that fit; 0 for any number.
+    pub(super) capacity: AtomicUsize,
+    pub(super) pack_listings: AtomicUsize,
     /// The calls of all kinds so far.
     pub(super) requests: AtomicUsize,
 }
@@ -87,6 +91,8 @@ impl Memory {
 impl Storage for Memory {
     fn list(&self, kind: Kind) -> Result<Vec<(ObjectId, u64)>, Error> {
         self.enter()?;
+        self.pack_listings
+            .fetch_add((kind == Kind::Pack).into(), Ordering::Relaxed);
         let objects = lock(&self.objects);
         let all = objects
             .iter()
@@ -108,7 +114,12 @@ impl Storage for Memory {
 
     fn put(&self, id: ObjectId, bytes: &[u8]) -> Result<(), Error> {
         self.enter()?;
-        let (result, is_stored) = match &mut *lock(&self.allowance) {
+        let mut allowance = lock(&self.allowance);
+        let needed = lock(&self.objects).values().map(Vec::len).sum::<usize>() + bytes.len();
+        if (1..needed).contains(&self.capacity.load(Ordering::Relaxed)) {
+            return Err(Error::io("write", std::io::ErrorKind::StorageFull));
+        }
+        let (result, is_stored) = match &mut *allowance {
             Some((0, is_stored)) => (Err(Error::Offline), std::mem::take(is_stored)),
             Some((left, _)) => {
                 *left -= 1;
@@ -130,5 +141,9 @@ impl Storage for Memory {
             self.replace(id, None);
         }
         Ok(is_allowed)
+    }
+
+    fn uploads_late(&self) -> bool {
+        self.uploads_late.load(Ordering::Relaxed)
     }
 }

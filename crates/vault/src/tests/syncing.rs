@@ -166,12 +166,7 @@ fn a_recovered_device_reads_what_the_phrase_opens_and_uploads_none_of_it_again()
         .folder
         .change_members(|access| access.members.extend([device(5)]));
     assert!(recovered.read(Depth::Listing).unwrap().locked > 0);
-    first
-        .open(&PHRASE)
-        .unwrap()
-        .0
-        .admit(&*first.storage, &[5; 32], 0)
-        .unwrap();
+    recovered.writer.learn(&first.open(&PHRASE).unwrap().0).unwrap();
     assert!(recovered.update().is_complete() && recovered.download() == first.folder.files());
     assert!(first.update().faults.is_empty() && first.storage.ids(Kind::Pack) == packs);
     recovered.assert_survives_any_single_loss();

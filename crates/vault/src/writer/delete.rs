@@ -10,11 +10,13 @@ use p2p_sync_core::ids::EventId;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::log::Batch;
+use super::merge::GRACE_MS;
 use super::retention::history;
 use super::{COPIES, Source, Step, Writer};
 use crate::Error;
 use crate::index::{State, Stored};
 use crate::object::Sealer;
+use crate::pack::PackInfo;
 use crate::record::{self, Mark};
 use crate::storage::{Kind, ObjectId};
 
@@ -75,16 +77,18 @@ impl Writer {
             purged.retain(|(hash, _)| due.contains(hash));
             staying.extend(others);
             let doomed = &self.chunks_in(source, purged)? - &self.chunks_in(source, staying)?;
-            let (mut retired, mut fresh) = (Vec::new(), Vec::new());
-            for pack in self.packs_with_any(&doomed, false)? {
-                if pack.retired_ms.is_some() {
-                    &mut retired
-                } else {
-                    &mut fresh
-                }
-                .push(pack.id);
-            }
-            if retired.is_empty() && fresh.is_empty() {
+            let packs = self.packs_with_any(&doomed, false)?;
+            let ids = |is_retired| {
+                Vec::from_iter(
+                    packs
+                        .iter()
+                        .filter(|it| it.retired_ms.is_some() == is_retired)
+                        .map(|it| it.id),
+                )
+            };
+            let (retired, fresh) = (ids(true), ids(false));
+            if packs.is_empty() {
+                self.erase_versions(&doomed)?;
                 self.index.set("is_purged", true)?;
                 return Ok(erasure.due.into_keys().collect());
             }
@@ -94,6 +98,10 @@ impl Writer {
             if !fresh.is_empty() {
                 self.evacuate(source, &fresh, is_kept, true)?;
                 self.retire(source, &fresh)?;
+            } else if self.awaits_upload(&packs, is_kept)? {
+                return refused(
+                    "The drive gets an hour to upload the files that were stored together with the purged versions",
+                );
             } else if let Some(id) = self.delete_retired(source, &retired, is_kept)?.pop()
                 // Another device may have deleted it first.
                 && self.storage.list(Kind::Pack)?.iter().any(|(listed, _)| *listed == id)
@@ -105,6 +113,39 @@ impl Writer {
             }
         }
         refused("Other devices keep changing the vault")
+    }
+
+    /// Returns whether the copies of the chunks to keep from these retired packs may not have left this machine yet.
+    fn awaits_upload(&self, packs: &[Stored], is_kept: &dyn Fn(&ChunkHash) -> bool) -> Result<bool, Error> {
+        let is_recent = |it: &&Stored| it.retired_ms.is_some_and(|ms| self.observed_ms < ms + GRACE_MS);
+        for pack in packs.iter().filter(is_recent) {
+            if self
+                .best_descriptions(pack.id)?
+                .iter()
+                .flat_map(PackInfo::entries)
+                .any(|it| is_kept(&it.chunk.hash))
+            {
+                return Ok(self.storage.uploads_late());
+            }
+        }
+        Ok(false)
+    }
+
+    /// Erases what the storage keeps of the deleted packs that had one of these chunks, including those of earlier prunes.
+    fn erase_versions(&self, chunks: &HashSet<ChunkHash>) -> Result<(), Error> {
+        let mut numbers = BTreeSet::new();
+        for hash in chunks {
+            numbers.extend(self.index.packs_with(hash)?);
+        }
+        for no in numbers {
+            let id = self.index.pack(no)?.id();
+            if self.index.is_given_up(id.name)? && !self.storage.erase(id)? {
+                return refused(
+                    "The bucket keeps versions of deleted objects, and its object lock or the access key forbids deleting them",
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Gives up a damaged or missing object after an update, unless `is_dry_run`. Returns the versions that only a pack had, or `None`
@@ -218,10 +259,12 @@ impl Writer {
         let is_deleted = self.storage.delete(id)?;
         if is_deleted {
             self.index.together(|| self.index.forget_object(id))?;
-        } else if self.index.get("undeletable")? != Some(true) {
+        } else if self.index.get::<i64>("refused")?.is_none() {
             tracing::warn!("The vault's storage forbids deletion, so it cannot be pruned or purged");
         }
-        self.index.set("undeletable", !is_deleted).map(|()| is_deleted)
+        self.index
+            .set("refused", (!is_deleted).then_some(self.observed_ms.cast_signed()))
+            .map(|()| is_deleted)
     }
 
     /// Describes the new packs, and then retires these.

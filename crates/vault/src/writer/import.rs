@@ -6,11 +6,11 @@
 use p2p_sync_core::ids::{DeviceId, EventId};
 
 use super::{Depth, Source, Writer};
-use crate::Error;
 use crate::storage::Kind;
+use crate::{DAY_MS, Error};
 
 /// The objects on one page of an S3 listing.
-const PAGE: usize = 1000;
+pub(super) const PAGE: usize = 1000;
 
 /// The result of reading a vault.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,12 +55,12 @@ impl Writer {
     /// If the storage or the index fails.
     pub fn has_news(&mut self, now_ms: u64) -> Result<bool, Error> {
         self.now_ms = now_ms;
-        let result = self
-            .watched_kinds()?
-            .iter()
-            .try_fold(self.has_read_news, |has_news, kind| {
+        let result = self.watched_kinds()?.iter().try_fold(
+            self.has_read_news || !self.suspects()?.is_empty(),
+            |has_news, kind| {
                 Ok(has_news || self.index.present(*kind)? != self.storage.list(*kind)?.into_iter().collect())
-            });
+            },
+        );
         self.finish(result)
     }
 
@@ -82,10 +82,38 @@ impl Writer {
         Ok(!before.is_subset(&self.usable))
     }
 
-    fn try_read(&mut self, source: &dyn Source, depth: Depth) -> Result<Reading, Error> {
-        self.list(&Kind::LISTING_ORDER)?;
+    /// Returns whether the packs must be listed. A list of several pages is read daily, unless the log says that it has changed.
+    fn needs_packs(&self) -> Result<bool, Error> {
+        let listed = self.index.get("listed")?.map(i64::cast_unsigned);
+        let is_recent = listed.is_some_and(|ms| self.observed_ms < ms + DAY_MS);
+        Ok(!is_recent || !self.index.has_more_packs(PAGE)? || self.index.awaits_packs()?)
+    }
+
+    /// Lists the vault, and reads its keys and its log.
+    fn survey(&mut self, source: &dyn Source, depth: Depth) -> Result<(), Error> {
+        let lists_packs = depth > Depth::Listing || self.needs_packs()?;
+        self.list(if lists_packs {
+            &Kind::LISTING_ORDER
+        } else {
+            &[Kind::Log, Kind::Key]
+        })?;
         self.index.set("offline", None::<i64>)?;
         self.survey_log(source, depth)?;
+        if !lists_packs {
+            if !self.needs_packs()? {
+                return Ok(());
+            }
+            self.list(&[Kind::Pack])?;
+            self.survey_log(source, depth)?;
+        }
+        // A small vault is listed every time, and must not write its index while it is idle.
+        let is_long = self.index.has_more_packs(PAGE)?;
+        self.index
+            .set("listed", is_long.then_some(self.observed_ms.cast_signed()))
+    }
+
+    fn try_read(&mut self, source: &dyn Source, depth: Depth) -> Result<Reading, Error> {
+        self.survey(source, depth)?;
         let (imported, waiting) = self.import(source)?;
         if imported > 0 {
             // The members may have changed.

@@ -86,7 +86,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Describes the new packs, and adds the manifests of those contents whose chunks are all stored.
+    /// Describes the new packs, and adds the manifests of these contents.
     pub(super) fn log_contents(
         &self,
         source: &dyn Source,
@@ -96,13 +96,9 @@ impl Writer {
         for no in self.index.unlogged_packs()? {
             self.log(source, &Record::Pack(self.index.pack(no)?), batch)?;
         }
-        for &Content {
-            hash: content, size, ..
-        } in contents
-        {
+        for &Content { hash: content, size } in contents {
             if self.index.chunks_of(content, size)?.is_none()
                 && let Some(manifest) = source.manifest(content).filter(|it| it.size() == size)
-                && self.has_chunks(manifest.chunks())?
             {
                 for (first, page) in (0..)
                     .step_by(MANIFEST_PAGE)

@@ -9,24 +9,38 @@ use super::log::Batch;
 use super::{COPIES, Depth, Source, Step, Writer};
 use crate::Error;
 use crate::index::Witness;
-use crate::storage::Kind;
+use crate::storage::{Kind, ObjectId};
 
 /// Objects below this size are merged once there are more than so many.
 const SMALL: u32 = 256 << 10;
 const MAX_SMALL: usize = 200;
 /// How long the merged copies must have been known. A cloud drive may otherwise deliver the deletions first, and reading an object
 /// back at once may only reach a cache.
-const GRACE_MS: u64 = crate::HOUR_MS;
+pub(super) const GRACE_MS: u64 = crate::HOUR_MS;
 
 impl Writer {
     /// Returns whether objects remain that a later call will delete.
-    pub(super) fn merge(&self, source: &dyn Source, depth: Depth) -> Result<bool, Error> {
+    pub(super) fn merge(&mut self, source: &dyn Source, depth: Depth) -> Result<bool, Error> {
         let small = self.index.logs_below(SMALL)?;
         // Without deletions, merging would only add objects. A verification tries again.
-        let is_refused = self.index.get("undeletable")? == Some(true);
+        let is_refused = self.index.get::<i64>("refused")?.is_some();
         if small.len() <= MAX_SMALL || (is_refused && depth == Depth::Listing) {
             return Ok(false);
         }
+        // Finding the copies of all records takes long, so it is not repeated while only the grace period is missing.
+        let waiting = self
+            .merged
+            .filter(|(until_ms, count)| self.observed_ms < *until_ms && small.len() <= count + MAX_SMALL);
+        if waiting.is_some() && depth == Depth::Listing {
+            return Ok(true);
+        }
+        let count = small.len();
+        let has_merged = self.merge_small(source, small)?;
+        self.merged = has_merged.then_some((self.observed_ms + GRACE_MS, count));
+        Ok(has_merged)
+    }
+
+    fn merge_small(&self, source: &dyn Source, small: Vec<(ObjectId, u64)>) -> Result<bool, Error> {
         let (mut unmerged, mut has_merged, mut verified) = (Vec::new(), false, HashMap::new());
         for (id, size) in small {
             source.progress(Step::Checking, 0, 0)?;

@@ -102,12 +102,13 @@ impl Writer {
         Ok(holds.into_iter().map(|(name, _)| name).collect())
     }
 
-    /// Only a prune on request tries again to delete from storage that has refused.
+    /// Storage that has refused a deletion is tried again on request, and monthly.
     fn check_prunable(&self, source: &dyn Source, mode: Prune) -> Result<(), Error> {
         if !self.holds(source)?.is_empty() {
             return refused("The vault keeps everything; to change that: syncctl vault prune --keep default");
         }
-        if mode != Prune::Now && self.index.get("undeletable")? == Some(true) {
+        let refused_ms = self.index.get("refused")?.map(i64::cast_unsigned);
+        if mode != Prune::Now && refused_ms.is_some_and(|ms| self.observed_ms < ms + PERIOD_MS) {
             return refused(UNDELETABLE);
         }
         self.check_authority(source)?;

@@ -13,7 +13,7 @@ use p2p_sync_core::ledger::{EventKind, Item, Put, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 
-use super::{Source, Writer, each_event};
+use super::{File, Source, Writer, each_event};
 use crate::reader::ContentRef;
 use crate::{DAY_MS, Error, HOUR_MS};
 
@@ -77,13 +77,35 @@ fn content_of(put: &Put) -> Option<ContentRef> {
     node.content().zip(Some(node.size()).filter(|size| *size > 0))
 }
 
-/// Returns the contents that an event names.
-pub(super) fn contents_of(event: &SignedEvent) -> impl Iterator<Item = ContentRef> + use<> {
+/// Returns the versions with any bytes that an event names.
+pub(crate) fn files_of(event: &SignedEvent) -> impl Iterator<Item = File> + use<> {
     let items = event.read_stored().map(|it| it.body.items).unwrap_or_default();
     items.into_iter().filter_map(|item| match item {
-        Item::Put(put) => content_of(&put),
+        Item::Put(put) => content_of(&put).map(|(content, size)| File {
+            path: put.path,
+            content,
+            size,
+        }),
         _ => None,
     })
+}
+
+/// Returns the paths at which some events replace or move a file, and the number before that of the first one that deletes anything.
+pub(super) fn edits(source: &dyn Source, events: (u64, u64)) -> Result<(HashSet<RelPath>, u64), Error> {
+    let (mut paths, mut last) = (HashSet::new(), events.1);
+    each_event(source, events, |arrival, event| {
+        for item in event.read_stored().map(|it| it.body.items).unwrap_or_default() {
+            match item {
+                Item::Put(put) if !put.base.is_empty() || put.moved_from.is_some() => {
+                    paths.insert(put.path);
+                }
+                Item::Del { moved_to: None, .. } | Item::Discard { .. } => last = last.min(arrival - 1),
+                _ => {}
+            }
+        }
+        Ok(())
+    })?;
+    Ok((paths, last))
 }
 
 /// Returns the versions of all paths, whether or not their authors had the right to write them.
@@ -163,7 +185,7 @@ impl Writer {
             Vec::new(),
         );
         while let page @ [_, ..] = &self.index.inbox_page(&mut after)?[..] {
-            contents.extend(page.iter().flat_map(contents_of));
+            contents.extend(page.iter().flat_map(files_of).map(|it| (it.content, it.size)));
         }
         Ok(contents)
     }

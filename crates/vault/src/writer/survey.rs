@@ -3,13 +3,19 @@
 use p2p_sync_core::engine::VaultAccess;
 use p2p_sync_core::ids::{DeviceId, EventId};
 
+use super::import::PAGE;
 use super::{Depth, Source, Step, Writer, digest};
 use crate::index::{State, Stored, Trust};
 use crate::object::{self, Cipher, Header};
 use crate::pack::PackInfo;
 use crate::record::{self, Record, Signed};
 use crate::storage::{Kind, ObjectId};
-use crate::{Error, Invalid, keys};
+use crate::{DAY_MS, Error, Invalid, keys, lock};
+
+/// How often packs are read back to find bit rot, and how many at most.
+const SAMPLE_MS: u64 = 7 * DAY_MS;
+const SAMPLE_BYTES: u64 = 1 << 30;
+const SAMPLE_PACKS: usize = 256;
 
 /// What was read from an object, or else the object's state.
 type Read<T> = Result<T, State>;
@@ -91,7 +97,53 @@ impl Writer {
     pub(super) fn survey_packs(&mut self, source: &dyn Source, depth: Depth) -> Result<(), Error> {
         self.index.compare_packs(depth > Depth::Listing)?;
         self.index.date_retirements(self.observed_ms)?;
-        self.verify_packs(source, &self.index.packs_to_verify(depth == Depth::Data)?)
+        let sample = self.weekly_sample()?;
+        let mut packs = self.index.packs_to_verify(depth == Depth::Data)?;
+        packs.extend(self.suspects()?.into_iter().chain(sample.iter().copied()));
+        packs.sort();
+        packs.dedup();
+        self.verify_packs(source, &packs)?;
+        lock(&self.problems).retain(|id, _| packs.binary_search_by_key(id, |it| it.0).is_err());
+        if let Some((last, _)) = sample.last() {
+            self.index.set("sampled", self.observed_ms.cast_signed())?;
+            self.index.set("sampled_to", last.name)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the packs that are taken to be sound, although a download from them has failed.
+    pub(super) fn suspects(&self) -> Result<Vec<(ObjectId, u64)>, Error> {
+        let mut problems = lock(&self.problems);
+        let mut packs = if problems.is_empty() {
+            Vec::new()
+        } else {
+            self.index.intact_packs()?
+        };
+        packs.retain(|(id, _)| problems.contains_key(id));
+        problems.retain(|id, _| packs.iter().any(|it| it.0 == *id));
+        Ok(packs)
+    }
+
+    /// Returns the next packs to read back, if the last sample is a week ago.
+    fn weekly_sample(&self) -> Result<Vec<(ObjectId, u64)>, Error> {
+        let now = self.observed_ms.cast_signed();
+        let last = self.index.get("sampled")?.unwrap_or(now);
+        if now - last < SAMPLE_MS.cast_signed() {
+            return self.index.set("sampled", last).map(|()| Vec::new());
+        }
+        let (mut packs, after) = (self.index.intact_packs()?, self.index.get("sampled_to")?);
+        let done = packs.partition_point(|(id, _)| Some(id.name) <= after);
+        packs.rotate_left(done);
+        let mut total = 0;
+        let is_within = |(_, size): &(ObjectId, u64)| {
+            total += size;
+            total <= SAMPLE_BYTES
+        };
+        Ok(packs
+            .into_iter()
+            .take(SAMPLE_PACKS)
+            .take_while(is_within)
+            .collect())
     }
 
     /// Verifies packs, and determines which ones are usable afterwards.
@@ -279,6 +331,10 @@ impl Writer {
 
     /// Reads the lists of chunks in the packs that no record describes. They may hold the only copy of a chunk, or a purged one.
     pub(super) fn describe_packs(&mut self, source: &dyn Source) -> Result<(), Error> {
+        if self.index.has_more_packs(PAGE)? {
+            self.list(&[Kind::Pack])?;
+            self.index.compare_packs(false)?;
+        }
         for Stored { id, size, .. } in self.index.stored_packs()? {
             source.progress(Step::Checking, 0, 0)?;
             if self.index.descriptions(id.name)?.is_empty()

@@ -86,7 +86,7 @@ impl Queue<'_> {
                     run.push((content, chunk));
                     bytes += len;
                 }
-            } else if let Some(&content @ Content { hash, size, .. }) = self.contents.next() {
+            } else if let Some(&content @ Content { hash, size }) = self.contents.next() {
                 let manifest =
                     (size > CHUNK_SIZE).then(|| source.manifest(hash).filter(|it| it.size() == size));
                 let hashes = match &manifest {

@@ -5,7 +5,7 @@ pub(crate) mod dashboard;
 pub(crate) mod doctor;
 pub(crate) mod overriding;
 pub(crate) mod pausing;
-mod vault;
+pub(super) mod vault;
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::folder::Failure;

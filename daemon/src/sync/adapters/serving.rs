@@ -28,8 +28,7 @@ pub(crate) struct Served {
     pub(crate) store: Arc<SharedStore>,
     pub(crate) rules: watch::Receiver<Arc<Rules>>,
     pub(crate) older: Mutex<OlderSnapshots>,
-    /// Whether it is asked only for current files, by the vault. Those may have changed since they were scanned, and their copies
-    /// are needed even if the folder was never shared.
+    /// Whether it is asked by the vault, which also gets the saves from before the folder was shared.
     pub(crate) is_backup: bool,
 }
 

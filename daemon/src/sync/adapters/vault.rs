@@ -1,7 +1,7 @@
 //! The vault as a source of contents, and the bandwidth limits for its connections.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use p2p_sync_core::content::ChunkHash;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
@@ -17,6 +17,8 @@ use p2p_sync_daemon_transfer::vault::{ChunkStore, VAULT};
 pub(crate) struct VaultContents {
     reader: RwLock<Option<Arc<Reader>>>,
     has_failed: AtomicBool,
+    /// The reads in progress, and the error of the last one.
+    reads: Mutex<(usize, Option<String>)>,
 }
 
 impl VaultContents {
@@ -38,6 +40,16 @@ impl VaultContents {
         self.has_failed.swap(false, Ordering::Relaxed)
     }
 
+    /// Returns whether contents are being read, and why the last read failed.
+    pub(crate) fn state(&self) -> (bool, Option<String>) {
+        let (count, error) = self.reads().clone();
+        (count > 0, error)
+    }
+
+    fn reads(&self) -> MutexGuard<'_, (usize, Option<String>)> {
+        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn with<T>(&self, read: impl FnOnce(&Reader) -> Result<T, Error>) -> Option<T> {
         let failed = |error: &Error| {
             tracing::debug!(error = error_chain(error), "Cannot read from the vault");
@@ -57,7 +69,17 @@ impl ChunkStore for VaultContents {
     }
 
     fn read(&self, chunks: &[((ContentHash, u64), u64)]) -> Vec<Option<Vec<u8>>> {
-        self.with(|reader| reader.read(chunks)).unwrap_or_default()
+        let read = |reader: &Reader| {
+            self.reads().0 += 1;
+            let result = reader.read(chunks);
+            let mut reads = self.reads();
+            *reads = (reads.0 - 1, result.as_ref().err().map(|error| error_chain(error)));
+            result
+        };
+        (!chunks.is_empty())
+            .then(|| self.with(read))
+            .flatten()
+            .unwrap_or_default()
     }
 }
 

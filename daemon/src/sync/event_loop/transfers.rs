@@ -34,7 +34,7 @@ pub(crate) struct Transfers {
     pub(crate) fetcher: FetchHandle,
     pub(crate) lender: Arc<Lender>,
     pub(crate) provider: Provider,
-    /// Reads current files for the vault.
+    /// Reads contents for the vault.
     pub(crate) backup_provider: Provider,
     pub(crate) vault: Arc<VaultContents>,
     /// The rules whose paths the provider does not send.

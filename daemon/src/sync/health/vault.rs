@@ -6,8 +6,9 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_vault::Location;
 
-/// A backup older than this causes a warning.
-const STALE_AFTER: Duration = Duration::from_secs(7 * 24 * 3600);
+/// A backup older than this causes a warning, and so does a change that has lacked one for the shorter time.
+const STALE_AFTER: Duration = Duration::from_hours(7 * 24);
+const BEHIND_AFTER: Duration = Duration::from_hours(24);
 
 /// What a vault is doing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +34,14 @@ pub(crate) struct VaultReport {
     pub(crate) added_at: SystemTime,
     /// When the vault last held every current file.
     pub(crate) complete_at: Option<SystemTime>,
+    /// Since when it has lacked a change.
+    pub(crate) behind_since: Option<SystemTime>,
+    /// The storage's error, if some current files did not fit.
+    pub(crate) lack_of_space: Option<String>,
+    /// The first of the files with an old version that did not fit.
+    pub(crate) skipped: Vec<RelPath>,
+    /// Whether contents are being read from it, and why the last read failed.
+    pub(crate) downloads: (bool, Option<String>),
     /// The size of its objects; 0 until it has been online in this run.
     pub(crate) size: u64,
     /// The number of current files that it lacks, and the first of them.
@@ -59,6 +68,10 @@ impl VaultReport {
             state: VaultState::Pending(None),
             added_at,
             complete_at: None,
+            behind_since: None,
+            lack_of_space: None,
+            skipped: Vec::new(),
+            downloads: (false, None),
             size: 0,
             missing: (0, Vec::new()),
             damaged: 0,
@@ -84,9 +97,10 @@ impl VaultReport {
             .any(|(id, _, time)| id == device && is_recent(time))
     }
 
-    /// Returns whether a week has passed without a complete backup.
+    /// Returns whether a week has passed without a complete backup, or a day since a change that it lacks.
     pub(crate) fn is_stale(&self, now: SystemTime) -> bool {
         let age = now.duration_since(self.complete_at.unwrap_or(self.added_at));
-        age.is_ok_and(|age| age > STALE_AFTER)
+        let behind = self.behind_since.and_then(|time| now.duration_since(time).ok());
+        age.is_ok_and(|age| age > STALE_AFTER) || behind > Some(BEHIND_AFTER)
     }
 }

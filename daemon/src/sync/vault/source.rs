@@ -1,4 +1,4 @@
-//! The folder as the vault's writer sees it: the durable ledger, and the contents that a member could download.
+//! The folder as the vault's writer sees it: the durable ledger, and the contents that are not kept back.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, PoisonError};
@@ -28,9 +28,7 @@ const PAGE_BYTES: usize = 1 << 20;
 pub(crate) struct Local {
     pub(crate) device: DeviceId,
     pub(crate) store: SharedStore,
-    /// The providers of current files, and of old versions.
-    pub(crate) current: Provider,
-    pub(crate) old: Provider,
+    pub(crate) provider: Provider,
 }
 
 impl Shared {
@@ -188,13 +186,7 @@ impl Source for Folder<'_> {
 
     fn chunk(&self, content: Content, index: u64) -> Option<Vec<u8>> {
         let chunk = ChunkId::new(content.hash, content.size, index)?;
-        self.shared.with_local(|local| {
-            chunk.read_from(if content.is_current {
-                &local.current
-            } else {
-                &local.old
-            })
-        })?
+        self.shared.with_local(|local| chunk.read_from(&local.provider))?
     }
 
     fn progress(&self, step: Step, done: u64, total: u64) -> Result<(), Error> {

@@ -1,6 +1,6 @@
 //! The handle of the thread that serves one vault, and the report that they share.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, SystemTime};
 
@@ -21,6 +21,8 @@ pub(super) type Updated = Result<(Outcome, u64), Error>;
 pub(crate) enum Request {
     /// Check what is due.
     Wake,
+    /// The credentials have changed.
+    Reopen,
     /// A check also clears the warning about damage.
     Update(Depth, oneshot::Sender<Updated>),
     /// First sets whether the vault keeps everything, if that is given.
@@ -84,15 +86,15 @@ impl State {
 }
 
 impl Task {
-    pub(super) fn start(shared: Arc<Shared>, setting: VaultSetting, index: PathBuf) -> Self {
+    pub(super) fn start(shared: Arc<Shared>, setting: VaultSetting, index: &Path) -> Self {
         let mut report = VaultReport::new(Location::decode(&setting.location), time(setting.added_ms));
-        report.complete_at = Writer::last_complete(&index).map(time);
+        report.complete_at = Writer::last_complete(index).map(time);
         let state = Arc::new(State {
             contents: Mutex::new(Some(shared.contents.clone())),
             last: Mutex::new((report, FolderFacts::default())),
         });
         let (requests, inbox) = mpsc::channel();
-        let worker = Worker::new(shared, setting.clone(), state.clone(), index);
+        let worker = Worker::new(shared, setting.clone(), state.clone());
         let span = tracing::Span::current();
         let thread = std::thread::Builder::new().name("vault".to_owned());
         if let Err(error) = thread.spawn(move || span.in_scope(|| worker.run(&inbox))) {

@@ -2,24 +2,22 @@
 
 mod deleting;
 
-use std::fs::DirBuilder;
-use std::path::PathBuf;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use p2p_sync_core::engine::VaultSetting;
 use p2p_sync_folder::{clock, error_chain};
-use p2p_sync_platform::ext::DirBuilderExt as _;
 use p2p_sync_vault::{Depth, Error, Location, Outcome, Reader, Reading, Step, Storage, Writer};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use super::source::Folder;
 use super::task::{Request, State, Updated, time};
-use super::{FolderFacts, Shared, credentials, location, lock};
+use super::{FolderFacts, Shared, credentials, location, lock, open_writer};
 use crate::sync::api::{LoopRequest, VaultCommand};
 use crate::sync::health::VaultState;
+use p2p_sync_daemon_store::StoreView;
 use p2p_sync_daemon_support::identity::random32;
 
 /// How often the task checks what is due. Changes are collected for one to two of these.
@@ -47,7 +45,6 @@ pub(super) struct Worker {
     shared: Arc<Shared>,
     setting: VaultSetting,
     state: Arc<State>,
-    index: PathBuf,
     opened: Option<Opened>,
     /// When the last update ended, the last poll or reading, and the last one that found or made a change.
     updated_ms: u64,
@@ -59,6 +56,8 @@ pub(super) struct Worker {
     /// The attempts that have failed since the last update that did not.
     failures: u32,
     upkeep: deleting::Upkeep,
+    /// The size of the ledger when the backlog was last noted.
+    noted: Option<(u64, u64)>,
 }
 
 /// A task that has panicked must not go on reporting its last state.
@@ -74,12 +73,11 @@ impl Drop for Worker {
 }
 
 impl Worker {
-    pub(super) fn new(shared: Arc<Shared>, setting: VaultSetting, state: Arc<State>, index: PathBuf) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, setting: VaultSetting, state: Arc<State>) -> Self {
         Self {
             shared,
             setting,
             state,
-            index,
             opened: None,
             updated_ms: 0,
             polled_ms: 0,
@@ -87,6 +85,7 @@ impl Worker {
             poll_cost: None,
             has_merged: false,
             failures: 0,
+            noted: None,
             upkeep: deleting::Upkeep::default(),
         }
     }
@@ -100,6 +99,11 @@ impl Worker {
                 Err(RecvTimeoutError::Disconnected) => return,
                 Ok(Request::Update(_, reply)) if reply.is_closed() => continue,
                 Ok(Request::Update(depth, reply)) => self.answer(depth, reply),
+                Ok(Request::Reopen) => {
+                    (self.opened, self.poll_cost, self.failures, countdown) = (None, None, 0, Some(0));
+                    self.state.set(VaultState::Pending(None));
+                    continue;
+                }
                 // A caller that has gone needs no reply.
                 Ok(Request::Prune(mode, keeps_all, reply)) => {
                     let result = self.prune(mode, keeps_all, &|| reply.is_closed());
@@ -119,6 +123,7 @@ impl Worker {
     fn answer(&mut self, depth: Depth, reply: oneshot::Sender<Updated>) {
         let is_check = depth > Depth::Listing;
         let is_cancelled = &|| is_check && reply.is_closed();
+        self.expect_space();
         let mut result = self.update(depth, is_cancelled);
         if self.poll_cost.is_some()
             && self.purge(is_cancelled)
@@ -145,6 +150,9 @@ impl Worker {
     fn tick(&mut self, countdown: &mut Option<u8>) -> bool {
         let facts = lock(&self.shared.facts).clone();
         self.keep_time();
+        if self.noted != Some(facts.ledger) {
+            self.note_backlog(&facts);
+        }
         if !facts.may_read {
             return false;
         }
@@ -175,6 +183,21 @@ impl Worker {
             });
         }
         may_upload
+    }
+
+    fn expect_space(&mut self) {
+        self.opened.iter_mut().for_each(|it| it.writer.expect_space());
+    }
+
+    /// Finds out since when the vault has lacked a change, even while it is offline. After a failure, the next tick tries again.
+    fn note_backlog(&mut self, facts: &FolderFacts) {
+        if let Some(opened) = &self.opened
+            && let Ok(Some((last, _))) = self.shared.read(StoreView::last_event)
+            && let Ok(since) = opened.writer.behind_since(last, clock::now().wall_ms)
+        {
+            lock(&self.state.last).0.behind_since = since.map(time);
+            self.noted = Some(facts.ledger);
+        }
     }
 
     fn backoff(&self) -> u64 {
@@ -231,10 +254,7 @@ impl Worker {
         let storage = place
             .site(Some(shared.shaper.clone()))?
             .storage(setting.group, &shared.secret);
-        // Opening the index reports a failure.
-        let _ = DirBuilder::new().mode(0o700).create(&shared.index_dir);
-        let keys = (setting.group, &shared.secret);
-        let writer = Writer::open(storage.clone(), keys, (&self.index, &setting.location))?;
+        let writer = open_writer(&shared.state_dir, setting, &shared.secret, storage.clone())?;
         let reader = Arc::new(writer.reader()?);
         Ok(Opened {
             storage,
@@ -368,6 +388,7 @@ impl Worker {
             writer.update(source, &reading)
         })?;
         (self.updated_ms, self.failures, self.has_merged) = (clock::now().wall_ms, 0, outcome.has_merged);
+        self.note_backlog(&facts);
         let (report, then) = &mut *lock(&self.state.last);
         if facts.ledger != std::mem::replace(then, facts.clone()).ledger {
             self.changed_ms = self.updated_ms;
@@ -382,7 +403,8 @@ impl Worker {
             .and_then(|it| it.writer.times().complete)
             .map(time)
             .or(report.complete_at);
-        report.size = outcome.size;
+        (report.size, report.lack_of_space) = (outcome.size, outcome.lack_of_space.clone());
+        report.skipped = outcome.skipped.iter().take(MAX_NAMED).cloned().collect();
         report.missing = (
             outcome.missing.len() as u64,
             outcome.missing.iter().take(MAX_NAMED).cloned().collect(),

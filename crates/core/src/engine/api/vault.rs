@@ -99,10 +99,17 @@ fn set(parts: &mut Parts, location: Option<&[u8]>, cx: &mut Context<'_>) -> Resu
         Some(location) => {
             let group = parts.folder.state.group_to_change(&parts.global)?.id;
             parts.folder.unsent.clear(cx);
+            // Adding it again only replaces its credentials.
+            let known = parts
+                .global
+                .replica
+                .vault
+                .as_ref()
+                .filter(|it| it.group == group && *it.location == *location);
             Some(VaultSetting {
                 group,
                 location: location.into(),
-                added_ms: cx.now.wall_ms,
+                added_ms: known.map_or(cx.now.wall_ms, |it| it.added_ms),
             })
         }
         None => None,

@@ -287,8 +287,8 @@ impl Saves {
         // The scanner may not have reported a deletion yet.
         let is_there = || save.is_held || matches!(self.root.lstat(&save.path), Ok(Some(_)));
         let may_leave = match save.reach {
-            Reach::Shared => allows_private || is_there(),
-            Reach::Private => allows_private,
+            Reach::Shared => is_there(),
+            Reach::Private => allows_private && is_there(),
             Reach::Ignored | Reach::Withheld => false,
         };
         (filter(&save.path, save.size, !may_leave) && exists()).then(|| place(content))?

@@ -58,6 +58,7 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
         section {
             h2 { "Invite a device" }
             p.faint { "An invite lets one device join this folder." }
+            @if site.rpcs.vault().is_some() { p.faint { (p2p_sync_proto::vault::HISTORY_NOTICE) } }
             (visitor.form("/invite", &fields))
         }
         @if !open.is_empty() {

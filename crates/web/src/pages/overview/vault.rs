@@ -6,20 +6,36 @@ use p2p_sync_proto::words::{counted, escape, size};
 
 use crate::time;
 
+const MAX_NAMED: usize = 5;
+
 pub(super) fn section(vault: &v1::Vault) -> Markup {
     html! {
         section {
             h2 { "Vault" }
-            dl.facts {
-                dt { "Location" } dd { (escape(&vault.location)) }
-                dt { "State" } dd { (state(vault)) }
-                dt { "Last complete backup" } dd { (vault.complete_at.map_or_else(|| "None yet".to_owned(), time::local)) }
-                @if let Some(read) = vault.read_at { dt { "Last read" } dd { (time::recent(read)) } }
-                @for writer in &vault.writers {
-                    dt { "Last upload by " (escape(writer.name.as_bytes())) } dd { (time::recent(writer.uploaded_at.unwrap_or_default())) }
-                }
-                @if vault.size > 0 { dt { "Size" } dd { (size(vault.size)) } }
+            (facts(vault))
+        }
+    }
+}
+
+pub(in crate::pages) fn facts(vault: &v1::Vault) -> Markup {
+    let why = match vault.lack_of_space.as_str() {
+        "" => "They are excluded, ignored, unreadable or not yet downloaded on this device.".to_owned(),
+        cause => format!("{}. Give the vault more space.", escape(cause.as_bytes())),
+    };
+    let names =
+        |paths: &[Vec<u8>]| Vec::from_iter(paths.iter().take(MAX_NAMED).map(|it| escape(it))).join(", ");
+    html! {
+        dl.facts {
+            dt { "Location" } dd { (escape(&vault.location)) }
+            dt { "State" } dd { (state(vault)) }
+            dt { "Last complete backup" } dd { (vault.complete_at.map_or_else(|| "None yet".to_owned(), time::local)) }
+            @if let Some(read) = vault.read_at { dt { "Last read" } dd { (time::recent(read)) } }
+            @for writer in &vault.writers {
+                dt { "Last upload by " (escape(writer.name.as_bytes())) } dd { (time::recent(writer.uploaded_at.unwrap_or_default())) }
             }
+            @if vault.size > 0 { dt { "Size" } dd { (size(vault.size)) } }
+            @if !vault.missing.is_empty() { dt { "Missing" } dd { (names(&vault.missing)) @if vault.missing.len() > MAX_NAMED { " and more" } ". " (why) } }
+            @if !vault.skipped.is_empty() { dt { "Old versions that did not fit" } dd { (names(&vault.skipped)) } }
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use p2p_sync_proto::words::escape;
 use tonic::Status;
 
 use crate::auth::{Visitor, as_user};
@@ -20,7 +19,8 @@ pub(super) fn section(site: &Site, visitor: &Visitor) -> Markup {
     html! {
         p.faint { "An encrypted backup with history. Devices that use the same vault also sync through it." }
         @if let Some(vault) = site.rpcs.vault() {
-            p { "This folder uses " code { (escape(&vault.location)) } ". If you stop, the vault\u{2019}s files stay there." }
+            (crate::pages::overview::vault::facts(&vault))
+            p { "If you stop, the vault\u{2019}s files stay there." }
             (visitor.form(REMOVE, &html! { div.acts { button.quiet { "Stop using the vault" } } }))
         } @else {
             div.acts { a.button.quiet href=(visitor.at(ADD)) { "Add a vault\u{2026}" } }
@@ -37,6 +37,7 @@ pub(crate) fn form(visitor: &Visitor, entered: &Query, error: Option<&Status>) -
         }
     };
     let fields = html! {
+        p { "After all devices are lost, only the " a href=(visitor.at("/recovery")) { "recovery phrase" } " opens a vault, so write that down first." }
         (field("location", "Directory or bucket", "/mnt/usb/backup or s3://bucket/prefix"))
         p.faint { "The rest is only for a bucket. Its key is stored on this device alone." }
         (field("endpoint", "Endpoint", "https://s3.example.com"))

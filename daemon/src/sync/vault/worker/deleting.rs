@@ -116,6 +116,7 @@ impl Worker {
             Err(Error::Refused(_)) if keeps_all == Some(true) => Ok(Pruning::default()),
             Ok(pruning) if mode != Prune::DryRun => {
                 info!(pruning.deleted, pruning.retired, "Pruned the vault");
+                self.expect_space();
                 // This measures the size, and reports its own failure.
                 let _ = self.update(Depth::Listing, is_cancelled);
                 Ok(pruning)

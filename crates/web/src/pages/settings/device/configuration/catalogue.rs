@@ -143,7 +143,7 @@ const SYNONYMS: [(&str, &str); 9] = [
 ];
 
 /// What has no configuration key: its topic, label, further words to find it by, and page.
-const PAGES: [(&str, &str, &str, &str); 12] = [
+const PAGES: [(&str, &str, &str, &str); 13] = [
     (
         "This device",
         "Theme",
@@ -188,6 +188,12 @@ const PAGES: [(&str, &str, &str, &str); 12] = [
         "Download order",
         "priority, pull first",
         "/help/network.md#download-order-and-pausing",
+    ),
+    (
+        "Old versions",
+        "Vault",
+        "backup, bucket, S3, disk",
+        "/settings#tab-vault",
     ),
     (
         "Locks",
