@@ -76,6 +76,7 @@ mod switching_off;
 mod three_devices;
 mod vault;
 mod vault_deleting;
+mod vault_export;
 mod vault_sync;
 mod waiting;
 mod watching;

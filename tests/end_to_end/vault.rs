@@ -48,7 +48,7 @@ impl Disk {
         device.ctl_ok(["vault", "add", text(&self.location)])
     }
 
-    fn export_to(&self, dir: &Path, phrase: &str, args: &[&str]) -> Result<Ctl> {
+    pub(crate) fn export_to(&self, dir: &Path, phrase: &str, args: &[&str]) -> Result<Ctl> {
         let mut command = Command::new(&Binaries::get()?.daemon);
         command
             .args(["vault", "export"])
@@ -444,16 +444,17 @@ fn a_new_file_that_is_still_being_written_keeps_the_backup_incomplete() -> Resul
 }
 
 #[test]
-fn a_file_that_changed_after_its_scan_is_backed_up_from_its_copy_but_an_earlier_secret_is_not() -> Result<()>
-{
+fn earlier_saves_are_backed_up_from_their_copies_unless_their_file_is_gone() -> Result<()> {
     let anna = Device::started("anna")?;
     let disk = Disk::new(&anna)?;
     let mut times = Vec::new();
-    for text in ["a secret", "as scanned"] {
-        anna.write("file", text)?;
+    for (name, text) in [("file", "first"), ("secret", "a secret"), ("file", "as scanned")] {
+        anna.write(name, text)?;
         anna.wait_in_sync()?;
         times.push(jiff::Timestamp::now().to_string());
     }
+    fs::remove_file(anna.path("secret"))?;
+    anna.ctl_ok(["wait", "--for", "in-sync"])?;
     anna.ctl_ok(["pause"])?;
     anna.write("file", "changed since")?;
     disk.add(&anna)?;
@@ -461,7 +462,12 @@ fn a_file_that_changed_after_its_scan_is_backed_up_from_its_copy_but_an_earlier_
     let out = disk.home.path().join("out");
     ensure!(disk.export_to(&out, &disk.phrase, &[])?.code == Some(0));
     ensure!(fs::read(out.join("file"))? == b"as scanned");
-    fails(&disk.export(&["--at", &times[0]])?.0, DATA, "never backed up")
+    ensure!(disk.export(&["--at", &times[0]])?.0.code == Some(0));
+    fails(
+        &disk.export(&["--at", &times[1]])?.0,
+        DATA,
+        "secret: was never backed up",
+    )
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn exchange(group: &mut Group) -> Result<Tree> {
 }
 
 /// Returns the directory of the new folder, which is named `back`.
-fn recover(device: &Device, disk: &Disk, phrase: &str, args: &[&str]) -> Result<(Ctl, PathBuf)> {
+pub(crate) fn recover(device: &Device, disk: &Disk, phrase: &str, args: &[&str]) -> Result<(Ctl, PathBuf)> {
     let dir = disk.home.path().join("back");
     let command = ["vault", "recover", text(&disk.location), "--path", text(&dir)];
     Ok((

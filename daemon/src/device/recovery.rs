@@ -199,7 +199,12 @@ fn build_state(
     (place, phrase): (&Place, [u8; 32]),
     found: Found,
 ) -> Result<u64, FolderError> {
-    let (Found { archive, events, .. }, dir) = (found, plan.state_dir());
+    let (
+        Found {
+            archive, mut events, ..
+        },
+        dir,
+    ) = (found, plan.state_dir());
     if !events.iter().any(|it| it.id().as_group() == archive.group()) {
         return admin::refused("The vault has no backup yet, or the start of its history is lost".to_owned());
     }
@@ -220,7 +225,7 @@ fn build_state(
         Rebuilder::new(config, Backup::empty(archive.group())),
         store.view().map_err(failed)?,
     );
-    let skipped = replay(&mut rebuilder, (&store, &view), events).map_err(failed)?;
+    let skipped = replay(&mut rebuilder, (&store, &view), &mut events).map_err(failed)?;
     let write = |batch: Option<Batch>| match batch {
         _ if view.failed() => Err(failed(StoreError::Refused)),
         batch => batch

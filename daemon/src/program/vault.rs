@@ -1,8 +1,10 @@
 //! `p2p_sync_daemon vault export`: restores a folder from a vault and the recovery phrase, without a daemon or its state.
 
 mod ledger;
+mod resuming;
 
-use std::fs::{self, DirBuilder};
+use std::collections::HashSet;
+use std::fs::DirBuilder;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -11,6 +13,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Args, Parser, Subcommand};
 use jiff::tz::TimeZone;
+use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
@@ -47,6 +50,7 @@ enum Command {
         after_help = "Reads the recovery phrase from standard input, and changes nothing in the vault.
 A bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment.
 Exits with 65 after listing anything that is missing or damaged; all other files are still written.
+Run it again to continue an export that has not finished.
 
 Examples:
   p2p_sync_daemon vault export /mnt/usb/backup restored
@@ -59,7 +63,7 @@ Examples:
 struct Export {
     /// The vault's directory, or s3://BUCKET/PREFIX
     location: PathBuf,
-    /// A new or empty directory
+    /// A new or empty directory, or that of an interrupted export
     dir: PathBuf,
     /// The folder as it was at this local time, such as '2026-11-22 17:00'
     #[arg(long, value_name = "TIME", value_parser = read_time)]
@@ -134,12 +138,10 @@ impl Export {
         let access = vault::bucket_from_env(self.endpoint.clone(), self.region.clone());
         let place = Place::parse(location.as_os_str().as_bytes(), access.fields())?;
         let site = place.site(None)?;
+        site.persist(|why| print_error(&format!("warning: {why}")));
         // Before the phrase is typed.
         if site.find_all()?.is_empty() {
             return Err(OpenError::Empty.into());
-        }
-        if fs::read_dir(&self.dir).is_ok_and(|mut entries| entries.next().is_some()) {
-            return Err(format!("{} is not empty; name a new directory", self.dir.display()).into());
         }
         let target = std::path::absolute(&self.dir)?
             .ancestors()
@@ -163,19 +165,12 @@ impl Export {
         let _ = writeln!(out, "Exporting {}", describe(&summary));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.dir);
         created.map_err(|error| format!("Cannot create {}: {error}", self.dir.display()))?;
-        let mut ledger = Ledger::rebuild(archive.group(), events, &self.dir)?;
-        let skipped = ledger.skipped;
-        if let Some(time) = self.at {
-            ledger = ledger
-                .before(time, &self.dir)?
-                .ok_or_else(|| "The folder did not exist at that time".to_owned())?;
-        }
-        let tree = ledger.tree()?;
+        let (ledger, skipped) = self.ledger(&archive, events)?;
         let Written {
             files,
             bytes,
             lacking,
-        } = write(&archive, ledger, &tree, &self.dir)?;
+        } = write(&archive, ledger, &self.dir)?;
         let _ = writeln!(
             out,
             "Exported {} ({}) to {}",
@@ -192,6 +187,27 @@ impl Export {
             );
         }
         report(&archive, skipped, lacking)
+    }
+
+    /// Returns the ledger to export, and the number of events that could not be applied.
+    fn ledger(&self, archive: &Archive, events: Vec<SignedEvent>) -> Result<(Ledger, u64), ExportError> {
+        resuming::remove_temporaries(&self.dir);
+        resuming::clean_up_on_signal(&self.dir)?;
+        let mut ledger = Ledger::rebuild(archive.group(), events, &self.dir)?;
+        let skipped = ledger.skipped;
+        if let Some(time) = self.at {
+            ledger = ledger
+                .before(time, &self.dir)?
+                .ok_or_else(|| "The folder did not exist at that time".to_owned())?;
+        }
+        for (path, entry) in ledger.after_gaps() {
+            let change = if entry.is_some() { "saved" } else { "deleted" };
+            print_error(&format!(
+                "warning: {}: was {change} after a change that is lost",
+                escape(path.as_bytes())
+            ));
+        }
+        Ok((ledger, skipped))
     }
 
     fn secret(&self) -> Result<[u8; 32], ExportError> {
@@ -254,19 +270,24 @@ struct Written {
     lacking: u64,
 }
 
-fn write(
-    archive: &Archive,
-    ledger: Ledger,
-    tree: &[(RelPath, Entry)],
-    dir: &Path,
-) -> Result<Written, ExportError> {
-    let extraction = Extraction::new(archive, dir)?;
-    let total = tree
-        .iter()
-        .fold(0_u64, |total, (_, entry)| total.saturating_add(entry.node.size()));
-    let mut failures = with_progress(&extraction, total, || extraction.write_files(tree))?;
-    failures.sort_by_key(|(path, _)| *path);
+fn write(archive: &Archive, ledger: Ledger, dir: &Path) -> Result<Written, ExportError> {
+    let mut tree = ledger.tree()?;
+    let done: HashSet<RelPath> = resuming::take_stock(dir, &tree, &ledger)?;
     let mut files = tree.iter().filter(|(_, entry)| !entry.node.is_dir()).count() as u64;
+    let todo = Vec::from_iter(tree.iter().filter(|(path, _)| !done.contains(path)).cloned());
+    let size_of = |tree: &[(RelPath, Entry)]| {
+        tree.iter()
+            .fold(0_u64, |total, (_, it)| total.saturating_add(it.node.size()))
+    };
+    let (total, kept) = (size_of(&todo), size_of(&tree) - size_of(&todo));
+    // The directories still need their modes and dates.
+    tree.retain(|(path, entry)| entry.node.is_dir() || !done.contains(path));
+    let unfinished = tempfile::Builder::new()
+        .prefix(resuming::TEMPORARY)
+        .tempdir_in(dir)?;
+    let extraction = Extraction::new(archive, dir, unfinished.path())?;
+    let mut failures = with_progress(&extraction, total, || extraction.write_files(&todo))?;
+    failures.sort_by_key(|(path, _)| *path);
     let mut lacking = 0;
     let mut list = |path: &RelPath, problem: String, is_absent: bool| {
         print_error(&format!("warning: {}: {problem}", escape(path.as_bytes())));
@@ -297,11 +318,11 @@ fn write(
             substitute.is_none(),
         );
     }
-    drop(ledger);
-    for (path, failure) in extraction.finish(tree)? {
+    drop((ledger, unfinished));
+    for (path, failure) in extraction.finish(&tree)? {
         list(path, describe(&failure), true);
     }
-    let bytes = extraction.written.load(Ordering::Relaxed);
+    let bytes = kept + extraction.written.load(Ordering::Relaxed);
     Ok(Written {
         files,
         bytes,
@@ -334,12 +355,24 @@ fn report(archive: &Archive, skipped: u64, lacking: u64) -> Result<(), ExportErr
     for (object, why) in &unusable {
         let why = match why {
             Unusable::Damaged => "is missing or damaged",
+            Unusable::Archived => "is archived; restore it at the provider, and run this command again",
             Unusable::NoKey => "cannot be opened with this key; it may hold later changes",
             Unusable::Newer => "needs a later release",
         };
         print_error(&format!("warning: The vault's object {object} {why}"));
     }
+    for (pack, count) in archive.orphans() {
+        let chunks = counted(*count, "chunk", "chunks");
+        print_error(&format!(
+            "warning: The vault's object {pack} has {chunks} that no change refers to; the last backup is unfinished, or its log is lost"
+        ));
+    }
     let problems = [
+        (
+            archive.orphans().len() as u64,
+            "pack has newer contents than the log",
+            "packs have newer contents than the log",
+        ),
         (
             lacking,
             "file was not restored as it was",

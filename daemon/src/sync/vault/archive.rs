@@ -10,7 +10,7 @@ use p2p_sync_core::ledger::{Body, Header, Item, SignedEvent, VerifiedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::{clock, error_chain};
 use p2p_sync_proto::words::{counted, escape};
-use p2p_sync_vault::{Archive, Error, Site, Unusable};
+use p2p_sync_vault::{Archive, Error, Kind, Site, Unusable};
 
 use super::task::time;
 use p2p_sync_daemon_store::{Store, StoreError, StoreView};
@@ -48,7 +48,9 @@ pub(crate) struct Summary {
 pub(crate) enum OpenError {
     #[error(transparent)]
     Storage(#[from] Error),
-    #[error("There is no vault at this location")]
+    #[error(
+        "There is no vault at this location. If a bucket with versioning was emptied, remove its delete markers to get the objects back"
+    )]
     Empty,
     #[error(
         "This {0} opens no vault at this location. A vault does not know a phrase that was created after its last backup{1}"
@@ -59,11 +61,11 @@ pub(crate) enum OpenError {
 /// Returns the groups that a secret opens, at least one. `key` is what the user calls it.
 pub(crate) fn open_all(site: &Site, secret: &[u8; 32], key: &'static str) -> Result<Vec<Found>, OpenError> {
     let (groups, mut found, mut notes) = (site.find_all()?, Vec::new(), String::new());
-    if groups.is_empty() {
-        return Err(OpenError::Empty);
-    }
+    let mut has_keys = false;
     for (name, storage) in groups {
-        match Archive::open(storage, &name, secret) {
+        let opened = Archive::open(storage.clone(), &name, secret);
+        has_keys = has_keys || !matches!(opened, Ok(Err(0))) || !storage.list(Kind::Key)?.is_empty();
+        match opened {
             Ok(Ok((archive, events))) => {
                 let summary = summarize(&archive, &events);
                 found.push(Found {
@@ -74,7 +76,11 @@ pub(crate) fn open_all(site: &Site, secret: &[u8; 32], key: &'static str) -> Res
             }
             Ok(Err(0)) => {}
             Ok(Err(damaged)) => {
-                let objects = counted(damaged as u64, "damaged key object", "damaged key objects");
+                let objects = counted(
+                    damaged as u64,
+                    "damaged or archived key object",
+                    "damaged or archived key objects",
+                );
                 notes += &format!("\n{name} has {objects}");
             }
             // Another user's directory may be unreadable, but a server fails for all groups alike.
@@ -82,7 +88,9 @@ pub(crate) fn open_all(site: &Site, secret: &[u8; 32], key: &'static str) -> Res
             Err(error) => return Err(error.into()),
         }
     }
-    if found.is_empty() {
+    if !has_keys {
+        Err(OpenError::Empty)
+    } else if found.is_empty() {
         Err(OpenError::WrongKey(key, notes))
     } else {
         Ok(found)
@@ -213,16 +221,16 @@ pub(crate) fn date_events(view: &StoreView) -> (Timeline, Vec<(u64, ShortId, u64
     (timeline, all)
 }
 
-/// Applies events to a new store. Returns the number of those that are forged, or follow a gap.
+/// Applies events to a new store. Leaves the others in `events`, and returns the number of those that are forged, or follow a gap.
 pub(crate) fn replay(
     rebuilder: &mut Rebuilder,
     (store, view): (&Store, &StoreView),
-    mut events: Vec<SignedEvent>,
+    events: &mut Vec<SignedEvent>,
 ) -> Result<u64, StoreError> {
     // A later grant can lift the limit that a removal had put on a log.
     loop {
         let (offered, mut failed) = (events.len(), 0);
-        let mut rest = std::mem::take(&mut events).into_iter().peekable();
+        let mut rest = std::mem::take(events).into_iter().peekable();
         while rest.peek().is_some() {
             let (mut page, mut size) = (Vec::new(), 0);
             while let Some(event) = rest.next_if(|_| size < PAGE_BYTES) {

@@ -13,7 +13,9 @@ use crate::engine::replica::rollback::{OwnLogName, OwnLogSize};
 use crate::engine::replica::vault::VaultSetting;
 use crate::engine::replica::{COMPARE, COMPARE_NOW};
 use crate::engine::{SyncEngine, codec};
+use crate::ids::DeviceId;
 use crate::ledger::SignedEvent;
+use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Fills an empty store from a [`Backup`] and salvaged events. Only a recovery from a vault creates an event. Each returned
@@ -104,6 +106,13 @@ impl Rebuilder {
             replica.save_vault(cx);
         });
         result.map(|()| batch)
+    }
+
+    /// Returns whether a device's current role allows it to change a path.
+    #[must_use]
+    pub fn may_write(&self, device: &DeviceId, path: &RelPath) -> bool {
+        let group = self.engine.parts.global.replica.group.as_ref();
+        group.is_some_and(|group| group.writable(device).covers(path))
     }
 
     /// Returns whether all events that are known to have existed were salvaged.
