@@ -120,10 +120,10 @@ needs() {
       ;;
     s3)
       need_namespaces
-      need python3
-      if ! has weed && [ ! -x "$S3_SERVER/bin/weed" ]; then
-        has micromamba || skip "needs SeaweedFS, or micromamba to install it"
-        micromamba create --yes --quiet --prefix "$S3_SERVER" --channel conda-forge seaweedfs
+      need python3 curl openssl
+      if ! { has weed && has minio; } && [ ! -x "$S3_SERVER/bin/minio" ]; then
+        has micromamba || skip "needs SeaweedFS and MinIO, or micromamba to install them"
+        micromamba create --yes --quiet --prefix "$S3_SERVER" --channel conda-forge seaweedfs minio-server
       fi
       ;;
     resume | disk) need_namespaces ;;

@@ -16,7 +16,7 @@ use hyper::header::{CONTENT_RANGE, ETAG, RANGE};
 use md5::{Digest as _, Md5};
 use p2p_sync_core::ids::GroupId;
 use rusty_s3::S3Action as _;
-use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
+use rusty_s3::actions::{DeleteObject, GetObject, ListObjectsV2, ListObjectsV2Response, PutObject};
 
 pub use self::address::{Address, Credentials};
 pub(crate) use self::client::Timing;
@@ -121,16 +121,19 @@ impl Bucket {
         is_shallow: bool,
         mut each: impl FnMut(ListObjectsV2Response),
     ) -> Result<(), Failure> {
-        let Client {
-            address, credentials, ..
-        } = &*self.client;
-        let mut first = address.bucket.list_objects_v2(Some(&credentials.0));
-        first.with_prefix(format!("{}{dir}", self.root));
-        if is_shallow {
-            first.with_delimiter("/");
-        }
-        let (mut action, mut tokens) = (first.clone(), HashSet::new());
+        let (mut after, mut tokens) = (None::<String>, HashSet::new());
         loop {
+            let action = |bucket, key| {
+                let mut action = ListObjectsV2::new(bucket, key);
+                action.with_prefix(format!("{}{dir}", self.root));
+                if is_shallow {
+                    action.with_delimiter("/");
+                }
+                if let Some(token) = after.clone() {
+                    action.with_continuation_token(token);
+                }
+                action
+            };
             let parse = |it: Response<Bytes>| {
                 let content = content_of(it.body(), "ListBucketResult")?;
                 ListObjectsV2::parse_response(&format!("{LISTING}{content}</ListBucketResult>")).ok()
@@ -141,28 +144,24 @@ impl Bucket {
             let Some(token) = token else { return Ok(()) };
             if !tokens.insert(blake3::hash(token.as_bytes())) || tokens.len() > MAX_PAGES {
                 return Err(Failure::Final(
-                    format!("{} sent a listing without end", address.endpoint()),
+                    format!("{} sent a listing without end", self.client.address.endpoint()),
                     None,
                 ));
             }
-            action = first.clone();
-            action.with_continuation_token(token);
+            after = Some(token);
         }
     }
 
     fn read(&self, path: &str, offset: u64, len: usize) -> Result<Option<Vec<u8>>, Failure> {
-        let (
-            Client {
-                address, credentials, ..
-            },
-            key,
-        ) = (&*self.client, format!("{}{path}", self.root));
-        let mut action = address.bucket.get_object(Some(&credentials.0), &key);
-        let end = offset + len as u64;
-        action.headers_mut().insert(
-            RANGE.as_str(),
-            format!("bytes={offset}-{}", end.max(offset + 1) - 1),
-        );
+        let (name, end) = (format!("{}{path}", self.root), offset + len as u64);
+        let action = |bucket, key| {
+            let mut action = GetObject::new(bucket, key, &name);
+            action.headers_mut().insert(
+                RANGE.as_str(),
+                format!("bytes={offset}-{}", end.max(offset + 1) - 1),
+            );
+            action
+        };
         let range = |it: Response<Bytes>| {
             // A server may ignore the range, and send the whole object.
             let (first, size) = match it.headers().get(CONTENT_RANGE) {
@@ -200,17 +199,15 @@ impl Bucket {
     }
 
     fn write(&self, path: &str, bytes: &[u8]) -> Result<(), Failure> {
-        let (
-            Client {
-                address, credentials, ..
-            },
-            key,
-        ) = (&*self.client, format!("{}{path}", self.root));
-        let mut action = address.bucket.put_object(Some(&credentials.0), &key);
-        // The server then refuses a body that was damaged on the way. Buckets with object lock require it.
-        action
-            .headers_mut()
-            .insert("content-md5", BASE64.encode(&Md5::digest(bytes)));
+        let name = format!("{}{path}", self.root);
+        let action = |bucket, key| {
+            let mut action = PutObject::new(bucket, key, &name);
+            // The server then refuses a body that was damaged on the way. Buckets with object lock require it.
+            action
+                .headers_mut()
+                .insert("content-md5", BASE64.encode(&Md5::digest(bytes)));
+            action
+        };
         // A gateway may report an error with the status 200.
         let is_stored =
             |it: Response<Bytes>| it.headers().contains_key(ETAG) && content_of(it.body(), "Error").is_none();
@@ -218,16 +215,14 @@ impl Bucket {
     }
 
     fn remove(&self, path: &str, version: Option<&str>) -> Result<bool, Failure> {
-        let (
-            Client {
-                address, credentials, ..
-            },
-            key,
-        ) = (&*self.client, format!("{}{path}", self.root));
-        let mut action = address.bucket.delete_object(Some(&credentials.0), &key);
-        if let Some(version) = version {
-            action.query_mut().insert("versionId", version);
-        }
+        let name = format!("{}{path}", self.root);
+        let action = |bucket, key| {
+            let mut action = DeleteObject::new(bucket, key, &name);
+            if let Some(version) = version {
+                action.query_mut().insert("versionId", version);
+            }
+            action
+        };
         match self.client.send(action, &[], |_| Some(true)) {
             Err(Failure::Final(_, Some((_, code)))) if code == "NoSuchKey" => Ok(true),
             Err(failure) if failure.is_forbidden() => Ok(false),
@@ -237,13 +232,13 @@ impl Bucket {
 
     /// Returns the ids of an object's versions, and then those of its delete markers.
     fn versions(&self, path: &str) -> Result<Vec<String>, Failure> {
-        let Client {
-            address, credentials, ..
-        } = &*self.client;
-        let mut action = address.bucket.list_objects_v2(Some(&credentials.0));
-        action.query_mut().remove("list-type");
-        action.query_mut().insert("versions", "");
-        action.with_prefix(format!("{}{path}", self.root));
+        let action = |bucket, key| {
+            let mut action = ListObjectsV2::new(bucket, key);
+            action.query_mut().remove("list-type");
+            action.query_mut().insert("versions", "");
+            action.with_prefix(format!("{}{path}", self.root));
+            action
+        };
         self.client.send(action, &[], |it| {
             let content = content_of(it.body(), "ListVersionsResult")?;
             let entries = ["<Version>", "<DeleteMarker>"]

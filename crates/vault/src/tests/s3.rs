@@ -96,6 +96,27 @@ fn a_limit_is_named() {
 }
 
 #[test]
+fn a_server_that_refuses_the_bucket_in_the_path_is_asked_by_host_name() {
+    let (endpoint, server) = s3_server::start();
+    let mut address = Address::new("s3://bucket", "s3.example.com", "").unwrap();
+    assert_eq!(
+        address.hosted.as_ref().unwrap().base_url().as_str(),
+        "https://bucket.s3.example.com/"
+    );
+    // A second server stands for that name.
+    let ((other, hosted), at) = (s3_server::start(), |it: &str| {
+        Address::new("s3://bucket", it, "").unwrap().bucket
+    });
+    (address.bucket, address.hosted) = (at(&endpoint), Some(at(&other)));
+    lock(&server).faults = [refusal(403, "SecondLevelDomainForbidden")].into();
+    Bucket::new(address, Credentials::new(KEY).unwrap(), None)
+        .unwrap()
+        .check(GROUP)
+        .unwrap();
+    assert_eq!((lock(&server).requests, lock(&hosted).requests), (1, 4));
+}
+
+#[test]
 fn an_archived_object_is_listed_and_unreadable() {
     let (storage, id, server) = filled(60_000);
     let keys = lock(&server).objects.keys().cloned().collect();

@@ -12,7 +12,9 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// A prefix in a bucket on one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
-    pub(super) bucket: Box<rusty_s3::Bucket>,
+    pub(crate) bucket: Box<rusty_s3::Bucket>,
+    /// The same with the bucket in the host name; `None` if that is an IP address.
+    pub(crate) hosted: Option<Box<rusty_s3::Bucket>>,
     endpoint: String,
     /// Empty, or ends with a slash.
     pub(super) prefix: String,
@@ -58,12 +60,14 @@ impl Address {
         let (name, prefix) = path
             .split_once('/')
             .map_or((path, String::new()), |(name, it)| (name, format!("{it}/")));
-        // The other style would contact a host name that the user did not give.
-        let base = endpoint.parse().map_err(|_| invalid)?;
-        let bucket = rusty_s3::Bucket::new(base, UrlStyle::Path, name.to_owned(), region.to_owned())
-            .map_err(|_| invalid)?;
+        let bucket = |style| {
+            rusty_s3::Bucket::new(endpoint.parse().ok()?, style, name.to_owned(), region.to_owned())
+                .ok()
+                .map(Box::new)
+        };
         Ok(Self {
-            bucket: bucket.into(),
+            bucket: bucket(UrlStyle::Path).ok_or(invalid)?,
+            hosted: bucket(UrlStyle::VirtualHost),
             endpoint,
             prefix,
         })

@@ -1,6 +1,6 @@
 //! Sends signed requests, repeats those that may succeed later, and explains the others.
 //!
-//! **Only the endpoint is contacted**: no redirect is followed, and no proxy or metadata service is asked. A signed URL contains
+//! **Only the endpoint, or the bucket's name below it, is contacted**: no redirect is followed, and no proxy or metadata service is asked. A signed URL contains
 //! the key's id and token, and a server may echo them, so errors quote neither URLs nor the server's messages.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -30,6 +30,12 @@ const ATTEMPTS_IF_SILENT: u32 = 2;
 const PATIENCE: Duration = Duration::from_mins(15);
 /// The status of a full storage, which providers report in different ways.
 const FULL: u16 = 507;
+/// The codes with which servers refuse a bucket's name in the path.
+const NEEDS_HOST: [&str; 3] = [
+    "SecondLevelDomainForbidden",
+    "PathStyleDomainForbidden",
+    "VirtualHostDomainRequired",
+];
 /// How long a signature is valid.
 const VALIDITY: Duration = Duration::from_mins(15);
 /// A refusal from a server whose clock differs by more than this is tried again with its time.
@@ -99,11 +105,13 @@ impl From<Failure> for Error {
 #[derive(Debug)]
 pub(super) struct Client {
     pub(super) address: Address,
-    pub(super) credentials: Credentials,
+    credentials: Credentials,
     http: legacy::Client<HttpsConnector<Connector>, Full<Bytes>>,
     pause: Duration,
     /// The seconds by which the server's clock is ahead.
     skew: AtomicI64,
+    /// Whether the server has asked for the bucket in the host name.
+    is_hosted: AtomicBool,
     has_worked: AtomicBool,
     has_versions: AtomicBool,
     /// Set if the client is persistent.
@@ -145,6 +153,7 @@ impl Client {
             http: http.build(HttpsConnector::from((connector, tls.with_no_client_auth()))),
             pause: timing.pause,
             skew: AtomicI64::new(0),
+            is_hosted: AtomicBool::new(false),
             has_worked: AtomicBool::new(false),
             has_versions: AtomicBool::new(false),
             notify: OnceLock::new(),
@@ -156,8 +165,29 @@ impl Client {
         self.has_versions.load(Ordering::Relaxed)
     }
 
-    /// Performs an action. `read` gets each successful response, and returns `None` if it is malformed or truncated.
+    /// Performs the action that `build` returns. `read` gets each successful response, and returns `None` if it is malformed or truncated.
     pub(super) fn send<'a, A: S3Action<'a>, T>(
+        &'a self,
+        build: impl Fn(&'a rusty_s3::Bucket, Option<&'a rusty_s3::Credentials>) -> A,
+        body: &[u8],
+        read: impl Fn(Response<Bytes>) -> Option<T>,
+    ) -> Result<T, Failure> {
+        let attempt = |bucket| self.repeat(build(bucket, Some(&self.credentials.0)), body, &read);
+        let Some(hosted) = &self.address.hosted else {
+            return attempt(&self.address.bucket);
+        };
+        if !self.is_hosted.load(Ordering::Relaxed) {
+            match attempt(&self.address.bucket) {
+                Err(Failure::Final(_, Some((_, code)))) if NEEDS_HOST.contains(&&*code) => {
+                    self.is_hosted.store(true, Ordering::Relaxed);
+                }
+                result => return result,
+            }
+        }
+        attempt(hosted)
+    }
+
+    fn repeat<'a, A: S3Action<'a>, T>(
         &self,
         mut action: A,
         body: &[u8],
