@@ -3,8 +3,9 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use p2p_sync_tests::harness::{Device, Tree, fill_file};
+use p2p_sync_tests::harness::{Device, Group, Tree, fill_file};
 
+use crate::folders::until;
 use crate::vault::{DATA, Disk, NO, back_up, fails};
 use crate::vault_sync::recover;
 
@@ -75,6 +76,27 @@ fn an_export_continues_and_replaces_only_its_own_files() -> Result<()> {
     )?;
     ensure!(fs::read(out.join("first"))? == b"the user's own");
     Ok(())
+}
+
+#[test]
+fn a_recovered_owner_is_asked_about_a_pending_purge() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let disk = Disk::new(&group[0])?;
+    disk.add(&group[0])?;
+    for content in ["a password", "none"] {
+        group[0].write("notes", content)?;
+        group.settle()?;
+    }
+    group[1].stop()?;
+    group[0].ctl_ok(["purge", "notes", "--yes"])?;
+    back_up(&group[0])?;
+    group[0].stop()?;
+    let new = Device::started("new")?;
+    ensure!(recover(&new, &disk, &disk.phrase, &["--yes"])?.0.code == Some(0));
+    until("the question", || {
+        let list = new.ctl(["--folder", "back", "purge"])?.stdout;
+        Ok(list.contains("notes") && list.contains("held"))
+    })
 }
 
 #[test]

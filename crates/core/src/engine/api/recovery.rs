@@ -97,6 +97,8 @@ impl Rebuilder {
         let mut result = Ok(());
         let batch = self.step(now, view, |parts, cx| {
             result = parts.admit_recovered(&RecoverySecret::new(secret), cx);
+            parts.purges.inherit(&parts.global);
+            parts.purges.save_orders(cx);
             let replica = &mut parts.global.replica;
             replica.vault = replica.group.as_ref().map(|group| VaultSetting {
                 group: group.id,

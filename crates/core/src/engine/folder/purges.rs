@@ -117,6 +117,22 @@ fn split_contents(
 }
 
 impl Purges {
+    /// Takes over the purges of a ledger that was recovered from a vault. The user decides about those that a member has yet to confirm.
+    pub(in crate::engine) fn inherit(&mut self, global: &GlobalState) {
+        for order in &mut self.orders {
+            let is_done = global
+                .replica
+                .other_members()
+                .all(|it| order.confirmed.contains(&it));
+            order.stage = if is_done {
+                PurgeStage::Erased
+            } else {
+                PurgeStage::Held
+            };
+        }
+        self.changed();
+    }
+
     /// Returns the contents that the known purges erase, unless they were rejected here.
     pub(super) fn contents(&self, store: Store<'_>) -> BTreeSet<ContentHash> {
         let orders = self.orders.iter().filter(|it| it.stage != PurgeStage::Rejected);
