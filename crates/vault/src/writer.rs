@@ -8,17 +8,16 @@ mod log;
 mod merge;
 mod prune;
 pub(crate) mod retention;
+mod source;
 mod stages;
 mod survey;
 mod upload;
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ed25519_dalek::SigningKey;
-use p2p_sync_core::content::Manifest;
-use p2p_sync_core::engine::{VaultAccess, VaultErasure};
 use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_core::rel_path::RelPath;
@@ -27,6 +26,7 @@ pub use self::delete::Loss;
 pub use self::import::Reading;
 use self::log::Batch;
 pub use self::prune::{Prune, Pruning};
+pub use self::source::{Content, Cursor, File, Snapshot, Source};
 use crate::index::{Index, PackNo};
 use crate::keys::{self, DataKey};
 use crate::reader::Problems;
@@ -38,81 +38,6 @@ use crate::{Archive, Error, Reader, lock};
 const COPIES: u32 = 2;
 /// The version of the index's tables.
 const INDEX_FORMAT: u8 = 3;
-
-/// The folder that is backed up. All reads may be repeated.
-pub trait Source: Sync {
-    /// Returns who may read the vault. The answer must reflect every event that an earlier call has returned.
-    ///
-    /// # Errors
-    /// [`Error::Folder`] or [`Error::Cancelled`], here and below.
-    fn access(&self) -> Result<VaultAccess, Error>;
-    /// Returns what must be erased from the vault, and whether anything may be.
-    fn erasure(&self) -> Result<VaultErasure, Error>;
-    /// Returns the date of each event by its number: the time after which the folder's past tree includes it.
-    fn dates(&self) -> Result<HashMap<u64, u64>, Error>;
-    /// Returns the current files, or at least those that changed since an earlier snapshot or are at the paths in `also`.
-    fn snapshot(&self, since: Option<Cursor>, also: &[RelPath]) -> Result<Snapshot, Error>;
-    /// Returns a page of the durable events that arrived after a number, each with its own; empty at the end.
-    fn events(&self, after: u64) -> Result<Vec<(u64, SignedEvent)>, Error>;
-    /// Returns the last durable event, and whether the ledger still has an earlier one under the same number.
-    fn position(&self, earlier: Option<Cursor>) -> Result<(Option<Cursor>, bool), Error>;
-    /// Returns whether an event is durable in the ledger.
-    fn has_event(&self, id: EventId) -> Result<bool, Error>;
-    /// Offers a page of unverified events, and returns how many lack an earlier one. The accepted ones are durable afterwards. An
-    /// empty page ends the import.
-    fn import(&self, events: &[SignedEvent]) -> Result<u64, Error>;
-    /// Returns the manifest of a content of several chunks, if this device has it.
-    fn manifest(&self, content: ContentHash) -> Option<Manifest>;
-    /// Returns a verified chunk; `None` if this device lacks it or keeps it back.
-    fn chunk(&self, content: Content, index: u64) -> Option<Vec<u8>>;
-    /// Reports the bytes of a step that are done, and their total. An error ends the update.
-    fn progress(&self, step: Step, done: u64, total: u64) -> Result<(), Error>;
-}
-
-/// The last event of a snapshot: its number in order of arrival, and its id.
-pub type Cursor = (u64, EventId);
-
-/// The files of a folder after one event.
-#[derive(Debug)]
-pub struct Snapshot {
-    /// That event.
-    pub cursor: Cursor,
-    /// The number of the event since which `files` has all changes; 0 if it has all files.
-    pub since: u64,
-    /// The current files and conflict copies.
-    pub files: Vec<File>,
-    /// Why the ledger may lack files of the folder, so that no backup of it is complete.
-    pub gap: Option<String>,
-}
-
-/// A version of a file.
-#[derive(Debug, Clone)]
-pub struct File {
-    /// Its path; for a conflict copy, that of the original.
-    pub path: RelPath,
-    /// The hash of its bytes.
-    pub content: ContentHash,
-    /// Their number.
-    pub size: u64,
-}
-
-impl File {
-    const fn bytes(&self) -> Content {
-        Content {
-            hash: self.content,
-            size: self.size,
-        }
-    }
-}
-
-/// The bytes of a file that are to be uploaded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Content {
-    /// Their hash.
-    pub hash: ContentHash,
-    /// Their number.
-    pub size: u64,
-}
 
 /// The long parts of an update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -401,13 +326,8 @@ impl Writer {
         Ok((self.index.count_locked_logs()? > 0).then_some("this device has no key for some of its changes"))
     }
 
-    /// Returns what the vault lacks, and whether the snapshot had any content. `old_versions` collects those of all rounds of an update.
-    fn store_changes(
-        &mut self,
-        source: &dyn Source,
-        depth: Depth,
-        old_versions: &mut Vec<File>,
-    ) -> Result<(Outcome, bool), Error> {
+    /// Saves what it can of the newly found faulty objects, and returns those.
+    fn repair(&mut self, source: &dyn Source) -> Result<Vec<ObjectId>, Error> {
         self.key(source)?;
         let faults = self.index.new_faults()?;
         for object in &faults {
@@ -415,6 +335,17 @@ impl Writer {
         }
         self.restore_copies(source)?;
         self.evacuate(source, &faults, &|_| true, false)?;
+        Ok(faults)
+    }
+
+    /// Returns what the vault lacks, and whether the snapshot had any content. `old_versions` collects those of all rounds of an update.
+    fn store_changes(
+        &mut self,
+        source: &dyn Source,
+        depth: Depth,
+        old_versions: &mut Vec<File>,
+    ) -> Result<(Outcome, bool), Error> {
+        let faults = self.repair(source)?;
         let since = self.cursor.filter(|_| faults.is_empty());
         let Snapshot {
             cursor,

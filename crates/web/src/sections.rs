@@ -18,6 +18,7 @@ pub(crate) mod request;
 pub(crate) mod sentences;
 pub(crate) mod sharing;
 pub(crate) mod suggestions;
+pub(crate) mod vault;
 pub(crate) mod withheld;
 
 pub(crate) use self::request::{Call, Subject};

@@ -5,7 +5,6 @@ pub(crate) mod dashboard;
 pub(crate) mod doctor;
 pub(crate) mod overriding;
 pub(crate) mod pausing;
-pub(super) mod vault;
 
 use maud::{Markup, html};
 use p2p_sync_daemon_api::folder::Failure;
@@ -130,7 +129,7 @@ fn activity(now: &Now, locks: &Markup, list: &List, listed: &v1::Folder, visitor
             div {
                 (members(now, visitor))
                 @if is_running { (locks) }
-                @if let Some(it) = &now.vault { (vault::section(it)) }
+                @if let Some(it) = &now.vault { (crate::sections::vault::section(it)) }
             }
         }
         details.more {

@@ -287,11 +287,8 @@ impl Client {
             String::from_utf8_lossy(response.body()),
         );
         let code = element(&body, "Code").unwrap_or_default();
-        let (endpoint, bucket, region) = (
-            self.address.endpoint(),
-            self.address.bucket.name(),
-            self.address.region(),
-        );
+        let (endpoint, region) = (self.address.endpoint(), self.address.region());
+        let bucket = self.address.bucket.name();
         let answer = format!("{endpoint} answered {status} {code}")
             .trim_end()
             .to_owned();

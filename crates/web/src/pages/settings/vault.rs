@@ -19,7 +19,7 @@ pub(super) fn section(site: &Site, visitor: &Visitor) -> Markup {
     html! {
         p.faint { "An encrypted backup with history. Devices that use the same vault also sync through it." }
         @if let Some(vault) = site.rpcs.vault() {
-            (crate::pages::overview::vault::facts(&vault))
+            (crate::sections::vault::facts(&vault))
             p { "If you stop, the vault\u{2019}s files stay there." }
             (visitor.form(REMOVE, &html! { div.acts { button.quiet { "Stop using the vault" } } }))
         } @else {

@@ -1,4 +1,4 @@
-//! The state of the folder's vault on its overview.
+//! The state of the folder's vault.
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, VaultState};
@@ -8,7 +8,7 @@ use crate::time;
 
 const MAX_NAMED: usize = 5;
 
-pub(super) fn section(vault: &v1::Vault) -> Markup {
+pub(crate) fn section(vault: &v1::Vault) -> Markup {
     html! {
         section {
             h2 { "Vault" }
@@ -17,7 +17,7 @@ pub(super) fn section(vault: &v1::Vault) -> Markup {
     }
 }
 
-pub(in crate::pages) fn facts(vault: &v1::Vault) -> Markup {
+pub(crate) fn facts(vault: &v1::Vault) -> Markup {
     let why = match vault.lack_of_space.as_str() {
         "" => "They are excluded, ignored, unreadable or not yet downloaded on this device.".to_owned(),
         cause => format!("{}. Give the vault more space.", escape(cause.as_bytes())),
