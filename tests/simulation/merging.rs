@@ -138,6 +138,26 @@ fn a_second_merge_does_not_revive_a_deleted_line() {
     assert!(!script.assert_merged(PLAN).contains("pay 5000"));
 }
 
+/// If the first device is slow to publish its merge, the next one's turn comes, and both publish the same bytes.
+#[test]
+fn a_merge_that_two_devices_made_does_not_prevent_the_next() {
+    let mut is_repeated = false;
+    for seed in 0..16 {
+        let mut plan = plan(&[(DESK, 1, 1), (LAPTOP, 2, 3)]);
+        (plan.seed, plan.automatic_locks, plan.report_delay_max_ms) = (seed, true, 10_000);
+        let mut script = Script::new(plan);
+        script.edit(LAPTOP, PLAN, |lines| lines.insert(3, "pay 5000".to_owned()));
+        script.set_line(DESK, 10, "desk");
+        script.go_to(3);
+        let versions = script.0.devices[NAS].store.durable().versions_of(&path(PLAN));
+        is_repeated |= versions.iter().filter(|it| it.base.len() > 1).count() > 1;
+        script.edit(LAPTOP, PLAN, |lines| drop(lines.remove(3)));
+        script.set_line(LAPTOP, 17, "laptop");
+        assert!(!script.assert_merged(PLAN).contains("pay 5000"), "seed {seed}");
+    }
+    assert!(is_repeated, "no schedule had two equal merges");
+}
+
 /// Older releases publish their merges in the same way: as an edit and a discarded copy.
 #[test]
 fn a_conflict_resolved_without_recorded_parents_makes_the_ancestor_ambiguous() {

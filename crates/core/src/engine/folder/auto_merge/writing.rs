@@ -155,13 +155,16 @@ pub(super) fn check_automatic(
         return Err(MergeError::NotAllowed);
     }
     // A user who saw the conflict and restored an earlier content does not want the other side's changes instead.
+    // A merge that repeats another device's also has an earlier content, but restores nothing.
+    let is_restore =
+        |version: &Version| cx.store().is_revert(path, version) && !cx.store().is_merge(version.dot);
     let has_seen = |version: &Version, other: &Version| {
         let (before, after) = ((other.dot, other.hlc), (version.dot, version.hlc));
         other.dot != version.dot && global.replica.is_before(before, after, cx.store())
     };
-    if state.standing().any(|version| {
-        state.standing().any(|other| has_seen(version, other)) && cx.store().is_revert(path, version)
-    }) {
+    if (state.standing())
+        .any(|version| state.standing().any(|other| has_seen(version, other)) && is_restore(version))
+    {
         return Err(MergeError::NoAncestor);
     }
     // The lease that fenced one merge would fence the next, too.
