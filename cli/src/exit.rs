@@ -292,7 +292,6 @@ fn by_vault_reason(reason: &str) -> Option<(Exit, Option<&'static str>)> {
         reason::VAULT_OFFLINE => (Exit::TempFail, "connect its disk or the network, then try again"),
         reason::VAULT_KEPT => (Exit::No, "see: syncctl vault status"),
         reason::VAULT_FAILED => (Exit::No, "fix the cause, then try again"),
-        reason::RECOVERY_UNREAD => (Exit::No, "write it down first: syncctl recovery show"),
         _ => return None,
     };
     Some((exit, Some(hint)))

@@ -125,7 +125,7 @@ pub const FOLDER_REFUSED: &str = "FOLDER_REFUSED";
 pub const FOLDER_UNREACHABLE: &str = "FOLDER_UNREACHABLE";
 /// Only root and the daemon's user may make this call.
 pub const CALLER_NOT_OWNER: &str = "CALLER_NOT_OWNER";
-/// The recovery phrase is still on this device, because nobody has written it down.
+/// The recovery phrase is still on this device, because nobody has written it down. Only release 0.4.0 refuses a call for that.
 pub const RECOVERY_UNREAD: &str = "RECOVERY_UNREAD";
 /// The folder has no vault on this device.
 pub const NO_VAULT: &str = "NO_VAULT";

@@ -70,6 +70,11 @@ fn what_2dd3333_stored_opens_whole() -> Result<()> {
 fn what_67d04ca_stored_opens_whole() -> Result<()> {
     let said = include_str!("released/67d04ca.json");
     let devices = open_with_settings(include_bytes!("released/67d04ca.tar.gz"), said, 38, 0)?;
+    // Since its upgrade, atlas has recorded that the phrase is written down.
+    let disk = tempfile::tempdir()?;
+    let added = devices[2].ctl_json(["vault", "add", text(disk.path()), "--json"])?;
+    ensure!(added["phrase_obstacle"].is_null(), "{added}");
+    back_up(&devices[2])?;
     video_comes_back(&devices)
 }
 

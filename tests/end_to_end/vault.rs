@@ -249,7 +249,7 @@ fn folders_share_a_location_and_ignored_files_stay_out() -> Result<()> {
 }
 
 #[test]
-fn a_vault_needs_a_read_phrase_and_a_place_outside_all_folders() -> Result<()> {
+fn a_vault_needs_a_place_outside_all_folders() -> Result<()> {
     let (anna, ben) = (Device::started("anna")?, Device::started("ben")?);
     let add = |path: &Path| anna.ctl(["vault", "add", text(path)]);
     anna.wait_in_sync()?;
@@ -258,7 +258,6 @@ fn a_vault_needs_a_read_phrase_and_a_place_outside_all_folders() -> Result<()> {
         fails(&anna.ctl(command.split(' '))?, NO, "syncctl vault add DIR")?;
     }
     let early = tempfile::tempdir()?;
-    fails(&add(early.path())?, NO, "syncctl recovery show")?;
     let disk = Disk::new(&anna)?;
     symlink(anna.folder(), disk.home.path().join("link"))?;
     for inside in [anna.path("v"), ben.path("v"), disk.home.path().join("link/v")] {
@@ -276,6 +275,45 @@ fn a_vault_needs_a_read_phrase_and_a_place_outside_all_folders() -> Result<()> {
     ensure!(removed.contains(text(&disk.location)), "{removed}");
     fails(&anna.ctl(["vault", "status"])?, NO, "no vault")?;
     disk.exports(&[], &anna.tree()?)
+}
+
+#[test]
+fn backups_run_but_are_incomplete_until_the_latest_phrase_is_written_down() -> Result<()> {
+    let mut group = Group::of(2)?;
+    let home = tempfile::tempdir()?;
+    let mut disk = Disk {
+        location: home.path().join("vault"),
+        home,
+        phrase: String::new(),
+    };
+    group[0].write("file", "saved")?;
+    let tree = group.settle()?;
+    for (index, words) in [(1, "anna has not recorded"), (0, "run: syncctl recovery show")] {
+        fails(
+            &group[index].ctl(["vault", "add", text(&disk.location)])?,
+            0,
+            words,
+        )?;
+        fails(&group[index].ctl(["wait", "--for", "vault"])?, NO, words)?;
+    }
+    disk.exports(&["--key-from", text(&group[1].state())], &tree)?;
+
+    // The record reaches the other device through the vault.
+    group[1].stop()?;
+    disk.phrase = group[0].take_phrase(None)?;
+    back_up(&group[0])?;
+    group[0].stop()?;
+    group[1].start()?;
+    back_up(&group[1])?;
+    disk.exports(&[], &tree)?;
+
+    group[0].start()?;
+    back_up(&group[0])?;
+    group[0].ctl_ok(["recovery", "new"])?;
+    fails(&group[0].ctl(["wait", "--for", "vault"])?, NO, "not written down")?;
+    group[0].take_phrase(None)?;
+    back_up(&group[0])?;
+    back_up(&group[1])
 }
 
 #[test]

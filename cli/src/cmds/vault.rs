@@ -94,6 +94,7 @@ async fn add(session: &mut Session<'_>, place: VaultPlace) -> Result<(), Stop> {
         "schema": "p2psync.vault-add/1",
         "vault": vault::to_json(&vault),
         "phrase_creators": added.phrase_creators,
+        "phrase_obstacle": Some(&added.phrase_obstacle).filter(|it| !it.is_empty()),
         "same_disk": added.same_disk,
     });
     session.out.answer(&json, || {
@@ -103,12 +104,18 @@ async fn add(session: &mut Session<'_>, place: VaultPlace) -> Result<(), Stop> {
             .map(|it| escape(it.as_bytes()))
             .collect();
         format!(
-            "Added a vault in {}\nThe recovery phrase created on {} opens it; make sure that it is written down\n\
+            "Added a vault in {}\nThe recovery phrase created on {} opens it\n\
              Syncing with it in the background; to wait: syncctl wait --for vault",
             escape(&vault.location),
             creators.join(" or ")
         )
     })?;
+    if !added.phrase_obstacle.is_empty() && !session.out.json {
+        session.warn(&format!(
+            "No backup is complete yet, because {}",
+            prose(&added.phrase_obstacle)
+        ));
+    }
     if added.same_disk && !session.out.json {
         session.warn("The vault is on the same disk as the folder; if that disk fails, both are lost");
     }

@@ -77,7 +77,7 @@ pub struct Fault {
 pub struct Outcome {
     /// The current files that it lacks.
     pub missing: Vec<RelPath>,
-    /// [`Snapshot::gap`], or that the vault has objects that this device cannot read.
+    /// [`Snapshot::gap`], or that the vault has objects that this device cannot read, or that nobody may have its phrase.
     pub gap: Option<String>,
     /// The storage's error, if some of the missing files did not fit.
     pub lack_of_space: Option<String>,
@@ -302,8 +302,9 @@ impl Writer {
         let [objects, size, unreadable] = self.index.totals()?;
         let mut skipped = Vec::from_iter(self.index.due(true)?.into_iter().map(|it| it.path));
         skipped.dedup();
+        let gap = self.unreadable_part()?.map(str::to_owned).or(stored.gap);
         Ok(Outcome {
-            gap: self.unreadable_part()?.map(str::to_owned).or(stored.gap),
+            gap: gap.or(source.access()?.phrase_gap(self.me())),
             faults: self.faults()?,
             skipped,
             objects,

@@ -49,16 +49,12 @@ impl VaultRpcs {
         Ok(())
     }
 
-    /// Fails unless somebody has a phrase that opens the vault.
+    /// Fails unless an owner can have a phrase that opens the vault.
     fn check_phrase(&self) -> Result<(), Status> {
         let recovery = self
             .running
             .as_ref()
             .and_then(|(_, health)| health.report().recovery.clone());
-        if self.client.status().engine.recovery_unread {
-            let message = "Only the recovery phrase opens a vault after this device is lost, and it has not been written down";
-            return Err(refused(reason::RECOVERY_UNREAD, message));
-        }
         if recovery.is_some_and(|it| !it.is_covered) {
             let message = "Only a recovery phrase opens a vault after all devices are lost, and no current owner has one";
             return Err(refused(reason::NO_RECOVERY, message));
@@ -141,7 +137,9 @@ impl VaultService for VaultRpcs {
         let same_disk = prepared.map_err(|error| location_status(&error))?;
         self.vault()?.reopen();
         self.set(Some(location.encode())).await?;
+        let device = self.client.status().engine.device;
         Ok(Response::new(v1::AddVaultResponse {
+            phrase_obstacle: device.and_then(|me| access.phrase_gap(me)).unwrap_or_default(),
             vault: Some(message(&self.report()?)),
             phrase_creators: access
                 .recovery_keys

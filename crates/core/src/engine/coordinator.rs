@@ -260,6 +260,7 @@ impl Parts {
         if let Some(annotations) = self.peers.due_advertisement(&mut self.global, &self.folder, cx) {
             self.publish_annotated(EventKind::Work, Vec::new(), annotations, cx);
         }
+        self.record_phrases(cx);
         self.publish_local(cx);
         self.voting
             .recover_voter(&self.global, &self.folder, &mut self.peers, cx);

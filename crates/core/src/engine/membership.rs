@@ -96,6 +96,8 @@ pub(super) struct Joining {
     pub(super) removed: Option<Vec<SignedEvent>>,
     /// The secret of the recovery key, until its words have been written down.
     pub(super) recovery: Option<RecoverySecret>,
+    /// Whether the ledger is known to name all phrases that were written down from this device.
+    pub(super) has_recorded_phrases: bool,
     /// The public key of an existing phrase, for the first group that this run founds.
     pub(super) reused_recovery: Option<DeviceId>,
 }

@@ -14,6 +14,7 @@ mod rewind;
 mod saved_by;
 mod uncut;
 pub(crate) mod withdrawal;
+mod written_down;
 
 pub(crate) use self::capabilities::Capabilities;
 pub(crate) use self::circumstances::Circumstances;
@@ -23,6 +24,7 @@ pub use self::rewind::Rewind;
 pub(crate) use self::rewind::RewindContinued;
 pub(crate) use self::saved_by::SavedBy;
 pub(crate) use self::uncut::Uncut;
+pub(crate) use self::written_down::WrittenDown;
 use super::{Item, VerifiedEvent};
 use crate::encoding::{self, Decoder, Encoder, ShapeError, array_of, infallible};
 

@@ -51,6 +51,7 @@ const TAG_WITHDRAWAL: u64 = 35;
 const TAG_CANCELLATION: u64 = 36;
 const TAG_LOSS: u64 = 37;
 const TAG_UNCUT: u64 = 40;
+const TAG_WRITTEN_DOWN: u64 = 41;
 
 /// Returns the items to show, and how many there would be without a limit.
 pub(super) fn of(judged: &JudgedEvent, shown: &Shown, names: &StatusSnapshot) -> (Vec<v1::EventItem>, usize) {
@@ -169,6 +170,7 @@ fn describe_rewind(rewind: p2p_sync_core::ledger::Rewind) -> String {
 /// Describes an annotation that has no message of its own, starting with a verb.
 fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
     let description = match tag {
+        TAG_WRITTEN_DOWN => Some("recorded that the recovery phrase is written down".to_owned()),
         TAG_CAPABILITIES => Some("advertised its capabilities".to_owned()),
         TAG_PURGE => event
             .purged_path()

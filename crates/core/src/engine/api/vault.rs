@@ -51,12 +51,18 @@ impl VaultInput<'_> {
                 cx.emit(Output::Reply { id, reply });
             }),
             Self::Access { group, result } => {
-                let Parts { folder, global, .. } = &engine.parts;
+                let Parts {
+                    folder,
+                    global,
+                    joining,
+                    ..
+                } = &engine.parts;
                 *result = match folder.state.group_to_change(global) {
                     Ok(current) if current.id != group => Err(OTHER_GROUP),
-                    Ok(_) => {
-                        (global.replica.vault_access(engine.store(view))).ok_or(CommandError::CatchingUp)
-                    }
+                    Ok(_) => (global
+                        .replica
+                        .vault_access(joining.recovery.as_ref(), engine.store(view)))
+                    .ok_or(CommandError::CatchingUp),
                     Err(CommandError::NotAllowed) => {
                         Err(CommandError::Invalid("This device is no longer a member"))
                     }

@@ -16,7 +16,7 @@ use crate::engine::replica::member_commands::PlannedRemoval;
 use crate::engine::replica::recovery_keys::{RecoveryKeys, key_pair, new_secret};
 use crate::ids::DeviceId;
 use crate::ledger::EventKind;
-use crate::ledger::annotation::{Annotation as _, Uncut};
+use crate::ledger::annotation::{Annotation as _, Uncut, WrittenDown};
 
 impl Parts {
     /// Handles a command about members.
@@ -36,7 +36,7 @@ impl Parts {
             }
             MembersCommand::Remove { devices, how } => return self.remove_members(&devices, &how, cx),
             MembersCommand::ShowRecovery => return self.joining.show_recovery(),
-            MembersCommand::ForgetRecovery => return self.joining.forget_recovery(cx),
+            MembersCommand::ForgetRecovery => return self.forget_recovery(cx),
             MembersCommand::UseRecovery { secret } => return self.use_recovery(&secret, cx),
             MembersCommand::ChangeRole {
                 device,
@@ -103,6 +103,34 @@ impl Parts {
         self.publish(EventKind::Admin, items, cx);
         self.publish_as(&key, EventKind::Admin, vec![departure_item(id)], Vec::new(), cx);
         Ok(Reply::Done)
+    }
+
+    /// Erases the stored secret, and records that its phrase is written down. If no event can be made now, [`Self::record_phrases`]
+    /// makes it later.
+    fn forget_recovery(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
+        let (_, key) = key_pair(&self.joining.forget_recovery(cx)?);
+        self.joining.has_recorded_phrases = false;
+        if self.folder.state.group_to_change(&self.global).is_ok() {
+            self.publish_annotated(EventKind::Admin, Vec::new(), vec![WrittenDown(key).encode()], cx);
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Records the phrases that were reused, or written down under an earlier release. A device restored from a backup first gets
+    /// its own events back; otherwise this would fork its log.
+    pub(super) fn record_phrases(&mut self, cx: &mut Context<'_>) {
+        let state = &self.folder.state;
+        if self.joining.has_recorded_phrases
+            || !self.peers.has_compared_heads()
+            || state.stopping
+            || state.group_to_change(&self.global).is_err()
+        {
+            return;
+        }
+        self.joining.has_recorded_phrases = true;
+        for key in RecoveryKeys(&self.global.replica).unrecorded(self.joining.recovery.as_ref(), cx.store()) {
+            self.publish_annotated(EventKind::Admin, Vec::new(), vec![WrittenDown(key).encode()], cx);
+        }
     }
 
     /// Makes a new device an owner, with the recovery key.

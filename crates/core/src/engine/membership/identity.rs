@@ -55,13 +55,14 @@ impl Joining {
         }
     }
 
-    /// Erases the secret of the recovery key.
-    pub(in crate::engine) fn forget_recovery(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        if self.recovery.take().is_none() {
-            return Err(CommandError::NoRecovery);
-        }
+    /// Erases the secret of the recovery key, and returns it.
+    pub(in crate::engine) fn forget_recovery(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Result<RecoverySecret, CommandError> {
+        let secret = self.recovery.take().ok_or(CommandError::NoRecovery)?;
         cx.pending.set_setting(RECOVERY, None);
-        Ok(Reply::Done)
+        Ok(secret)
     }
 }
 

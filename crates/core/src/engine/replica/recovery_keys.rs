@@ -11,7 +11,8 @@ use super::group::departures::departure_item;
 use crate::access::{GrantFlags, Role, Scopes, dominates};
 use crate::engine::context::{Context, Store};
 use crate::engine::io::{CommandError, RecoverySecret};
-use crate::ids::DeviceId;
+use crate::ids::{DeviceId, Dot};
+use crate::ledger::annotation::WrittenDown;
 use crate::ledger::{Grant, GrantVia, Item, Keep, Revoke};
 
 /// The name in a replacement key's Grant.
@@ -67,6 +68,30 @@ impl Group {
         valid.filter_map(|key| Some((*key, self.key_creator(key)?)))
     }
 
+    /// Returns the valid keys, the original first, each with its creator.
+    pub(super) fn recovery_keys(&self) -> impl Iterator<Item = (DeviceId, DeviceId)> {
+        self.recovery()
+            .zip(self.founder())
+            .into_iter()
+            .chain(self.replacement_keys())
+    }
+
+    /// Returns whether a key's creator has recorded that its phrase was written down. The events are read each time, because
+    /// a release that did not know the record may have stored them.
+    fn is_written_down(&self, (key, creator): (DeviceId, DeviceId), store: Store<'_>) -> bool {
+        let own = self
+            .admin_events()
+            .filter(|it| it.author == creator && it.role_changes.is_empty());
+        own.filter_map(|it| {
+            store.event_of(Dot {
+                device: it.log,
+                seq: it.seq,
+                item: 0,
+            })
+        })
+        .any(|event| event.annotations().contains(&WrittenDown(key)))
+    }
+
     fn is_orphan(&self, key: &DeviceId) -> bool {
         let is_owner = |creator| {
             self.grants(&creator)
@@ -100,8 +125,8 @@ impl RecoveryKeys<'_> {
                 .flat_map(|(device, ..)| group.current_grants(device));
             grants.any(|grant| grant.place.is_some_and(|dot| dot.device == key.short()))
         };
-        let original = (group.recovery()?, group.founder()?);
-        let keys: Vec<_> = group.replacement_keys().chain([original]).collect();
+        group.founder()?;
+        let keys = Vec::from_iter(group.recovery_keys());
         Some(RecoveryStatus {
             keys: keys.iter().map(|(key, _)| *key).collect(),
             is_covered: keys
@@ -113,6 +138,47 @@ impl RecoveryKeys<'_> {
                 .filter(|key| group.is_orphan(key))
                 .collect(),
         })
+    }
+
+    /// Returns this device's keys whose phrases are written down, but not recorded so. `stored` is the secret that it still has.
+    /// It erases a valid one only when the user has written it down, or when it leaves the group.
+    pub(in crate::engine) fn unrecorded(
+        &self,
+        stored: Option<&RecoverySecret>,
+        store: Store<'_>,
+    ) -> Vec<DeviceId> {
+        let Some(group) = &self.0.group else {
+            return Vec::new();
+        };
+        let unread = stored.map(|secret| key_pair(secret).1);
+        let own = group.recovery_keys().filter(|(key, creator)| {
+            *creator == self.0.me && Some(*key) != unread && !group.has_ever_left(creator)
+        });
+        own.filter(|it| !group.is_written_down(*it, store))
+            .map(|(key, _)| key)
+            .collect()
+    }
+
+    /// Returns the device that has yet to record a phrase as written down; `None` if a user is known to have one. A replacement
+    /// suggests that the original is lost, so that one then counts only if it has been used.
+    pub(super) fn awaited_creator(
+        &self,
+        stored: Option<&RecoverySecret>,
+        store: Store<'_>,
+    ) -> Option<DeviceId> {
+        let (group, unrecorded) = (self.0.group.as_ref()?, self.unrecorded(stored, store));
+        let keys = Vec::from_iter(group.recovery_keys());
+        let mut grants = group
+            .devices()
+            .flat_map(|device| group.grants(device))
+            .filter_map(|it| it.place);
+        let was_used = grants.any(|dot| keys.iter().any(|(key, _)| key.short() == dot.device));
+        let latest = &keys[usize::from(keys.len() > 1)..];
+        let is_known = was_used
+            || latest
+                .iter()
+                .any(|it| unrecorded.contains(&it.0) || group.is_written_down(*it, store));
+        latest.first().filter(|_| !is_known).map(|(_, creator)| *creator)
     }
 
     pub(in crate::engine) fn is_revoked(&self, secret: &RecoverySecret) -> bool {

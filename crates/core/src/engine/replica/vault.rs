@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Replica;
+use super::recovery_keys::RecoveryKeys;
 use crate::access::{Role, RoleChange};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
-use crate::engine::io::StateView;
+use crate::engine::io::{RecoverySecret, StateView};
 use crate::ids::{ContentHash, DeviceId, EventId, GroupId};
 
 pub(super) const SETTING: &str = "vault";
@@ -67,10 +68,31 @@ pub struct VaultAccess {
     pub known: BTreeSet<DeviceId>,
     /// The valid recovery keys, the original first, each with the name of its creator.
     pub recovery_keys: Vec<(DeviceId, String)>,
+    /// Unless a phrase is known to be written down: a device that can record that, and its name.
+    pub awaits_phrase: Option<(DeviceId, String)>,
     /// The events that may have ended a role: revocations, departures and cancelled invites.
     pub removals: BTreeSet<EventId>,
     /// All known events about roles, whatever their effect.
     pub admin_events: BTreeSet<EventId>,
+}
+
+impl VaultAccess {
+    /// Returns why a vault might not open after all devices are lost, and the remedy. `me` is the device that asks.
+    #[must_use]
+    pub fn phrase_gap(&self, me: DeviceId) -> Option<String> {
+        Some(match self.awaits_phrase.as_ref()? {
+            (creator, _) if !self.members.contains(creator) => {
+                "nobody is known to have the recovery phrase; on an owner, run: syncctl recovery new"
+                    .to_owned()
+            }
+            (creator, _) if *creator == me => {
+                "the recovery phrase is not written down; run: syncctl recovery show".to_owned()
+            }
+            (_, name) => format!(
+                "{name} has not recorded that the recovery phrase is written down; upgrade that device, or run there: syncctl recovery show"
+            ),
+        })
+    }
 }
 
 /// What must be erased from a vault, and whether anything may be.
@@ -101,14 +123,19 @@ impl Replica {
         cx.pending.set_setting(SETTING, value);
     }
 
-    pub(in crate::engine) fn vault_access(&self, store: Store<'_>) -> Option<VaultAccess> {
+    /// `stored` is the secret of the recovery key, if this device still has it.
+    pub(in crate::engine) fn vault_access(
+        &self,
+        stored: Option<&RecoverySecret>,
+        store: Store<'_>,
+    ) -> Option<VaultAccess> {
         let group = self.group.as_ref()?;
         let with_role = |least| {
             let members = group.members().filter(move |(_, role, _)| *role >= least);
             members.map(|(device, ..)| *device).collect()
         };
-        let original = (group.recovery()?, group.founder()?);
-        let keys = std::iter::once(original).chain(group.replacement_keys());
+        group.founder()?;
+        let awaited = RecoveryKeys(self).awaited_creator(stored, store);
         let departures = group.devices().filter_map(|device| group.departure(device));
         let removals = group.effective_revokes().into_iter().chain(departures);
         // Cancelling an invite voids the grants that it had not seen.
@@ -120,9 +147,11 @@ impl Replica {
             writers: with_role(Role::Editor),
             admins: with_role(Role::Admin),
             known: group.devices().copied().collect(),
-            recovery_keys: keys
+            recovery_keys: group
+                .recovery_keys()
                 .map(|(key, creator)| (key, self.display_name(&creator)))
                 .collect(),
+            awaits_phrase: awaited.map(|creator| (creator, self.display_name(&creator))),
             removals: removals
                 .map(|dot| Some(store.event_of(dot)?.id))
                 .chain(cancels.map(|event| Some(event.id)))

@@ -37,7 +37,7 @@ pub(crate) fn form(visitor: &Visitor, entered: &Query, error: Option<&Status>) -
         }
     };
     let fields = html! {
-        p { "After all devices are lost, only the " a href=(visitor.at("/recovery")) { "recovery phrase" } " opens a vault, so write that down first." }
+        p { "After all devices are lost, only the " a href=(visitor.at("/recovery")) { "recovery phrase" } " opens a vault. No backup is complete until that is written down." }
         (field("location", "Directory or bucket", "/mnt/usb/backup or s3://bucket/prefix"))
         p.faint { "The rest is only for a bucket. Its key is stored on this device alone." }
         (field("endpoint", "Endpoint", "https://s3.example.com"))
@@ -62,13 +62,14 @@ pub(crate) async fn add(site: &Site, visitor: &Visitor, form: &Query) -> Reply {
         }),
     };
     let added = site.rpcs.vaults().add_vault(as_user(visitor, request)).await;
-    let notice = match added.map(|it| it.into_inner().same_disk) {
-        Ok(true) => ui::warning(
+    let notice = match added.map(tonic::Response::into_inner) {
+        Ok(it) if it.same_disk => ui::warning(
             "Added the vault, but it is on the same disk as the folder. If that disk fails, both are lost.",
         ),
-        Ok(false) => {
-            "Added the vault. After all devices are lost, only the recovery phrase opens it.".to_owned()
-        }
+        Ok(it) if !it.phrase_obstacle.is_empty() => ui::warning(
+            "Added the vault, but no backup is complete until the recovery phrase is written down.",
+        ),
+        Ok(_) => "Added the vault. After all devices are lost, only the recovery phrase opens it.".to_owned(),
         Err(error) => return Reply::view(TITLE, SETTINGS, self::form(visitor, form, Some(&error))),
     };
     Reply::done(visitor.at("/"), notice)

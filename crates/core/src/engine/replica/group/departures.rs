@@ -81,6 +81,11 @@ impl Group {
         departure.later_grants.is_empty().then_some(departure.dot)
     }
 
+    /// Returns whether a device has left, even if it was admitted again.
+    pub(in crate::engine) fn has_ever_left(&self, device: &DeviceId) -> bool {
+        self.departures.contains_key(device)
+    }
+
     pub(super) fn find_departures(&self, history: &History) -> Departures {
         let own_revokes = history.role_changes().filter(|(dot, event, change)| {
             matches!(change, RoleChange::Revoke { .. })
