@@ -1,5 +1,6 @@
 //! `rewind` and `undo` return to an earlier state exactly, lose nothing, and name what they leave.
 
+mod restoring;
 mod scope;
 
 use std::fs;

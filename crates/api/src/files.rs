@@ -125,8 +125,8 @@ pub struct RestorePreview {
     pub reverted: u64,
     /// Some of the paths, and whether each exists now.
     pub examples: Vec<(RelPath, bool)>,
-    /// Paths that stay as they are because another device has locked them.
-    pub locked: u64,
+    /// Paths that a lock, the role or another entry keeps from being restored.
+    pub failed: u64,
     /// Some of those paths, each with the reason.
     pub problems: Vec<(RelPath, String)>,
     /// Whether anything changes, including directories.

@@ -254,3 +254,19 @@ fn a_deleted_conflict_copy_returns() -> Result<()> {
     ensure!(contents == ["\0anna", "\0ben"], "{contents:?}: {said}");
     Ok(())
 }
+
+#[test]
+fn a_directory_that_only_a_negation_includes_moves_back_whole() -> Result<()> {
+    let mut device = Device::new("lone")?;
+    device.write(".p2psyncignore", "*\n!*/\n!*.tex\n")?;
+    device.start()?;
+    published(&device)?;
+    for name in ["d/paper.tex", "d/paper.aux"] {
+        device.write(name, name)?;
+    }
+    let (before, then) = (published(&device)?, now()?);
+    fs::rename(device.path("d"), device.path("e"))?;
+    let done = rewind(&device, ".", &then, &[])?;
+    ensure!(device.tree()? == before, "{done}");
+    Ok(())
+}

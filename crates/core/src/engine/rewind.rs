@@ -10,6 +10,7 @@ mod adjusting;
 mod changes;
 mod provenance;
 mod repository;
+mod restoring;
 mod steps;
 mod timeline;
 mod trace;
@@ -19,6 +20,7 @@ use std::ops::Range;
 
 pub use self::changes::Reversal;
 pub use self::provenance::Provenance;
+pub use self::restoring::Disk;
 pub use self::timeline::{Moment, Timeline};
 use crate::ids::{ContentHash, ShortId};
 use crate::rel_path::RelPath;
@@ -87,6 +89,8 @@ pub enum Reason {
     SavedBefore,
     #[error("a program has it open or locked; close that")]
     InUse,
+    #[error("it requires a lock; lock it or its directory first")]
+    NeedsLock,
     #[error("it holds a repository's history")]
     Repository,
     #[error("it was changed again since")]
@@ -112,7 +116,13 @@ impl Reason {
     pub const fn is_failure(&self) -> bool {
         matches!(
             self,
-            Self::InUse | Self::Blocked | Self::Gone | Self::OnlyEarlier | Self::Offline | Self::Refused(_)
+            Self::InUse
+                | Self::NeedsLock
+                | Self::Blocked
+                | Self::Gone
+                | Self::OnlyEarlier
+                | Self::Offline
+                | Self::Refused(_)
         )
     }
 }

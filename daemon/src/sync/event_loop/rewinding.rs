@@ -11,7 +11,6 @@ use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::rewind::RewindAsk;
 use crate::sync::api::waiting::WaitCommand;
 use crate::sync::api::{ControlError, Obstacle};
-use crate::sync::history::NEEDS_LOCK;
 
 /// A task that has gone needs no reply.
 pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), LoopError> {
@@ -66,14 +65,15 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
 fn refusal(event_loop: &EventLoop, why: WhyReport, is_expected: bool) -> Option<Reason> {
     let refused = |why: &str| Some(Reason::Refused(why.to_owned()));
     match event_loop.path_refusal(&why.path) {
-        Some(ControlError::Ignored { .. } | ControlError::LeftOutAbove { .. }) => {
-            return Some(Reason::Ignored);
-        }
         Some(ControlError::MayNotWrite { .. }) => {
             return refused("this device's role does not allow changing it");
         }
+        // The caller applies the ignore rules: only it knows which paths are directories.
+        Some(ControlError::Ignored { .. }) | None => {}
+        // A file that is saved in an excluded directory syncs like any other.
+        Some(_) if is_expected => {}
+        Some(ControlError::LeftOutAbove { .. }) => return Some(Reason::Ignored),
         Some(error) => return refused(&error.to_string()),
-        None => {}
     }
     // A write waits for a lease to end, so only durable locks are refused.
     if let Some(lock) = why.locks.iter().find(|lock| lock.durable && !lock.is_own) {
@@ -87,8 +87,8 @@ fn refusal(event_loop: &EventLoop, why: WhyReport, is_expected: bool) -> Option<
     }
     match why.cause {
         _ if event_loop.engine.is_withheld(&why.path) => Some(Reason::Withheld),
+        _ if why.needs_lock && why.present => Some(Reason::NeedsLock),
         _ if is_expected => None,
-        _ if why.needs_lock && why.present => refused(NEEDS_LOCK),
         Cause::InSync | Cause::Deleted | Cause::Unknown => None,
         Cause::Publishing | Cause::Leased { .. } | Cause::NeedsLock | Cause::JoinHeld => {
             Some(Reason::Unpublished)

@@ -3,21 +3,17 @@
 
 use std::sync::Arc;
 
-use futures::future::try_join_all;
+use p2p_sync_core::engine::rewind::Reason;
 use p2p_sync_core::engine::{Cause, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
-use p2p_sync_folder::installer::RestoreJob;
 use p2p_sync_proto::words::escape;
 use tokio::sync::oneshot;
 
 use super::{Ask, History};
-use crate::sync::api::history::RestoreProblem;
 use crate::sync::api::{ControlError, WITHHELD_REASON};
 
 pub(super) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
-
-pub(crate) const NEEDS_LOCK: &str = "it requires a lock; lock it or its directory first";
 
 impl History {
     /// Fails if a write of `node` is refused. For a merge, the engine checks everything but required locks.
@@ -28,7 +24,10 @@ impl History {
         is_merge: bool,
     ) -> Result<(), ControlError> {
         match self.write_refusal(path.clone(), node).await? {
-            Some(why) if !is_merge || why == NEEDS_LOCK => Err(ControlError::NotChanged { path, why }),
+            Some(why) if !is_merge || why == Reason::NeedsLock => Err(ControlError::NotChanged {
+                path,
+                why: why.to_string(),
+            }),
             _ => Ok(()),
         }
     }
@@ -38,12 +37,12 @@ impl History {
         self: &Arc<Self>,
         path: RelPath,
         node: &Node,
-    ) -> Result<Option<String>, ControlError> {
+    ) -> Result<Option<Reason>, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Why { path, reply })?;
         let report = answer.await.map_err(|_| ControlError::Stopping)??.report;
         if matches!(&report.cause, Cause::Parked { reason: Some(reason), .. } if reason == WITHHELD_REASON) {
-            return Ok(Some(WITHHELD.to_owned()));
+            return Ok(Some(Reason::Refused(WITHHELD.to_owned())));
         }
         // A write waits for a lease to end, so only durable locks are refused.
         let lock = report.locks.iter().find(|lock| lock.durable && !lock.is_own);
@@ -54,35 +53,14 @@ impl History {
             // Neither a new file nor discarding an unpublished edit needs the lock.
             let installed = self.query(move |view| view.installed(&report.path)).await?;
             let is_change = installed.is_some_and(|row| row.copy_of.is_none() && row.entry.node != *node);
-            return Ok(is_change.then(|| NEEDS_LOCK.to_owned()));
+            return Ok(is_change.then_some(Reason::NeedsLock));
         };
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Name { device, reply })?;
         let name = answer.await.map_err(|_| ControlError::Stopping)?;
-        Ok(Some(format!("it is locked by {}", escape(name.as_bytes()))))
-    }
-
-    /// Removes the jobs whose writes are refused, and returns them as problems.
-    pub(super) async fn take_refused(
-        self: &Arc<Self>,
-        jobs: &mut Vec<RestoreJob>,
-    ) -> Result<Vec<RestoreProblem>, ControlError> {
-        let refusals = try_join_all(
-            jobs.iter()
-                .map(|job| self.write_refusal(job.path.clone(), &job.entry.node)),
-        )
-        .await?;
-        let mut problems = Vec::new();
-        for (job, refusal) in std::mem::take(jobs).into_iter().zip(refusals) {
-            match refusal {
-                Some(reason) => problems.push(RestoreProblem {
-                    path: job.path,
-                    not_at_hand: false,
-                    reason,
-                }),
-                None => jobs.push(job),
-            }
-        }
-        Ok(problems)
+        Ok(Some(Reason::Refused(format!(
+            "it is locked by {}",
+            escape(name.as_bytes())
+        ))))
     }
 }

@@ -17,7 +17,7 @@ use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
-use p2p_sync_folder::installer::{Kept, KeptFile, RestoreJob};
+use p2p_sync_folder::installer::{Kept, KeptFile};
 use tokio::sync::oneshot;
 
 use super::browsing::answer;
@@ -127,15 +127,10 @@ impl History {
         let Some(entry) = version.entry.clone() else {
             return Err(nothing(&path));
         };
-        let job = RestoreJob {
-            path: path.clone(),
-            entry,
+        let mut total = match is_contained {
+            true => RestoreStep::default(),
+            false => self.restore_entry(path.clone(), entry, false).await?,
         };
-        let mut total = RestoreStep::default();
-        let unchanged = is_contained || self.stands(&job).await?;
-        if !unchanged {
-            self.restore_batch(vec![job], &mut total).await?;
-        }
         if let Some(problem) = total.problems.pop() {
             return Err(if problem.not_at_hand {
                 ControlError::NotAtHand
@@ -146,7 +141,7 @@ impl History {
         self.settle(vec![(path, settled)]).await?;
         Ok(Accepted {
             version: Some(version),
-            unchanged,
+            unchanged: total.restored == 0,
             held: 0,
         })
     }

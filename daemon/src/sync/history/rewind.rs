@@ -5,6 +5,7 @@
 mod apply;
 mod bursts;
 mod facts;
+mod restore;
 mod selection;
 
 use std::collections::BTreeSet;

@@ -54,9 +54,11 @@ impl PathTarget {
 }
 
 /// What a request changes according to the ledger.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Reversal {
     pub(super) request: RewindRequest,
+    /// Whether [`Self::restore`] adds the paths, and so has already decided about repositories and ignore rules.
+    pub(super) is_restore: bool,
     /// The versions of the requested events that are not taken back.
     spared: BTreeSet<Dot>,
     /// The requested files that stay only because of their dates.
@@ -74,9 +76,7 @@ impl Reversal {
         let mut this = Self {
             request,
             spared: std::mem::take(&mut trace.spared),
-            saved_before: Vec::new(),
-            paths: BTreeMap::new(),
-            homes: BTreeMap::new(),
+            ..Self::default()
         };
         this.add_requested(view, &trace);
         this.add_moved(view, &trace);

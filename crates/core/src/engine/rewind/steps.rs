@@ -29,7 +29,7 @@ impl Reversal {
             homes: self.homes.clone(),
             plan: Plan::default(),
         };
-        for path in self.paths.keys() {
+        for path in self.paths.keys().filter(|_| !self.is_restore) {
             let copies = view.path_state(path).unwrap_or_default().shown.into_iter();
             let copies = copies.filter(|(name, _)| !name.is_own());
             planner
@@ -43,8 +43,10 @@ impl Reversal {
                 .map(|path| (path.clone(), Reason::SavedBefore)),
         );
         planner.move_directories();
-        let repositories = repository::adjust(view, planner.facts, &mut planner.paths);
-        planner.plan.left.extend(repositories);
+        if !self.is_restore {
+            let repositories = repository::adjust(view, planner.facts, &mut planner.paths);
+            planner.plan.left.extend(repositories);
+        }
         planner.check_paths(self);
         planner.leave_both_ends();
         planner.move_files();
@@ -165,7 +167,7 @@ impl Planner<'_> {
             .filter(|(_, it)| it.differs() && it.left.is_none())
         {
             let is_dir = is_dir(change.wanted.as_ref().or(change.now.as_ref()));
-            change.left = match path.as_bytes() == GROUP_FILE.as_bytes() {
+            change.left = match path.as_bytes() == GROUP_FILE.as_bytes() && !changes.is_restore {
                 true => Some(Reason::IgnoreRules),
                 // A plan names the path that a file has after its directory's move.
                 false if changes.request.left_out.contains(path) => Some(Reason::LeftOut),

@@ -46,8 +46,8 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
             }
         }
         section.narrow {
-            @if preview.locked > 0 {
-                p { (counted(preview.locked, "item", "items")) " cannot be restored because of locks:" }
+            @if preview.failed > 0 {
+                p { (counted(preview.failed, "item", "items")) " cannot be restored:" }
                 ul.effects {
                     @for (path, reason) in &preview.problems { li { (escape(path.as_bytes())) ": " (reason) } }
                 }
@@ -74,7 +74,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
                     }
                     @if more > 0 { li.faint { "and " (number(more)) " more" } }
                 }
-            } @else if preview.locked == 0 && held.is_empty() {
+            } @else if preview.failed == 0 && held.is_empty() {
                 (ui::empty("check", "Nothing to restore", "No file of that time has been changed or deleted since."))
             }
             div.acts {

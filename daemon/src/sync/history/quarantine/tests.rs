@@ -10,7 +10,7 @@ use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId, ShortId};
 use p2p_sync_core::ledger::{Body, EventKind, Header, Item, Put, PutFlags, SignedEvent};
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
-use p2p_sync_folder::installer::Installer;
+use p2p_sync_folder::installer::{Installer, RestoreJob};
 use p2p_sync_folder::journal::JournalService;
 use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{mpsc, oneshot};

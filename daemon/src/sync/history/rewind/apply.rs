@@ -1,6 +1,7 @@
 //! Has the installer take the steps of a plan. Each replaces only the file that was checked, and keeps it as an old version.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::future::join_all;
 use p2p_sync_core::engine::rewind::{Plan, Reason, RewindStep};
@@ -14,10 +15,23 @@ use p2p_sync_folder::vfs::is_dir_fingerprint;
 use super::Rewinder;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::Content;
-use crate::sync::history::restore::{BATCH_BYTES, BATCH_PATHS, IN_USE_PAUSE};
 use crate::sync::history::{Ask, TRIES};
 
+/// The steps that are taken at once.
+pub(super) const BATCH_PATHS: usize = 256;
+/// Bytes of content held in the temporary directory at once; one larger file is held alone.
+const BATCH_BYTES: u64 = 256 << 20;
+/// The pause before a file in use is tried again: the scanner or a transfer may have opened a database for a moment.
+const IN_USE_PAUSE: Duration = Duration::from_millis(600);
+
 type Fingerprints = BTreeMap<RelPath, Fingerprint>;
+
+/// The files that steps may replace.
+pub(super) enum Replacing<'r> {
+    Checked(&'r mut Fingerprints),
+    /// Any, for a restore of this path.
+    Any(Option<&'r RelPath>),
+}
 
 impl Rewinder {
     /// Afterwards the plan has the steps that were taken, and the others among its `left` paths.
@@ -42,7 +56,7 @@ impl Rewinder {
                     !is_within(step.path(), &unmoved)
                         && step.moved_from().is_none_or(|it| !is_within(it, &unmoved))
                 });
-                for (step, failure) in self.take_steps(batch, &mut found).await? {
+                for (step, failure) in self.take_steps(batch, Replacing::Checked(&mut found)).await? {
                     match failure {
                         None => plan.steps.push(step),
                         Some(reason) => {
@@ -65,10 +79,10 @@ impl Rewinder {
     }
 
     /// Returns each step with the reason for its failure, if it failed.
-    async fn take_steps(
+    pub(super) async fn take_steps(
         &self,
         mut steps: Vec<RewindStep>,
-        found: &mut Fingerprints,
+        mut replacing: Replacing<'_>,
     ) -> Result<Vec<(RewindStep, Option<Reason>)>, ControlError> {
         let mut results = Vec::new();
         for round in 1..=TRIES {
@@ -86,7 +100,10 @@ impl Rewinder {
                     _ => ready.push(step),
                 }
             }
-            let outcomes = self.install(&ready, found).await?;
+            let outcomes = match &mut replacing {
+                Replacing::Checked(found) => self.install(&ready, found).await?,
+                Replacing::Any(top) => self.put(&ready, *top).await?,
+            };
             drop(pinned);
             for (step, outcome) in ready.into_iter().zip(outcomes) {
                 let failure = match outcome {
@@ -204,7 +221,9 @@ fn job(installer: &Installer, step: RewindStep, file: Option<Fingerprint>) -> In
 }
 
 /// Takes steps of one kind. A directory's move is alone, since later steps depend on it.
-fn next_batch(steps: &mut std::iter::Peekable<impl Iterator<Item = RewindStep>>) -> Vec<RewindStep> {
+pub(super) fn next_batch(
+    steps: &mut std::iter::Peekable<impl Iterator<Item = RewindStep>>,
+) -> Vec<RewindStep> {
     let (mut batch, mut bytes) = (Vec::<RewindStep>::new(), 0);
     let is_alone = |step: &RewindStep| matches!(step, RewindStep::Move { is_dir: true, .. });
     while batch.len() < BATCH_PATHS

@@ -28,12 +28,23 @@ pub(super) struct Known {
     pub(super) fingerprints: BTreeMap<RelPath, Fingerprint>,
     /// Paths at which the disk may differ from the ledger.
     expected: BTreeSet<RelPath>,
+    /// A restore replaces whatever the disk has, and finds out about contents by fetching them.
+    is_restore: bool,
     /// The questions without an answer, which the planner was told are no obstacle.
     open_paths: BTreeMap<RelPath, bool>,
     open_contents: BTreeSet<Content>,
 }
 
 impl Known {
+    /// `discarded` has the paths that only return to their recorded entries, which needs no lock.
+    pub(super) fn for_restore(discarded: BTreeSet<RelPath>) -> Self {
+        Self {
+            expected: discarded,
+            is_restore: true,
+            ..Self::default()
+        }
+    }
+
     /// `may_restore_held` says whether held mass changes are yet to be undone.
     pub(super) fn new(unsettled: &Unsettled, may_restore_held: bool) -> Self {
         let held = unsettled.held.iter().filter(|_| may_restore_held);
@@ -58,7 +69,7 @@ impl Facts for Known {
     }
 
     fn absence(&mut self, content: ContentHash, size: u64) -> Option<Reason> {
-        if !self.absences.contains_key(&(content, size)) {
+        if !self.is_restore && !self.absences.contains_key(&(content, size)) {
             self.open_contents.insert((content, size));
         }
         self.absences.get(&(content, size))?.clone()
@@ -103,16 +114,16 @@ impl Rewinder {
         let rules = self.0.ignore_rules().await?;
         let asked = paths
             .iter()
-            .map(|(path, _)| (path.clone(), known.expected.contains(path)))
+            .map(|(path, _)| (path.clone(), known.is_restore || known.expected.contains(path)))
             .collect();
         let reasons = self.ask(|reply| RewindAsk::Refusals(asked, reply)).await??;
         let mut unchecked = Vec::new();
         for ((path, is_dir), reason) in paths.iter().zip(reasons) {
-            let reason = rules
-                .is_ignored(path, *is_dir)
+            let is_expected = known.expected.contains(path);
+            let reason = (!known.is_restore && rules.is_ignored(path, *is_dir))
                 .then_some(Reason::Ignored)
-                .or(reason);
-            unchecked.extend((reason.is_none() && !known.expected.contains(path)).then(|| path.clone()));
+                .or_else(|| reason.filter(|it| !is_expected || *it != Reason::NeedsLock));
+            unchecked.extend((reason.is_none() && !is_expected && !known.is_restore).then(|| path.clone()));
             known.obstacles.insert(path.clone(), reason);
         }
         let history = Arc::clone(&self.0);
