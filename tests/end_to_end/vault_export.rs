@@ -79,6 +79,70 @@ fn an_export_continues_and_replaces_only_its_own_files() -> Result<()> {
 }
 
 #[test]
+fn an_export_continues_after_deletions_and_keeps_a_file_that_it_cannot_replace() -> Result<()> {
+    let (mut anna, disk) = started()?;
+    save(&anna, &disk, "dir/deleted")?;
+    save(&anna, &disk, "cut short")?;
+    let out = disk.home.path().join("out");
+    ensure!(disk.export_to(&out, &disk.phrase, &[])?.code == Some(0));
+    fs::write(out.join("cut short"), "")?;
+    fs::remove_dir_all(anna.path("dir"))?;
+    back_up(&anna)?;
+    let again = disk.export_to(&out, &disk.phrase, &[])?;
+    fails(&again, 0, "dir/deleted: is kept from an earlier export")?;
+    ensure!(fs::read(out.join("cut short"))? == b"cut short" && out.join("dir/deleted").exists());
+
+    anna.write("first", "edited")?;
+    back_up(&anna)?;
+    anna.stop()?;
+    disk.objects("packs/")?.iter().try_for_each(fs::remove_file)?;
+    fails(&disk.export_to(&out, &disk.phrase, &[])?, DATA, "first: ")?;
+    ensure!(fs::read(out.join("first"))? == b"first");
+    Ok(())
+}
+
+#[test]
+fn an_export_skips_an_object_whose_read_fails() -> Result<()> {
+    let (mut anna, disk) = started()?;
+    let pack = disk.objects("packs/")?.remove(0);
+    save(&anna, &disk, "second")?;
+    anna.stop()?;
+    // Even root cannot read this.
+    fs::remove_file(&pack)?;
+    fs::create_dir(&pack)?;
+    let (exported, tree) = disk.export(&[])?;
+    fails(&exported, DATA, "Is a directory")?;
+    ensure!(tree.has("second") && !tree.has("first"), "{tree:?}");
+    Ok(())
+}
+
+#[test]
+fn an_earlier_save_is_not_uploaded_if_it_was_ignored_withdrawn_or_purged() -> Result<()> {
+    let anna = Device::started("anna")?;
+    let disk = Disk::new(&anna)?;
+    let (names, mut between) = (["ignored", "withdrawn", "purged", "kept"], String::new());
+    for content in ["a password", "none"] {
+        between = jiff::Timestamp::now().to_string();
+        names
+            .iter()
+            .try_for_each(|name| anna.write(name, format!("{content} in {name}")))?;
+        anna.ctl_ok(["wait", "--for", "in-sync"])?;
+    }
+    anna.ctl_ok(["ignore", "add", "ignored", "withdrawn"])?;
+    anna.ctl_ok(["ignore", "withdraw", "withdrawn", "--yes"])?;
+    anna.ctl_ok(["purge", "purged", "--yes"])?;
+    disk.add(&anna)?;
+    // The group still has the ignored file.
+    fails(&anna.ctl(["wait", "--for", "vault"])?, NO, "supply: ignored")?;
+    let (exported, tree) = disk.export(&["--at", &between])?;
+    ensure!(
+        names.map(|name| tree.has(name)) == [false, false, false, true],
+        "{exported:?}"
+    );
+    Ok(())
+}
+
+#[test]
 fn a_recovered_owner_is_asked_about_a_pending_purge() -> Result<()> {
     let mut group = Group::of(2)?;
     let disk = Disk::new(&group[0])?;

@@ -33,7 +33,7 @@ from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from mnemonic import Mnemonic
 
 PROTOCOL, HEADER, FOOTER, WRAP, MIB = b"p2p-sync/vault/1", 54, 20, 112, 1 << 20
-EVENTS, MANIFEST, PACK, REPLACED, KEYS = range(5)
+EVENTS, MANIFEST, PACK, REPLACED, KEYS, UPCOMING = range(6)
 RETIRED, HELD, RELEASED = range(128, 131)
 PUT, DEL, DISCARD, BYLINE = 16, 17, 18, 23
 FILE, DIRECTORY, LINK = range(3)
@@ -77,6 +77,7 @@ class Vault:
     def __init__(self, root: Path, key: X25519PrivateKey) -> None:
         self.group, self.keys = b"", dict[bytes, bytes]()
         self.events: dict[bytes, tuple[Any, bytes]] = {}
+        self.upcoming: dict[bytes, tuple[Any, bytes]] = {}
         self.manifests: dict[bytes, dict[bytes, dict[int, bytes]]] = defaultdict(lambda: defaultdict(dict))
         self.locations: dict[tuple[bytes, int], set[tuple[str, bytes, int, int]]] = defaultdict(set)
         self.described, self.replaced, self.damaged = set[str](), set[str](), dict[Path, Exception]()
@@ -124,9 +125,9 @@ class Vault:
     def add_record(self, writer: bytes, record: bytes, signature: bytes) -> None:
         Ed25519PublicKey.from_public_bytes(writer).verify(signature, PROTOCOL + b"\0" + self.group + record)
         tag, _, *fields = cbor2.loads(record)
-        if tag == EVENTS:
+        if tag in (EVENTS, UPCOMING):
             for head, _, items in fields[0]:
-                self.events[hashlib.sha256(b"\0" + head).digest()] = cbor2.loads(head), items
+                (self.events if tag == EVENTS else self.upcoming)[hashlib.sha256(b"\0" + head).digest()] = cbor2.loads(head), items
         elif tag == MANIFEST:
             self.manifests[fields[0]][writer][fields[1]] = fields[2]
         elif tag == PACK:
@@ -151,12 +152,21 @@ class Vault:
                 return decompress(self.unseal(header, offset, os.pread(pack.fileno(), length, offset)), MIB)
         raise ValueError("a chunk is missing or damaged")
 
+    def chunk_lists(self, content: bytes, size: int) -> list[list[tuple[bytes, int]]]:
+        """Returns a content's chunks with their positions, according to each writer."""
+        if size <= MIB:
+            return [[(content, 0)] if size else []]
+        lists = (b"".join(parts[first] for first in sorted(parts)) for parts in self.manifests[content].values())
+        return [[(hashes[at : at + 32], at // 32 + 1) for at in range(0, len(hashes), 32)] for hashes in lists]
+
+    def has_content(self, content: bytes, size: int) -> bool:
+        def has_chunk(chunk: tuple[bytes, int]) -> bool:
+            return any(name not in self.replaced for name, *_ in self.locations[chunk])
+
+        return any(all(map(has_chunk, chunks)) for chunks in self.chunk_lists(content, size))
+
     def write_content(self, content: bytes, size: int, path: bytes) -> None:
-        candidates = [[(content, 0)] if size else []]
-        if size > MIB:
-            lists = (b"".join(parts[first] for first in sorted(parts)) for parts in self.manifests[content].values())
-            candidates = [[(hashes[at : at + 32], at // 32 + 1) for at in range(0, len(hashes), 32)] for hashes in lists]
-        for chunks in candidates:
+        for chunks in self.chunk_lists(content, size):
             with suppress(ValueError), open(path, "wb") as file:
                 whole = blake3()
                 for chunk in chunks:
@@ -249,13 +259,21 @@ def copy_names(copy: Version) -> Iterator[bytes]:
         yield os.path.join(parent, cut(stem, 255 - len(end)) + end)
 
 
+def is_valid(path: bytes) -> bool:
+    return b"\0" not in path and not {b"", b".", b".."} & set(path.split(b"/"))
+
+
+def implied(path: bytes) -> Version:
+    return Version(path, (0, b"", 0), None, None, DIRECTORY, 0o755)
+
+
 def build_tree(paths: dict[bytes, Heads]) -> dict[bytes, Version]:
     puts = {path: live for path, heads in paths.items() if (live := [head for head in heads if head.kind is not None])}
-    for path in [path for path in puts if b"\0" in path or {b"", b".", b".."} & set(path.split(b"/"))]:
+    for path in [path for path in puts if not is_valid(path)]:
         problems.append(f"{path!r} is not a valid path")
         del puts[path]
     parents = {path[: slash.start()] for path in puts for slash in re.finditer(b"/", path)}
-    tree = {path: Version(path, (0, b"", 0), None, None, DIRECTORY, 0o755) for path in parents}
+    tree = {path: implied(path) for path in parents}
     copies: list[Version] = []
     for path, live in puts.items():
         live.sort(key=lambda head: head.order)
@@ -269,6 +287,21 @@ def build_tree(paths: dict[bytes, Heads]) -> dict[bytes, Version]:
     for copy in sorted(copies, key=lambda copy: copy.order):
         tree[next(name for name in copy_names(copy) if name not in tree)] = copy
     return tree
+
+
+def add_upcoming(vault: Vault, paths: dict[bytes, Heads], tree: dict[bytes, Version]) -> None:
+    for event, (head, body) in sorted(vault.upcoming.items(), key=lambda pair: (pair[1][0][4], pair[0])):
+        for index, item in enumerate(map(cbor2.loads, cbor2.loads(body)[1] if event not in vault.events else [])):
+            if item[0] != PUT or item[2] != FILE or not item[5] or item[9] is not None:
+                continue
+            new = Version(item[1], (head[4], event, index), head, None, *item[2:7])
+            parents = [new.path[: slash.start()] for slash in re.finditer(b"/", new.path)]
+            is_free = all(tree[path].kind == DIRECTORY for path in parents if path in tree)
+            is_free &= new.path not in tree or tree[new.path].kind != DIRECTORY
+            is_latest = all(known.order < new.order for known in paths.get(new.path, ()))
+            if is_valid(new.path) and is_free and is_latest and vault.has_content(new.content, new.size):
+                problems.append(f"{new.path!r} is from an unfinished backup")
+                tree.update({path: implied(path) for path in parents if path not in tree} | {new.path: new})
 
 
 def restore(vault: Vault, tree: dict[bytes, Version], target: bytes) -> None:
@@ -304,7 +337,10 @@ def main(location: Path, target: Path) -> str | None:
     problems.extend(f"event {seq - 1} of {by.hex()} is missing" for by, seq in logged if seq and (by, seq - 1) not in logged)
     target.mkdir(parents=True, exist_ok=True)
     require(not any(target.iterdir()), f"{target} is not empty")
-    restore(vault, build_tree(fold(vault.events)), bytes(target))
+    paths = fold(vault.events)
+    tree = build_tree(paths)
+    add_upcoming(vault, paths, tree)
+    restore(vault, tree, bytes(target))
     return "\n".join(problems) or None
 
 

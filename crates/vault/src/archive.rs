@@ -11,7 +11,7 @@ use crate::index::{Index, Trust};
 use crate::keys;
 use crate::object::{self, Cipher, Header};
 use crate::pack::PackInfo;
-use crate::reader::{Reader, Unusable};
+use crate::reader::{ContentRef, Reader, Unusable};
 use crate::record::{self, Record};
 use crate::storage::{Kind, ObjectId, Storage};
 use crate::writer::retention::files_of;
@@ -24,6 +24,7 @@ pub struct Archive {
     /// The packs that no record describes.
     pub(crate) undescribed: Vec<PackInfo>,
     orphans: Vec<(ObjectId, u64)>,
+    upcoming: Vec<SignedEvent>,
 }
 
 impl Archive {
@@ -47,6 +48,7 @@ impl Archive {
             ),
             undescribed: Vec::new(),
             orphans: Vec::new(),
+            upcoming: Vec::new(),
         };
         let secret = SigningKey::from_bytes(secret);
         for (id, size) in key_objects {
@@ -88,6 +90,27 @@ impl Archive {
     #[must_use]
     pub fn orphans(&self) -> &[(ObjectId, u64)] {
         &self.orphans
+    }
+
+    /// Returns the events that a writer has held back for an upload, and never logged.
+    #[must_use]
+    pub fn upcoming(&self) -> &[SignedEvent] {
+        &self.upcoming
+    }
+
+    /// Returns whether each chunk of a content is in a pack that no writer has given up. It reads nothing from the storage.
+    ///
+    /// # Errors
+    /// [`Error::Index`].
+    pub fn has(&self, content: ContentRef) -> Result<bool, Error> {
+        let Some(hashes) = self.reader.chunks_of(content)? else {
+            return Ok(false);
+        };
+        let index = lock(&self.reader.index);
+        hashes.iter().try_fold(true, |has, hash| {
+            let best = index.places(hash)?.into_iter().next();
+            Ok(has && !best.map_or(Ok(true), |it| index.is_given_up(it.pack))?)
+        })
     }
 
     fn find_orphans(&mut self, events: &[SignedEvent]) -> Result<(), Error> {
@@ -164,7 +187,7 @@ impl Archive {
             .map(Ok)
     }
 
-    fn read_logs(&self, logs: &[(ObjectId, u64)]) -> Result<Vec<SignedEvent>, Error> {
+    fn read_logs(&mut self, logs: &[(ObjectId, u64)]) -> Result<Vec<SignedEvent>, Error> {
         let (reader, mut seen, mut events) = (&self.reader, HashSet::new(), Vec::new());
         for &(id, size) in logs {
             let payload = match self.fetch(id, size)? {
@@ -179,6 +202,7 @@ impl Archive {
                 let index = lock(&reader.index);
                 match reader.note(id, signed.open(reader.group).map_err(Unusable::from)) {
                     Some(Record::Events(some)) => events.extend(some),
+                    Some(Record::Upcoming(some)) => self.upcoming.extend(some),
                     Some(record) => {
                         index.together(|| index.add_record(&record, signed.writer, Trust::Writer))?;
                     }
@@ -205,6 +229,8 @@ impl Archive {
             )
         });
         events.dedup();
+        let logged = HashSet::<_>::from_iter(events.iter().map(SignedEvent::id));
+        self.upcoming.retain(|it| !logged.contains(&it.id()));
         Ok(events)
     }
 

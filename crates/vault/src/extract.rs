@@ -2,6 +2,7 @@
 //!
 //! **A file gets its name only once it is whole and verified.** Links come after everything else, so nothing is written through one.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -41,6 +42,8 @@ pub struct Extraction<'a> {
     root: OwnedFd,
     /// The directory for unfinished files, and the number of the next one.
     unfinished: (OwnedFd, AtomicU64),
+    /// The files of an earlier export that may be replaced.
+    outdated: HashSet<RelPath>,
     /// The bytes that were written so far.
     pub written: AtomicU64,
 }
@@ -72,7 +75,12 @@ impl<'a> Extraction<'a> {
     ///
     /// # Errors
     /// [`Error::Io`].
-    pub fn new(archive: &'a Archive, dir: &Path, unfinished: &Path) -> Result<Self, Error> {
+    pub fn new(
+        archive: &'a Archive,
+        dir: &Path,
+        unfinished: &Path,
+        outdated: HashSet<RelPath>,
+    ) -> Result<Self, Error> {
         let open = |dir: &Path| {
             fs::open_dir(dir).map_err(|error| Error::io(format!("open {}", dir.display()), error))
         };
@@ -80,6 +88,7 @@ impl<'a> Extraction<'a> {
             archive,
             root: open(dir)?,
             unfinished: (open(unfinished)?, AtomicU64::new(0)),
+            outdated,
             written: AtomicU64::new(0),
         })
     }
@@ -173,9 +182,12 @@ impl<'a> Extraction<'a> {
         Ok(failure)
     }
 
-    /// It replaces nothing, since two names may be the same on a file system that ignores case.
+    /// It replaces only an outdated file, since two names may be the same on a file system that ignores case.
     fn rename(&self, name: &str, path: &RelPath) -> Result<(), Errno> {
         let rename = |flags| fs::rename(&self.unfinished.0, name, &self.root, path.as_bytes(), flags);
+        if self.outdated.contains(path) {
+            return rename(RenameFlags::empty());
+        }
         match rename(RenameFlags::NOREPLACE) {
             Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP)
                 if fs::stat_at(&self.root, path.as_bytes()).is_err() =>

@@ -26,6 +26,8 @@ const CRITICAL: u64 = 128;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Record {
     Events(Vec<SignedEvent>),
+    /// Events that are held back until an upload ends. They only name its files for an export.
+    Upcoming(Vec<SignedEvent>),
     Manifest {
         content: ContentHash,
         first: u32,
@@ -88,8 +90,9 @@ impl Record {
 
     fn write(&self, e: &mut Encoder<Vec<u8>>, time_ms: u64) -> Encoded {
         match self {
-            Self::Events(events) => {
-                e.array(3)?.u8(0)?.u64(time_ms)?.array(events.len() as u64)?;
+            Self::Events(events) | Self::Upcoming(events) => {
+                let tag = if matches!(self, Self::Events(_)) { 0 } else { 5 };
+                e.array(3)?.u8(tag)?.u64(time_ms)?.array(events.len() as u64)?;
                 for event in events {
                     e.array(3)?
                         .bytes(&event.header)?
@@ -132,15 +135,8 @@ impl Record {
         let d = &mut Decoder::new(bytes);
         let (fields, tag, _time) = (d.array()?.ok_or(Invalid)?, d.u64()?, d.u64()?);
         Ok(match (tag, fields) {
-            (0, 3..) => Self::Events(list(d, MAX_LIST, |d| {
-                triple(d)?;
-                let (header, signature, body) = (d.bytes()?.into(), fixed(d)?, d.bytes()?.into());
-                Ok(SignedEvent {
-                    header,
-                    signature,
-                    body,
-                })
-            })?),
+            (0, 3..) => Self::Events(list(d, MAX_LIST, event)?),
+            (5, 3..) => Self::Upcoming(list(d, MAX_LIST, event)?),
             (1, 5..) => {
                 let (content, first) = (ContentHash::new(fixed(d)?), d.u32()?);
                 let (hashes, rest) = d.bytes()?.as_chunks();
@@ -167,7 +163,7 @@ impl Record {
                 removals: list(d, MAX_LIST, |d| fixed(d).map(EventId::new))?,
                 keys: list(d, MAX_LIST, |d| fixed(d).map(DataKey))?,
             },
-            (0..=4 | 128..=130, _) => return Err(Invalid),
+            (0..=5 | 128..=130, _) => return Err(Invalid),
             _ => Self::Unknown(tag),
         })
     }
@@ -245,6 +241,15 @@ fn list<T>(
 ) -> Result<Vec<T>, Invalid> {
     let len = d.array()?.filter(|len| *len <= limit as u64).ok_or(Invalid)?;
     (0..len).map(|_| read(d)).collect()
+}
+
+fn event(d: &mut Decoder<'_>) -> Result<SignedEvent, Invalid> {
+    triple(d)?;
+    Ok(SignedEvent {
+        header: d.bytes()?.into(),
+        signature: fixed(d)?,
+        body: d.bytes()?.into(),
+    })
 }
 
 fn triple(d: &mut Decoder<'_>) -> Result<(), Invalid> {

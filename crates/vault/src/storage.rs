@@ -1,15 +1,20 @@
 //! The interface to a vault's storage.
 
 pub(crate) mod directory;
+mod patient;
 pub(crate) mod s3;
 pub(crate) mod site;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 
 use crate::Error;
+
+/// How long an export or a recovery waits for an outage to end.
+const PATIENCE: Duration = Duration::from_mins(15);
 
 /// The BLAKE3 hash of an object's bytes.
 pub(crate) type Name = [u8; 32];

@@ -49,8 +49,9 @@ async fn open(request: v1::ListVaultGroupsRequest) -> Result<Opened, Status> {
     let phrase: [u8; 32] = request.secret.try_into().map_err(invalid)?;
     let opened = tokio::task::spawn_blocking(move || {
         let site = place.site(None)?;
-        site.persist(|why| tracing::warn!(why, "Cannot read the vault"));
-        let groups = open_all(&site, &phrase, "phrase")?;
+        let groups = open_all(&site, &phrase, "phrase", |why| {
+            tracing::warn!(why, "Cannot read the vault")
+        })?;
         Ok(Opened {
             place,
             phrase,
@@ -226,6 +227,8 @@ fn build_state(
         store.view().map_err(failed)?,
     );
     let skipped = replay(&mut rebuilder, (&store, &view), &mut events).map_err(failed)?;
+    // Only an export has the files of an unfinished backup.
+    let skipped = skipped + archive.upcoming().len() as u64;
     let write = |batch: Option<Batch>| match batch {
         _ if view.failed() => Err(failed(StoreError::Refused)),
         batch => batch

@@ -3,7 +3,6 @@
 mod ledger;
 mod resuming;
 
-use std::collections::HashSet;
 use std::fs::DirBuilder;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write};
 use std::path::{Path, PathBuf};
@@ -138,7 +137,6 @@ impl Export {
         let access = vault::bucket_from_env(self.endpoint.clone(), self.region.clone());
         let place = Place::parse(location.as_os_str().as_bytes(), access.fields())?;
         let site = place.site(None)?;
-        site.persist(|why| print_error(&format!("warning: {why}")));
         // Before the phrase is typed.
         if site.find_all()?.is_empty() {
             return Err(OpenError::Empty.into());
@@ -160,12 +158,13 @@ impl Export {
             archive,
             events,
             summary,
-        } = self.choose(open_all(&site, &self.secret()?, key)?, key)?;
+        } = self.choose(open_all(&site, &self.secret()?, key, warn)?, key)?;
         // A closed pipe must not end the export.
         let _ = writeln!(out, "Exporting {}", describe(&summary));
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.dir);
         created.map_err(|error| format!("Cannot create {}: {error}", self.dir.display()))?;
         let (ledger, skipped) = self.ledger(&archive, events)?;
+        let unfinished = ledger.unfinished().len() as u64;
         let Written {
             files,
             bytes,
@@ -186,24 +185,24 @@ impl Export {
                 format_time(start.try_into().ok(), "%Y-%m-%d %H:%M:%S")
             );
         }
-        report(&archive, skipped, lacking)
+        report(&archive, skipped, unfinished, lacking)
     }
 
     /// Returns the ledger to export, and the number of events that could not be applied.
     fn ledger(&self, archive: &Archive, events: Vec<SignedEvent>) -> Result<(Ledger, u64), ExportError> {
         resuming::remove_temporaries(&self.dir);
         resuming::clean_up_on_signal(&self.dir)?;
-        let mut ledger = Ledger::rebuild(archive.group(), events, &self.dir)?;
+        let mut ledger = Ledger::rebuild(archive, events, &self.dir)?;
         let skipped = ledger.skipped;
         if let Some(time) = self.at {
             ledger = ledger
-                .before(time, &self.dir)?
+                .before(archive, time, &self.dir)?
                 .ok_or_else(|| "The folder did not exist at that time".to_owned())?;
         }
         for (path, entry) in ledger.after_gaps() {
             let change = if entry.is_some() { "saved" } else { "deleted" };
-            print_error(&format!(
-                "warning: {}: was {change} after a change that is lost",
+            warn(&format!(
+                "{}: was {change} after a change that is lost",
                 escape(path.as_bytes())
             ));
         }
@@ -263,6 +262,10 @@ impl Export {
     }
 }
 
+fn warn(text: &str) {
+    print_error(&format!("warning: {text}"));
+}
+
 struct Written {
     files: u64,
     bytes: u64,
@@ -272,7 +275,7 @@ struct Written {
 
 fn write(archive: &Archive, ledger: Ledger, dir: &Path) -> Result<Written, ExportError> {
     let mut tree = ledger.tree()?;
-    let done: HashSet<RelPath> = resuming::take_stock(dir, &tree, &ledger)?;
+    let resuming::Stock { done, outdated } = resuming::take_stock(dir, &tree, &ledger)?;
     let mut files = tree.iter().filter(|(_, entry)| !entry.node.is_dir()).count() as u64;
     let todo = Vec::from_iter(tree.iter().filter(|(path, _)| !done.contains(path)).cloned());
     let size_of = |tree: &[(RelPath, Entry)]| {
@@ -285,12 +288,17 @@ fn write(archive: &Archive, ledger: Ledger, dir: &Path) -> Result<Written, Expor
     let unfinished = tempfile::Builder::new()
         .prefix(resuming::TEMPORARY)
         .tempdir_in(dir)?;
-    let extraction = Extraction::new(archive, dir, unfinished.path())?;
+    let extraction = Extraction::new(
+        archive,
+        dir,
+        unfinished.path(),
+        outdated.keys().cloned().collect(),
+    )?;
     let mut failures = with_progress(&extraction, total, || extraction.write_files(&todo))?;
     failures.sort_by_key(|(path, _)| *path);
     let mut lacking = 0;
     let mut list = |path: &RelPath, problem: String, is_absent: bool| {
-        print_error(&format!("warning: {}: {problem}", escape(path.as_bytes())));
+        warn(&format!("{}: {problem}", escape(path.as_bytes())));
         (lacking, files) = (lacking + 1, files.saturating_sub(is_absent.into()));
     };
     let describe = |failure: &Failure| match failure {
@@ -304,7 +312,7 @@ fn write(archive: &Archive, ledger: Ledger, dir: &Path) -> Result<Written, Expor
             .into_iter()
             .flatten()
         {
-            if extraction.write_file(path, &older)?.is_none() {
+            if outdated.get(path) == Some(&older.node) || extraction.write_file(path, &older)?.is_none() {
                 substitute = Some(local_time(older.mtime_ns / 1_000_000));
                 break;
             }
@@ -350,28 +358,35 @@ fn with_progress<T>(extraction: &Extraction<'_>, total: u64, work: impl FnOnce()
     })
 }
 
-fn report(archive: &Archive, skipped: u64, lacking: u64) -> Result<(), ExportError> {
+fn report(archive: &Archive, skipped: u64, unfinished: u64, lacking: u64) -> Result<(), ExportError> {
     let unusable = archive.unusable();
     for (object, why) in &unusable {
         let why = match why {
-            Unusable::Damaged => "is missing or damaged",
+            Unusable::Damaged => "is missing, unreadable or damaged",
             Unusable::Archived => "is archived; restore it at the provider, and run this command again",
             Unusable::NoKey => "cannot be opened with this key; it may hold later changes",
             Unusable::Newer => "needs a later release",
         };
-        print_error(&format!("warning: The vault's object {object} {why}"));
+        warn(&format!("The vault's object {object} {why}"));
     }
-    for (pack, count) in archive.orphans() {
+    // The files of an unfinished backup explain the chunks that no change refers to.
+    let orphans = if unfinished > 0 { &[] } else { archive.orphans() };
+    for (pack, count) in orphans {
         let chunks = counted(*count, "chunk", "chunks");
-        print_error(&format!(
-            "warning: The vault's object {pack} has {chunks} that no change refers to; the last backup is unfinished, or its log is lost"
+        warn(&format!(
+            "The vault's object {pack} has {chunks} that no change refers to; the last backup is unfinished, or its log is lost"
         ));
     }
     let problems = [
         (
-            archive.orphans().len() as u64,
+            orphans.len() as u64,
             "pack has newer contents than the log",
             "packs have newer contents than the log",
+        ),
+        (
+            unfinished,
+            "file is from an unfinished backup, whose other changes are missing",
+            "files are from an unfinished backup, whose other changes are missing",
         ),
         (
             lacking,

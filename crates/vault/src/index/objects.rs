@@ -201,7 +201,7 @@ impl Index {
     pub(crate) fn forget_log(&self) -> Result<(), Error> {
         Ok(self.0.execute_batch(
             "DELETE FROM copies; DELETE FROM replaced; DELETE FROM events; DELETE FROM manifests; DELETE FROM inbox;
-             DELETE FROM retired; DELETE FROM holds; DELETE FROM meta WHERE name IN ('is_purged', 'listed');
+             DELETE FROM retired; DELETE FROM holds; DELETE FROM meta WHERE name IN ('is_purged', 'listed', 'upcoming');
              UPDATE packs SET is_logged = 0; UPDATE objects SET state = 0 WHERE kind != 2",
         )?)
     }

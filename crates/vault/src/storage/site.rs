@@ -3,13 +3,14 @@
 use std::ffi::OsStr;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_platform::ext::OsStrExt as _;
 
 use super::Storage;
 use super::directory::Directory;
+use super::patient::Patient;
 use super::s3::{Address, Bucket};
 use crate::Error;
 use crate::keys::directory_name;
@@ -78,11 +79,27 @@ impl Site {
         }
     }
 
-    /// Makes a bucket wait for a server that fails after it has worked. `notify` gets the cause of each long outage.
-    pub fn persist(&self, notify: fn(&str)) {
+    /// Like [`Self::find_all`], but from now on the storage waits for an outage to end, and takes an unreadable object for
+    /// absent. `notify` gets the cause of either.
+    ///
+    /// # Errors
+    /// If the location cannot be listed.
+    pub fn find_all_patiently(&self, notify: fn(&str)) -> Result<Vec<Found>, Error> {
         if let Self::Bucket(bucket) = self {
             bucket.persist(notify);
         }
+        let patient = |storage| {
+            Arc::new(Patient {
+                storage,
+                notify,
+                skipped: Mutex::default(),
+            })
+        };
+        Ok(Vec::from_iter(
+            self.find_all()?
+                .into_iter()
+                .map(|(name, it)| (name, patient(it) as _)),
+        ))
     }
 
     /// Returns all groups, for reading.

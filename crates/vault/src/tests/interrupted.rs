@@ -2,11 +2,13 @@
 
 use std::sync::atomic::Ordering;
 
+use p2p_sync_core::ids::ContentHash;
+
 use super::MIB;
 use super::rig::{Files, PHRASE, Rig, noise};
 use super::syncing::pair;
 use crate::object::HEADER_LEN;
-use crate::{Depth, Kind, ObjectId, Storage as _};
+use crate::{Depth, Kind, ObjectId, Storage as _, lock};
 
 fn photos() -> Files {
     (0..24)
@@ -205,4 +207,48 @@ fn a_long_list_of_packs_is_read_daily_and_when_another_writer_adds_one() {
     );
     rig.pass(1);
     assert_eq!(listings(&mut rig), 1);
+}
+
+#[test]
+fn a_large_file_that_fits_is_stored_beside_a_slightly_larger_one_that_does_not() {
+    let mut rig = Rig::new();
+    rig.storage.capacity.store(40 * MIB, Ordering::Relaxed);
+    rig.folder
+        .save([("film", &noise(1, 48 * MIB)), ("talk", &noise(2, 33 * MIB))]);
+    assert_eq!(names(&rig.update().missing), ["film"]);
+    assert!(rig.has(&PHRASE, &noise(2, 33 * MIB)));
+}
+
+#[test]
+fn edits_that_wait_for_an_upload_are_named_once() {
+    let mut rig = Rig::new();
+    save(
+        &mut rig,
+        &photos().into_keys().map(|name| (name, vec![1])).collect(),
+    );
+    rig.update();
+    let before = rig.folder.files();
+    save(&mut rig, &photos());
+    // Two log objects and a pack, and then nothing but packs.
+    for allowed in [3, 1] {
+        rig.storage.fail_after(Some((allowed, false)));
+        assert!(rig.try_update(Depth::Listing).is_err());
+        let archive = rig.open(&PHRASE).unwrap().0;
+        let has = |bytes: &Vec<u8>| archive.has((ContentHash::of(bytes), bytes.len() as u64)).unwrap();
+        assert!(archive.upcoming().len() == 1 && photos().values().any(has));
+        assert!(rig.export(&PHRASE) == (before.clone(), 0));
+    }
+    rig.storage.fail_after(None);
+    assert!(rig.update().is_complete() && rig.open(&PHRASE).unwrap().0.upcoming().is_empty());
+}
+
+#[test]
+fn a_backup_is_incomplete_while_a_pack_is_archived() {
+    let mut rig = Rig::new();
+    rig.folder.save([("file", &noise(1, 300))]);
+    assert!(rig.update().is_complete());
+    lock(&rig.storage.archived).extend(rig.storage.ids(Kind::Pack));
+    assert!(rig.update().gap.unwrap().contains("archived"));
+    lock(&rig.storage.archived).clear();
+    assert!(rig.update().is_complete());
 }

@@ -1,6 +1,6 @@
 //! Storage in memory, with faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -16,6 +16,7 @@ pub(super) struct Memory {
     is_offline: Mutex<bool>,
     pub(super) forbids_deletion: AtomicBool,
     pub(super) uploads_late: AtomicBool,
+    pub(super) archived: Mutex<BTreeSet<ObjectId>>,
     /// The bytes that fit; 0 for any number.
     pub(super) capacity: AtomicUsize,
     pub(super) pack_listings: AtomicUsize,
@@ -141,6 +142,10 @@ impl Storage for Memory {
             self.replace(id, None);
         }
         Ok(is_allowed)
+    }
+
+    fn archived(&self) -> BTreeSet<ObjectId> {
+        lock(&self.archived).clone()
     }
 
     fn uploads_late(&self) -> bool {

@@ -108,3 +108,15 @@ fn storage_that_forbids_deletion_is_not_merged_again() {
     rig.update();
     assert!(logs(&rig) <= 4 && rig.has(&PHRASE, &1_usize.to_be_bytes()));
 }
+
+#[test]
+fn a_save_takes_no_more_steps_while_merged_objects_wait_for_their_deletion() {
+    let mut rig = Rig::new();
+    let steps = [1, 120].map(|earlier| {
+        edit(&mut rig, earlier);
+        rig.folder.steps = 0;
+        edit(&mut rig, 1);
+        rig.folder.steps
+    });
+    assert!(rig.update().has_merged && steps[0] == steps[1], "{steps:?}");
+}

@@ -55,6 +55,8 @@ pub(super) struct Folder {
     contents: HashMap<ContentHash, Vec<u8>>,
     /// Whether it imports events; otherwise they all seem to lack an earlier one.
     pub(super) imports: bool,
+    /// The steps that writers have reported.
+    pub(super) steps: usize,
 }
 
 /// A folder during one reading or update.
@@ -77,6 +79,7 @@ impl Folder {
             files,
             contents,
             imports: false,
+            steps: 0,
         };
         folder.group = folder.publish(Vec::new(), 0).as_group();
         folder
@@ -281,6 +284,7 @@ impl Source for Running<'_> {
 
     fn progress(&self, _: Step, done: u64, total: u64) -> Result<(), Error> {
         assert!(done <= total);
+        lock(&self.0).steps += 1;
         Ok(())
     }
 }

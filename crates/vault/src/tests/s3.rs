@@ -149,10 +149,9 @@ fn erasing_deletes_the_versions_or_says_that_they_stay() {
 fn a_persistent_client_outlasts_an_outage_but_not_a_wrong_address() {
     let (endpoint, server) = s3_server::start();
     let site = Site::Bucket(bucket(&endpoint, KEY, 60_000));
-    site.persist(|_| {});
     for has_worked in [false, true] {
         lock(&server).faults = vec![Fault::Close; 12].into();
-        assert_eq!(site.find_all().is_ok(), has_worked);
+        assert_eq!(site.find_all_patiently(|_| {}).is_ok(), has_worked);
         lock(&server).faults.clear();
         site.find_all().unwrap();
     }

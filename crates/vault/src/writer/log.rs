@@ -1,5 +1,7 @@
 //! Writes records to log objects.
 
+use p2p_sync_core::ledger::SignedEvent;
+
 use super::{COPIES, Content, Source, Writer, each_event};
 use crate::Error;
 use crate::index::Trust;
@@ -124,6 +126,7 @@ impl Writer {
         &self,
         source: &dyn Source,
         range: (u64, u64),
+        record: fn(Vec<SignedEvent>) -> Record,
         batch: &mut Batch,
     ) -> Result<(), Error> {
         let (mut events, mut size) = (Vec::new(), 0);
@@ -134,13 +137,13 @@ impl Writer {
             }
             if size >= TARGET_SIZE {
                 size = 0;
-                self.log(source, &Record::Events(std::mem::take(&mut events)), batch)?;
+                self.log(source, &record(std::mem::take(&mut events)), batch)?;
             }
             Ok(())
         })?;
         match events.is_empty() {
             true => Ok(()),
-            false => self.log(source, &Record::Events(events), batch),
+            false => self.log(source, &record(events), batch),
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! **No file is replaced or deleted in the vault's tree before the uploads that follow that change have been tried.** Edited files
 //! go first, then the events up to the first deletion, then new files, the other events, and last old versions.
+//! The events that wait for a long upload are first logged as upcoming, so that an export finds the files that are stored.
 
 use std::collections::HashSet;
 
@@ -12,6 +13,7 @@ use p2p_sync_core::ledger::{EventKind, Item};
 use super::log::Batch;
 use super::{COPIES, Content, File, Source, Writer, each_event, retention};
 use crate::pack::TARGET_SIZE;
+use crate::record::Record;
 use crate::{DAY_MS, Error};
 
 /// The events with numbers greater than the first, and at most the second.
@@ -77,6 +79,11 @@ impl Writer {
         self.index.add_due(old, false)?;
         let (edited, before_deletions) = retention::edits(source, events)?;
         let (edited, new): (Vec<_>, Vec<_>) = files.iter().partition(|it| edited.contains(&it.path));
+        if !is_first && !fits_one_pack(files) {
+            let is_short = fits_one_pack(edited.iter().copied());
+            let waiting = if is_short { before_deletions } else { events.0 };
+            self.log_upcoming(source, (waiting, events.1), &contents(files))?;
+        }
         let mut unfit = self.store(source, &contents(edited))?;
         if !is_first && unfit.is_empty() && !fits_one_pack(new.iter().copied()) {
             self.announce(source, (events.0, before_deletions), &contents(files))?;
@@ -100,8 +107,26 @@ impl Writer {
     fn announce(&self, source: &dyn Source, events: Events, contents: &[Content]) -> Result<(), Error> {
         let mut batch = Batch::new(COPIES);
         self.log_contents(source, contents, &mut batch)?;
-        self.log_events(source, events, &mut batch)?;
+        self.log_events(source, events, Record::Events, &mut batch)?;
         self.flush(source, &mut batch)
+    }
+
+    /// Logs manifests, and as upcoming those events that no earlier attempt has logged so.
+    fn log_upcoming(
+        &self,
+        source: &dyn Source,
+        (after, last): Events,
+        contents: &[Content],
+    ) -> Result<(), Error> {
+        let after = after.max(self.index.get("upcoming")?.map_or(0, i64::cast_unsigned));
+        if after >= last {
+            return Ok(());
+        }
+        let mut batch = Batch::new(COPIES);
+        self.log_contents(source, contents, &mut batch)?;
+        self.log_events(source, (after, last), Record::Upcoming, &mut batch)?;
+        self.flush(source, &mut batch)?;
+        self.index.set("upcoming", last.cast_signed())
     }
 
     /// Logs the new packs, the manifests of those contents that are stored, and then the events.
@@ -133,10 +158,13 @@ impl Writer {
         let mut rest = Vec::from_iter(contents.iter().copied().filter(|it| it.size < limit));
         if let Some(cause) = self.try_upload(source, &mut rest)? {
             rest.sort_by_key(|it| it.size);
-            let mut groups = rest.chunk_by(|a, b| a.size.checked_ilog2() == b.size.checked_ilog2());
             // Not everything fits, so the largest need not be tried again.
-            let mut size = groups.next_back().map_or(limit, |group| group[0].size);
-            for group in groups {
+            let mut size = rest.pop().map_or(limit, |it| it.size);
+            // Large files go one by one, since the next could take the space for the end of the last.
+            let are_alike = |a: &Content, b: &Content| {
+                a.size.checked_ilog2() == b.size.checked_ilog2() && b.size < TARGET_SIZE as u64
+            };
+            for group in rest.chunk_by(are_alike) {
                 if self.try_upload(source, &mut group.to_vec())?.is_some() {
                     size = group[0].size;
                     break;

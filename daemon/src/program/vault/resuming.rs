@@ -1,19 +1,20 @@
 //! Continues an interrupted export. The directory itself shows what is done, so nothing else is stored.
 //!
-//! **Nothing in the directory is changed unless all of it is in the vault's history.**
+//! **Nothing in the directory is changed unless all of it is in the vault's history, and a file stays until its replacement is whole.**
 
-use std::collections::{BTreeMap, HashSet};
-use std::fs::{self, File};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fs::{self, File, Permissions};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
-use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_platform::ext::{OsStrExt as _, PermissionsExt as _};
+use p2p_sync_proto::words::escape;
 
-use super::ExportError;
 use super::ledger::Ledger;
+use super::{ExportError, warn};
 use crate::program::signals::Signals;
 
 /// Starts the names of an export's temporary directories.
@@ -51,14 +52,23 @@ pub(super) fn clean_up_on_signal(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the entries of the tree that are in the directory already. Earlier versions of its files are removed.
+/// The entries of a tree that an earlier export has written.
+#[derive(Default)]
+pub(super) struct Stock {
+    pub(super) done: HashSet<RelPath>,
+    /// The files that are there in another version.
+    pub(super) outdated: HashMap<RelPath, Node>,
+}
+
+/// Examines the directory, and prepares it for the rest of the tree. Files that the tree no longer has stay, and are named.
 pub(super) fn take_stock(
     dir: &Path,
     tree: &[(RelPath, Entry)],
     ledger: &Ledger,
-) -> Result<HashSet<RelPath>, ExportError> {
+) -> Result<Stock, ExportError> {
     let wanted = BTreeMap::from_iter(tree.iter().map(|(path, entry)| (path, &entry.node)));
-    let (mut done, mut outdated, mut open) = (HashSet::new(), Vec::<PathBuf>::new(), vec![dir.to_owned()]);
+    let (mut stock, mut open) = (Stock::default(), vec![dir.to_owned()]);
+    let (mut dirs, mut gone, mut in_the_way) = (Vec::new(), Vec::new(), Vec::new());
     while let Some(parent) = open.pop() {
         for entry in fs::read_dir(&parent)? {
             let (entry, is_top) = (entry?, parent == dir);
@@ -72,20 +82,38 @@ pub(super) fn take_stock(
                 format!("{dir} is not empty, and {name} is not from an earlier export; name a new directory")
             };
             let path = RelPath::parse(name.as_os_str().as_bytes()).map_err(|_| foreign())?;
-            let node = wanted.get(&path).ok_or_else(foreign)?;
-            let found = node_at(&place)?.ok_or_else(foreign)?;
-            if found == **node {
-                open.extend(found.is_dir().then_some(place));
-                done.insert(path);
-            } else if ledger.versions(&path).iter().any(|it| it.node == found) {
-                outdated.push(place);
-            } else {
-                return Err(foreign().into());
+            let (node, found) = (wanted.get(&path).copied(), node_at(&place)?.ok_or_else(foreign)?);
+            let is_version = || ledger.versions(&path).iter().any(|it| it.node == found);
+            // A power cut can leave an empty file.
+            let is_empty = matches!(found, Node::File { size: 0, .. });
+            open.extend(found.is_dir().then(|| place.clone()));
+            match node {
+                Some(node) if *node == found => {
+                    dirs.extend(found.is_dir().then_some(place));
+                    stock.done.insert(path);
+                }
+                Some(Node::File { .. }) if is_empty || is_version() => {
+                    drop(stock.outdated.insert(path, found))
+                }
+                Some(_) if is_version() => in_the_way.push(place),
+                None if found.is_dir() => {}
+                None if is_version() || (found.size() == 0 && ledger.has_had(&path)) => gone.push(path),
+                _ => return Err(foreign().into()),
             }
         }
     }
-    outdated.iter().try_for_each(fs::remove_file)?;
-    Ok(done)
+    for dir in dirs {
+        // The export sets its mode again in the end, and reports what it cannot write.
+        let _ = fs::set_permissions(dir, Permissions::from_mode(0o700));
+    }
+    in_the_way.iter().try_for_each(fs::remove_file)?;
+    for path in gone {
+        warn(&format!(
+            "{}: is kept from an earlier export, but was deleted or moved since",
+            escape(path.as_bytes())
+        ));
+    }
+    Ok(stock)
 }
 
 fn node_at(path: &Path) -> io::Result<Option<Node>> {

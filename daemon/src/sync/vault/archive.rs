@@ -58,9 +58,14 @@ pub(crate) enum OpenError {
     WrongKey(&'static str, String),
 }
 
-/// Returns the groups that a secret opens, at least one. `key` is what the user calls it.
-pub(crate) fn open_all(site: &Site, secret: &[u8; 32], key: &'static str) -> Result<Vec<Found>, OpenError> {
-    let (groups, mut found, mut notes) = (site.find_all()?, Vec::new(), String::new());
+/// Returns the groups that a secret opens, at least one. `key` is what the user calls it; `notify` gets the storage's troubles.
+pub(crate) fn open_all(
+    site: &Site,
+    secret: &[u8; 32],
+    key: &'static str,
+    notify: fn(&str),
+) -> Result<Vec<Found>, OpenError> {
+    let (groups, mut found, mut notes) = (site.find_all_patiently(notify)?, Vec::new(), String::new());
     let mut has_keys = false;
     for (name, storage) in groups {
         let opened = Archive::open(storage.clone(), &name, secret);

@@ -22,12 +22,11 @@ use super::connection::{Connector, Shaper};
 use super::{Address, Credentials};
 use crate::Error;
 use crate::object::MAX_OBJECT;
+use crate::storage::PATIENCE;
 
 const ATTEMPTS: u32 = 5;
 /// A server that cannot be reached or does not answer is tried less often, since being offline is normal.
 const ATTEMPTS_IF_SILENT: u32 = 2;
-/// How long a persistent client goes on trying.
-const PATIENCE: Duration = Duration::from_mins(15);
 /// The status of a full storage, which providers report in different ways.
 const FULL: u16 = 507;
 /// The codes with which servers refuse a bucket's name in the path.
