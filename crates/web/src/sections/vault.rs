@@ -103,6 +103,17 @@ mod tests {
     }
 
     #[test]
+    fn missing_files_are_named_with_their_cause_and_its_remedy() {
+        let mut full = vault(VaultState::Incomplete);
+        (full.missing, full.lack_of_space) = (vec!["film".into(), "talk".into()], "No space left".into());
+        let page = facts(&full).0;
+        assert!(
+            page.contains("film, talk. No space left. Give the vault more space."),
+            "{page}"
+        );
+    }
+
+    #[test]
     fn a_location_and_a_reason_made_of_html_are_text() {
         let mut failed = vault(VaultState::Failed);
         (failed.location, failed.reason) = ("<script>".into(), "<script>".into());
