@@ -47,9 +47,7 @@ use p2p_sync_daemon_support::logging;
 use p2p_sync_daemon_support::user_program::ENV_JOIN;
 use p2p_sync_daemon_transfer::bandwidth::Limits;
 pub(crate) use p2p_sync_daemon_web::Web;
-pub(crate) use retention::DEFAULT_OWN_SAVES;
 pub(crate) use retention::MaxSize;
-pub(crate) use scrub::DEFAULT as DEFAULT_SCRUB_INTERVAL;
 use values::Values;
 
 /// The exit code for a configuration error (EX_CONFIG); systemd does not start the daemon again after it.

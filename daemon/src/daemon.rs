@@ -1,16 +1,15 @@
 //! One run of one folder: starts all services around the event loop, and stops them in order.
 //!
-//! Startup: lock the folder and replay its journal, open the store, recover from a crash, start the network,
-//! transfer, scanner and watcher, and serve the control socket last, so that no caller sees a half-started daemon.
+//! Startup: lock the folder and replay its journal, open the store, recover from a crash, and start the network,
+//! transfer, scanner and watcher. The device routes calls to the run only after that.
 //!
-//! Shutdown: (1) stop accepting calls, (2) end the event loop, (3) finish pending installs and writes, (4)
-//! disconnect from peers, (5) stop the scanner, watcher and installer, (6) close the store, (7) mark the
-//! journal clean. After a store or journal failure, steps 3 and 7 are skipped.
+//! Shutdown: (1) end the event loop, (2) finish pending installs and writes, (3) disconnect from peers, (4) stop the
+//! scanner, watcher and installer, (5) close the store, (6) mark the journal clean. After a store or journal failure,
+//! steps 2 and 6 are skipped.
 
 mod binding;
 mod error;
 mod grace;
-mod monitoring;
 mod network;
 mod opened;
 mod options;
@@ -28,18 +27,17 @@ use std::time::SystemTime;
 use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::vfs::Modes;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
 
 use self::binding::Bound;
 pub(crate) use self::error::DaemonError;
 use self::opened::Opened;
-pub(crate) use self::options::Options;
-pub(crate) use self::options::Shared;
+pub(crate) use self::options::{DeviceServices, Options};
 use self::running::{Ends, Running};
-use crate::control::Served;
-use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, NOTIFICATION_QUEUE, StatusSnapshot};
+use crate::control::{ControlService, RunServices, Served};
+use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, StatusSnapshot};
 pub(crate) use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::health::Health;
 pub(crate) use binding::{
@@ -49,15 +47,14 @@ pub(crate) use grace::Grace;
 use p2p_sync_daemon_network::StreamOpener;
 use p2p_sync_daemon_support::identity;
 pub(crate) use repair::repair;
-pub(crate) use socket::bind_place as bind_socket;
-pub(crate) use socket::refuse_callers;
+pub(crate) use socket::{bind_socket, refuse_callers};
 
 /// Name of the database in the state directory.
 pub(crate) const STORE: &str = "store.sqlite";
 
-/// A running daemon.
+/// One run of a folder, from its start to its stop or failure.
 #[derive(Debug)]
-pub(crate) struct Daemon {
+pub(crate) struct FolderRun {
     device: DeviceId,
     control: mpsc::Sender<ControlCommand>,
     pub(crate) requests: mpsc::Sender<crate::sync::api::LoopRequest>,
@@ -74,42 +71,28 @@ pub(crate) struct Daemon {
     task: JoinHandle<Result<(), DaemonError>>,
 }
 
-impl Daemon {
-    /// Starts everything; returns when the control socket answers. Blocks while it recovers what a crash left; must run
-    /// on a tokio runtime with several threads.
-    ///
-    /// # Errors
-    /// Any [`DaemonError`].
-    pub(crate) fn start(options: Options) -> Result<Self, DaemonError> {
-        Self::start_with(options, None)
-    }
-
-    /// Like [`Self::start`]. With `shared`, this is one folder of a device, which also reports to systemd.
-    pub(crate) fn start_with(options: Options, shared: Option<Shared>) -> Result<Self, DaemonError> {
+impl FolderRun {
+    /// Starts all services. Blocks during crash recovery, so it needs a multi-threaded tokio runtime.
+    pub(crate) fn start(options: &Options, services: &DeviceServices) -> Result<Self, DaemonError> {
         let started = SystemTime::now();
-        binding::check(&options)?;
+        binding::check(options)?;
         binding::make_folder_dir(&options.folder)?;
         binding::make_private_dir(&options.state_dir)?;
         let (secret, _) = identity::load_or_create(&options.state_dir)?;
-        let mut opened = tokio::task::block_in_place(|| Opened::open(&options))?;
+        let mut opened = tokio::task::block_in_place(|| Opened::open(options))?;
         let (stop, stopping) = watch::channel(false);
         let (control, control_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (requests, requests_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (changer, changes) = Changer::new();
-        let notifications = match &shared {
-            Some(shared) => shared.notifications.clone(),
-            None => broadcast::channel(NOTIFICATION_QUEUE).0,
-        };
         let mut snapshot = StatusSnapshot::starting(options.name.clone(), options.folder.clone(), started);
         snapshot.author_quota = options.author_quota;
         snapshot.was_put_back = opened.bound == Bound::PutBack;
         snapshot.was_bare = opened.bound == Bound::Bare;
         let (status, status_view) = watch::channel(Arc::new(snapshot));
-        let socket = socket::bind(&options)?;
         let backend = Backend {
             commands: control.clone(),
             status: status_view.clone(),
-            notifications: notifications.clone(),
+            notifications: services.notifications.clone(),
         };
         let config = EngineConfig {
             secret,
@@ -123,18 +106,19 @@ impl Daemon {
             keeps_modes: options.modes == Modes::Full && opened.installer.volume().keeps_modes,
         };
         let mut engine = tokio::task::block_in_place(|| {
-            binding::engine(&options, &config, &opened.journal, &mut opened.store)
+            binding::engine(options, &config, &opened.journal, &mut opened.store)
         })?;
         engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
         if opened.installer.volume().keeps_modes {
             engine.enforce_locks();
         }
         engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
-        Shared::configure(shared.as_ref(), &mut engine);
+        engine.set_mode(options.mode);
+        engine.reuse_recovery_key(options.recovery_key);
         let device = engine.device();
         let running = Running::start(
-            &options,
-            shared.as_ref(),
+            options,
+            services,
             secret,
             engine,
             opened,
@@ -144,20 +128,27 @@ impl Daemon {
                 inbox: crate::sync::event_loop::Inbox::new(control_inbox, requests_inbox),
                 changes,
                 status,
-                notifications: notifications.clone(),
                 stopping: stopping.clone(),
             },
         )?;
         let health = running.event_loop.health();
         let documents = Arc::new(running.event_loop.documents());
         let arrivals = running.event_loop.arrivals.clone();
-        let service = || socket::service(backend.clone(), &running.event_loop, requests.clone(), &options);
-        let served = service().into_served(stopping.clone());
-        let server = socket.map(|socket| socket::serve(socket, service(), stopping));
+        health.lock().absent_after = options.absent_after;
+        let run_services = RunServices {
+            samba: documents.samba.clone(),
+            vault: running.event_loop.vault(),
+            merges: running.event_loop.merge_backend(),
+            versions: running.event_loop.versions_backend(),
+        };
+        let service = ControlService {
+            backend,
+            health: health.clone(),
+            requests: Some(requests.clone()),
+            run: Some(run_services),
+        };
+        let served = service.into_served(stopping);
         let opener = running.opener.clone();
-        if shared.is_none() {
-            tokio::spawn(report_to_systemd(String::new(), status_view.clone()));
-        }
         info!(device = %device.short(), folder = %options.folder.display(), "Started");
         let join = options.join.clone();
         let has_failed = running.has_failed.subscribe();
@@ -165,7 +156,7 @@ impl Daemon {
         // of all the runtime's threads.
         let runtime = tokio::runtime::Handle::current();
         let span = tracing::Span::current();
-        let run = move || span.in_scope(|| runtime.block_on(running.run(join, server, started)));
+        let run = move || span.in_scope(|| runtime.block_on(running.run(join, started)));
         let task = tokio::task::spawn_blocking(run);
         Ok(Self {
             device,
@@ -190,6 +181,10 @@ impl Daemon {
         self.device
     }
 
+    pub(crate) fn health(&self) -> Health {
+        self.health.clone()
+    }
+
     pub(crate) fn served(&self) -> Served {
         self.served.clone()
     }
@@ -198,13 +193,13 @@ impl Daemon {
         self.opener.clone()
     }
 
-    /// Returns the way to give commands.
+    /// Returns the sender of the event loop's commands.
     #[must_use]
     pub(crate) fn control(&self) -> mpsc::Sender<ControlCommand> {
         self.control.clone()
     }
 
-    /// Returns the way to change settings.
+    /// Returns the handle that changes settings while the folder runs.
     #[must_use]
     pub(crate) fn changer(&self) -> Changer {
         self.changer.clone()
@@ -229,7 +224,7 @@ impl Daemon {
     /// Runs until `shutdown` is done or something fails, then stops in order.
     ///
     /// # Errors
-    /// [`DaemonError::Loop`] if the daemon could not go on.
+    /// [`DaemonError::Loop`] if the event loop failed.
     ///
     /// # Cancel safety
     /// Not cancel safe: dropping the future stops nothing in order.

@@ -94,10 +94,16 @@ impl Builder {
     /// # Errors
     /// A setting is invalid, or another node uses the state directory.
     pub async fn start(self) -> Result<Node, StartError> {
+        self.start_with(|_| {}).await
+    }
+
+    /// Like [`Self::start`]; `adjust` changes the settings that have no method.
+    pub(crate) async fn start_with(self, adjust: impl FnOnce(&mut Settings)) -> Result<Node, StartError> {
         let mut environment = Environment::current().map_err(ConfigError::from)?;
         environment.vars.clear();
         let mut settings = Settings::resolve_in(&self.0, &environment)?;
         settings.folders.has_primary = false;
+        adjust(&mut settings);
         let node = Node(tokio::task::block_in_place(|| {
             Device::launch(settings, false, None)
         })?);

@@ -13,6 +13,7 @@ mod offers;
 mod other_device;
 mod pausing;
 mod recorded;
+mod requests;
 mod restarting;
 mod rewinding;
 mod rule_editor;

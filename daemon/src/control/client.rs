@@ -20,7 +20,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(super) struct LoopClient {
     pub(super) backend: Backend,
-    /// `None` if the service runs without a daemon.
+    /// `None` if the folder has failed to start.
     pub(super) requests: Option<mpsc::Sender<LoopRequest>>,
 }
 

@@ -99,9 +99,9 @@ impl OverviewService for Rpcs {
 impl Rpcs {
     async fn findings(&self) -> (Vec<Finding>, Vec<Disk>) {
         let snapshot = self.client.status().clone();
-        let disks = match &self.health {
-            Some(health) if snapshot.ejection().is_none() => health.disks().await.into(),
-            _ => Vec::new(),
+        let disks = match snapshot.ejection() {
+            None => self.health.disks().await.into(),
+            Some(_) => Vec::new(),
         };
         (findings(&snapshot, &self.health_report(), &disks), disks)
     }

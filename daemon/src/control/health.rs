@@ -8,13 +8,13 @@ use p2p_sync_proto::v1;
 use super::convert;
 use super::service::Rpcs;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::health::{DeviceHealth, Health, Report};
+use crate::sync::health::{DeviceHealth, Report};
 use crate::sync::progress::Holds;
 use p2p_sync_daemon_network::{DialFailure, RelayState};
 
 impl Rpcs {
     pub(super) fn health_report(&self) -> Arc<Report> {
-        self.health.as_ref().map(Health::report).unwrap_or_default()
+        self.health.report()
     }
 }
 

@@ -40,7 +40,7 @@ impl Queries for Rpcs {
     }
 
     fn failure(&self) -> Option<Failure> {
-        self.health.as_ref()?.lock().failure
+        self.health.lock().failure
     }
 
     fn root(&self) -> PathBuf {
@@ -271,7 +271,7 @@ mod tests {
     use tokio::sync::{broadcast, mpsc, watch};
 
     use super::*;
-    use crate::control::{Access, ControlService};
+    use crate::control::ControlService;
     use crate::sync::api::{Backend, StatusSnapshot};
 
     #[tokio::test]
@@ -283,8 +283,7 @@ mod tests {
             status: watch::channel(Arc::new(status)).1,
             notifications: broadcast::channel(1).0,
         };
-        let rpcs =
-            ControlService::new(backend, Access::current(None, None)).into_rpcs(watch::channel(false).1);
+        let rpcs = ControlService::fake(backend).into_rpcs(watch::channel(false).1);
         let mut waiting = rpcs.wait_for_status();
         assert!((&mut waiting).now_or_never().is_none());
         assert!(matches!(received.try_recv(), Ok(ControlCommand::Refresh { .. })));

@@ -13,13 +13,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
-use p2p_sync_daemon_web::{Pages, Site};
-use p2p_sync_proto::v1::page_service_server::PageServiceServer;
+use p2p_sync_daemon_web::Site;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch as latest};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch as latest};
 use tokio_stream::Stream;
-use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic_health::ServingStatus;
@@ -68,116 +66,36 @@ pub(crate) enum ServeError {
     Transport(#[source] tonic::transport::Error),
 }
 
-/// The control service's task.
+/// The inputs of one folder's gRPC services.
 #[derive(Debug)]
 pub(crate) struct ControlService {
-    client: LoopClient,
-    access: Access,
-    health: Option<Health>,
-    samba: Option<Arc<Samba>>,
-    vault: Option<Vault>,
-    merges: Option<Weak<dyn MergeBackend>>,
-    versions: Option<Weak<dyn VersionsBackend>>,
+    pub(crate) backend: Backend,
+    pub(crate) health: Health,
+    /// `None` if the folder has failed to start.
+    pub(crate) requests: Option<mpsc::Sender<LoopRequest>>,
+    /// `None` if the folder has failed to start, or is ejected.
+    pub(crate) run: Option<RunServices>,
+}
+
+/// The services of a running folder that handlers call without the event loop.
+#[derive(Debug)]
+pub(crate) struct RunServices {
+    pub(crate) samba: Arc<Samba>,
+    pub(crate) vault: Vault,
+    pub(crate) merges: Weak<dyn MergeBackend>,
+    pub(crate) versions: Weak<dyn VersionsBackend>,
 }
 
 impl ControlService {
-    /// Makes the service; it serves when [`ControlService::serve`] runs.
-    #[must_use]
-    pub(crate) fn new(backend: Backend, access: Access) -> Self {
-        Self {
-            client: LoopClient {
-                backend,
-                requests: None,
-            },
-            health: None,
-            samba: None,
-            vault: None,
-            merges: None,
-            versions: None,
-            access,
-        }
-    }
-
-    pub(crate) fn with_samba(mut self, samba: Arc<Samba>) -> Self {
-        self.samba = Some(samba);
-        self
-    }
-
-    pub(crate) fn with_vault(mut self, vault: Vault) -> Self {
-        self.vault = Some(vault);
-        self
-    }
-
-    /// Enables the health of peers, and the checks that need it.
-    pub(crate) fn with_health(mut self, health: Health) -> Self {
-        self.health = Some(health);
-        self
-    }
-
-    /// Sets the channel that takes requests to the event loop.
-    pub(crate) fn with_requests(mut self, requests: tokio::sync::mpsc::Sender<LoopRequest>) -> Self {
-        self.client.requests = Some(requests);
-        self
-    }
-
-    /// Enables measuring, pruning and purging old versions.
-    pub(crate) fn with_versions(mut self, versions: Weak<dyn VersionsBackend>) -> Self {
-        self.versions = Some(versions);
-        self
-    }
-
-    /// Enables showing and undoing merges.
-    pub(crate) fn with_merges(mut self, merges: Weak<dyn MergeBackend>) -> Self {
-        self.merges = Some(merges);
-        self
-    }
-
-    /// Serves until `shutdown` is done, then ends the watchers, waits a moment for calls under way and removes the
-    /// socket.
-    ///
-    /// # Errors
-    /// Any [`ServeError`].
-    ///
-    /// # Cancel safety
-    /// Dropping the future closes the connections and removes the socket.
-    pub(crate) async fn serve(
-        self,
-        socket: ControlSocket,
-        shutdown: impl Future<Output = ()> + Send,
-    ) -> Result<(), ServeError> {
-        let access = self.access.clone();
-        self.serve_callers(socket, move |uid, gid| access.reach(uid, gid), shutdown)
-            .await
-    }
-
-    async fn serve_callers(
-        self,
-        socket: ControlSocket,
-        reach: impl Fn(u32, u32) -> Reach + Send + Sync + 'static,
-        shutdown: impl Future<Output = ()> + Send,
-    ) -> Result<(), ServeError> {
-        let (stop, stopping) = latest::channel(false);
-        let access = self.access.clone();
-        let served = self.into_served(stopping.clone());
-        let pages = PageServiceServer::new(Pages::of_folder(Arc::clone(&served.site), stopping));
-        let router = Router::new(Routes::new(pages), move |_| {
-            std::future::ready(Ok(served.clone())).boxed()
-        });
-        let shutdown = async {
-            shutdown.await;
-            stop.send_replace(true);
-        };
-        serve_router(socket, access, reach, router, shutdown).await
-    }
-
     /// Returns the services for a device's socket. They run on the current runtime, and their streams end with `stopping`.
     pub(crate) fn into_served(self, stopping: latest::Receiver<bool>) -> Served {
+        let samba = self.run.as_ref().map(|run| run.samba.clone());
+        let rpcs = self.into_rpcs(stopping.clone());
         let samba = SambaRpcs {
-            client: self.client.clone(),
-            samba: self.samba.clone(),
-            stopping: stopping.clone(),
+            client: rpcs.client.clone(),
+            samba,
+            stopping,
         };
-        let rpcs = self.into_rpcs(stopping);
         let (routes, names) = registry::services(&rpcs, samba);
         let (reporter, health) = tonic_health::server::health_reporter();
         let is_failed = rpcs.client.status().failure.is_some();
@@ -194,7 +112,13 @@ impl ControlService {
     }
 
     pub(super) fn into_rpcs(self, stopping: latest::Receiver<bool>) -> Rpcs {
-        let client = self.client;
+        let Self {
+            backend,
+            health,
+            requests,
+            run,
+        } = self;
+        let client = LoopClient { backend, requests };
         Rpcs {
             locks: LockClient(client.clone()),
             rules: RuleEditor(client.clone()),
@@ -202,17 +126,17 @@ impl ControlService {
             waits: WaitRpcs(client.clone()),
             merges: MergeClient {
                 client: client.clone(),
-                merges: self.merges,
+                merges: run.as_ref().map(|run| run.merges.clone()),
             },
             versions: VersionsClient {
                 client: client.clone(),
-                versions: self.versions,
+                versions: run.as_ref().map(|run| run.versions.clone()),
             },
             vaults: VaultRpcs {
                 client: client.clone(),
-                running: self.vault.zip(self.health.clone()),
+                running: run.map(|run| (run.vault, health.clone())),
             },
-            health: self.health,
+            health,
             client,
             stopping,
         }

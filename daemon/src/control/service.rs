@@ -37,7 +37,7 @@ pub(super) struct Rpcs {
     pub(super) merges: MergeClient,
     pub(super) versions: VersionsClient,
     pub(super) vaults: super::vault::VaultRpcs,
-    pub(super) health: Option<crate::sync::health::Health>,
+    pub(super) health: crate::sync::health::Health,
     /// Becomes true when the daemon stops; ends the watchers.
     pub(super) stopping: latest::Receiver<bool>,
 }

@@ -25,7 +25,7 @@ const MAX_LOST: usize = 1000;
 #[derive(Debug, Clone)]
 pub(super) struct VaultRpcs {
     pub(super) client: LoopClient,
-    /// `None` if the service runs without a daemon.
+    /// `None` if the folder does not run.
     pub(super) running: Option<(Vault, Health)>,
 }
 

@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::Daemon;
+use super::FolderRun;
 use crate::sync::api::LoopRequest;
 use crate::sync::api::waiting::{Outgoing, WaitCommand};
 use crate::sync::documents::Documents;
@@ -27,7 +27,7 @@ pub(crate) struct Grace {
     requests: mpsc::Sender<LoopRequest>,
 }
 
-impl Daemon {
+impl FolderRun {
     pub(crate) fn grace(&self) -> Grace {
         Grace {
             documents: self.documents.clone(),

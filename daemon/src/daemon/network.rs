@@ -8,12 +8,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use super::{DaemonError, Options, Shared};
+use super::{DaemonError, DeviceServices, Options};
 use crate::sync::adapters::StreamLimits;
-use p2p_sync_daemon_network::{
-    Duplex, NetworkCommand, NetworkConfig, NetworkEvent, NetworkService, StreamOpener,
-};
-use p2p_sync_daemon_transfer::bandwidth::Limiter;
+use p2p_sync_daemon_network::{Duplex, NetworkCommand, NetworkEvent, NetworkService, StreamOpener};
 
 /// The file below the state directory that remembers where members can be reached.
 const ADDRESSES: &str = "addresses";
@@ -31,24 +28,14 @@ pub(super) struct Prepared {
 /// Configures the network, which does nothing before [`run`].
 pub(super) fn prepare(
     options: &Options,
-    device: Option<&Shared>,
+    device: &DeviceServices,
     secret: [u8; 32],
     engine: &SyncEngine,
 ) -> Result<(Prepared, mpsc::Receiver<NetworkEvent>), DaemonError> {
-    let (service, handle) = match device {
-        Some(device) => {
-            let (service, handle) = NetworkService::attached(secret, options.trust_lan, &device.attachment)?;
-            (service.with_offers(device.offers.clone()), handle)
-        }
-        None => NetworkService::new(NetworkConfig {
-            secret,
-            listen: options.listen.clone(),
-            fallback_port: options.fallback_port,
-            mdns: options.mdns,
-            trust_lan: options.trust_lan,
-        })?,
-    };
-    let mut service = service.with_address_book(options.state_dir.join(ADDRESSES));
+    let (service, handle) = NetworkService::attached(secret, options.trust_lan, &device.attachment)?;
+    let mut service = service
+        .with_offers(device.offers.clone())
+        .with_address_book(options.state_dir.join(ADDRESSES));
     if options.relay {
         service = service.with_relaying().with_relays(&options.relays);
     }
@@ -57,16 +44,10 @@ pub(super) fn prepare(
     }
     let (commands, opened) = spawn_queue(handle.commands);
     service.slot().set_group(engine.status().group);
-    let limiter = match device {
-        Some(device) => Arc::clone(&device.limiter),
-        None => Limiter::new(&options.state_dir, options.speed_limits.clone()),
-    };
     let limits = StreamLimits {
-        limiter,
+        limiter: Arc::clone(&device.limiter),
         ends: handle.ends,
-        traffic: device
-            .map(|device| Arc::clone(&device.traffic))
-            .unwrap_or_default(),
+        traffic: Arc::clone(&device.traffic),
     };
     // The limits also apply to the streams that are forwarded between other devices.
     let forwarded = limits.clone();

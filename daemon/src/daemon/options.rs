@@ -1,37 +1,32 @@
-//! The daemon's startup options.
+//! The settings of one folder, and the services that its device provides.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::{FolderMode, Notification, SyncEngine};
+use p2p_sync_core::engine::{FolderMode, Notification};
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_folder::ignore_rules::RuleSource;
 use p2p_sync_folder::installer::Retention;
+use p2p_sync_folder::lock_files::Conventions;
 use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{broadcast, mpsc};
 
-use crate::config::paths::SocketPlace;
 use crate::sync::event_loop::changing::Changeable;
 use crate::sync::health::Health;
 use p2p_sync_daemon_network::{Attachment, ReceivedOffer};
 use p2p_sync_daemon_transfer::bandwidth::{Limiter, Limits};
 
-/// The settings of a daemon; every path is absolute.
+/// The settings of a folder; every path is absolute.
 #[derive(Debug, Clone)]
 pub(crate) struct Options {
     /// The folder; made if missing.
     pub folder: PathBuf,
     /// The directory of key and store; created if missing.
     pub state_dir: PathBuf,
-    /// The path of the control socket; `None`: there is none.
-    pub socket: Option<SocketPlace>,
-    /// The group whose members may use the control socket.
-    pub control_group: Option<String>,
-    /// The group whose members may use the control socket to read.
-    pub control_read_only_group: Option<String>,
     /// Multiaddresses to listen on.
     pub listen: Vec<libp2p::Multiaddr>,
     /// Whether to take a free port when the wanted one is taken.
@@ -84,33 +79,29 @@ pub(crate) struct Options {
     pub document_locks: bool,
     /// How fast contents may travel.
     pub speed_limits: Limits,
+    /// The directions in which the folder syncs.
+    pub mode: FolderMode,
+    /// The public key of the phrase with which a new folder founds its group.
+    pub recovery_key: Option<DeviceId>,
+    /// The time between two scrubs; `None` disables them.
+    pub scrub_interval: Option<Duration>,
+    /// The budget for copies of own saves, in bytes.
+    pub own_saves: u64,
+    /// The lock files of programs.
+    pub conventions: Conventions,
+    /// How long a member may be offline without a warning; zero disables it.
+    pub absent_after: Duration,
 }
 
-/// What a folder gets from the device that runs it.
+/// The services of the device, which outlive a run of the folder.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct DeviceServices {
     pub(crate) attachment: Attachment,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) traffic: crate::sync::adapters::Traffic,
     pub(crate) lenders: crate::sync::adapters::lending::Lenders,
     pub(crate) offers: mpsc::Sender<ReceivedOffer>,
     pub(crate) notifications: broadcast::Sender<Notification>,
-    pub(crate) mode: FolderMode,
-    /// The public key of the phrase with which a new folder founds its group.
-    pub(crate) recovery_key: Option<p2p_sync_core::ids::DeviceId>,
-    /// The time between two scrubs; `None` disables them.
-    pub(crate) scrub_interval: Option<Duration>,
-    /// The budget for copies of own saves, in bytes.
-    pub(crate) own_saves: u64,
-    pub(crate) conventions: p2p_sync_folder::lock_files::Conventions,
-}
-
-impl Shared {
-    /// Applies the settings that only a device has to a new engine.
-    pub(super) fn configure(this: Option<&Self>, engine: &mut SyncEngine) {
-        engine.set_mode(this.map(|it| it.mode).unwrap_or_default());
-        engine.reuse_recovery_key(this.and_then(|it| it.recovery_key));
-    }
 }
 
 impl Options {
@@ -147,7 +138,7 @@ impl Options {
         }
     }
 
-    /// Returns empty monitoring data for a daemon with these options.
+    /// Returns empty monitoring data for a folder with these options.
     pub(crate) fn health(&self) -> Health {
         Health::new(
             self.folder.clone(),

@@ -19,7 +19,7 @@ use p2p_sync_daemon_support::identity;
 const CHECK_AT_START_BYTES: u64 = 8 << 20;
 
 /// Rebuilds the database if it is damaged or was deleted. A large one is checked only if `is_suspect`. Call it before
-/// [`Daemon::start`](super::Daemon::start); it blocks.
+/// [`FolderRun::start`](super::FolderRun::start); it blocks.
 ///
 /// # Errors
 /// [`DaemonError::Unrecoverable`] if events are lost and no member or vault may have them; any other if the rebuild fails.

@@ -4,18 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::engine::{Input, Notification, SyncEngine};
+use p2p_sync_core::engine::{Input, SyncEngine};
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::InstallToken;
 use p2p_sync_folder::journal::FolderStamp;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::opened::Opened;
 use super::wiring::Wiring;
-use super::{DaemonError, Options, Shared, network};
+use super::{DaemonError, DeviceServices, Options, network};
 use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::event_loop::changing::Changes;
 use crate::sync::event_loop::{Channels, EventLoop, LoopError};
@@ -27,21 +27,18 @@ use p2p_sync_daemon_network::{NetworkCommand, StreamOpener, peer_of};
 use p2p_sync_daemon_store::StoreWriter;
 use p2p_sync_daemon_support::worker::Worker;
 
-/// The folder's ends of the channels to its `Daemon`.
+/// The folder's ends of the channels to its `FolderRun`.
 pub(super) struct Ends {
     pub(super) control: mpsc::WeakSender<ControlCommand>,
     pub(super) requests: mpsc::WeakSender<crate::sync::api::LoopRequest>,
     pub(super) inbox: crate::sync::event_loop::Inbox,
     pub(super) changes: Changes,
     pub(super) status: watch::Sender<Arc<StatusSnapshot>>,
-    pub(super) notifications: broadcast::Sender<Notification>,
     pub(super) stopping: watch::Receiver<bool>,
 }
 
 /// A folder whose services are started and connected.
 pub(super) struct Running {
-    /// Whether no device reports to systemd for this folder.
-    is_standalone: bool,
     pub(super) opener: StreamOpener,
     database: p2p_sync_daemon_store::LedgerFile,
     pub(super) has_failed: watch::Sender<bool>,
@@ -79,7 +76,7 @@ impl Workers {
 impl Running {
     pub(super) fn start(
         options: &Options,
-        device: Option<&Shared>,
+        device: &DeviceServices,
         secret: [u8; 32],
         mut engine: SyncEngine,
         opened: Opened,
@@ -122,7 +119,6 @@ impl Running {
             shutdown: ends.stopping,
         };
         Ok(Self {
-            is_standalone: device.is_none(),
             opener: network.opener.clone(),
             event_loop: EventLoop::new(engine, services, transfers, peer.to_string(), opened.left),
             channels,
@@ -137,15 +133,7 @@ impl Running {
         })
     }
 
-    pub(super) async fn run(
-        mut self,
-        join: Option<Ticket>,
-        server: Option<JoinHandle<()>>,
-        started: SystemTime,
-    ) -> Result<(), DaemonError> {
-        if self.is_standalone {
-            p2p_sync_daemon_support::systemd::ready();
-        }
+    pub(super) async fn run(mut self, join: Option<Ticket>, started: SystemTime) -> Result<(), DaemonError> {
         let mut result = self.run_loop(join).await;
         if let Err(error) = &mut result {
             error.find_cause(&mut self.channels).await;
@@ -156,8 +144,6 @@ impl Running {
             if is_restored {
                 result = Ok(());
             }
-        } else if self.is_standalone {
-            p2p_sync_daemon_support::systemd::stopping();
         }
         self.event_loop.wind_down(&mut self.channels, started).await;
         let _ = self.network.send(NetworkCommand::Shutdown);
@@ -167,9 +153,6 @@ impl Running {
         {
             self.network_task.abort();
             let _ = (&mut self.network_task).await;
-        }
-        if let Some(server) = server {
-            server.abort();
         }
         self.workers.scan.stop.store(true, Ordering::Relaxed);
         let clean = result.is_ok() && !self.event_loop.has_failed();

@@ -6,10 +6,10 @@ use p2p_sync_folder::{error_chain, root_dir};
 use super::{Changeable, Options};
 use crate::config::{self, Settings};
 
-/// Returns how to set up the daemon for these settings.
+/// Returns the options of the folder with these settings.
 ///
 /// # Errors
-/// An address to listen on is none.
+/// A listen or relay address is invalid.
 pub(crate) fn options(settings: &Settings, rebind: bool) -> Result<Options, libp2p::multiaddr::Error> {
     let parse = |addresses: &[String]| -> Result<Vec<libp2p::Multiaddr>, _> {
         addresses.iter().map(|address| address.parse()).collect()
@@ -19,9 +19,6 @@ pub(crate) fn options(settings: &Settings, rebind: bool) -> Result<Options, libp
     Ok(Options {
         folder: settings.folder.clone(),
         state_dir: settings.state_dir.clone(),
-        socket: Some(settings.socket.clone()),
-        control_group: settings.group.clone(),
-        control_read_only_group: settings.read_only_group.clone(),
         listen,
         fallback_port: settings.listen_is_default,
         peers: settings.peers.clone(),
@@ -54,6 +51,12 @@ pub(crate) fn options(settings: &Settings, rebind: bool) -> Result<Options, libp
         automatic_locks: settings.automatic_locks,
         document_locks: settings.automatic_locks && settings.document_locks,
         speed_limits: settings.speed_limits.clone(),
+        mode: settings.folders.mode,
+        recovery_key: None,
+        scrub_interval: settings.scrub_interval,
+        own_saves: settings.own_saves(),
+        conventions: settings.folders.conventions(),
+        absent_after: settings.absent_after,
         modes: match settings.modes {
             config::Modes::Full => root_dir::Modes::Full,
             config::Modes::Exec => root_dir::Modes::Exec,

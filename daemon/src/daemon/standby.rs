@@ -14,7 +14,7 @@ use p2p_sync_platform::ext::OpenOptionsExt as _;
 use p2p_sync_platform::fs::{evict, space_at};
 use tokio::sync::{broadcast, mpsc, watch};
 
-use super::{DaemonError, Options, STORE, socket};
+use super::{DaemonError, Options, STORE};
 use crate::control::ControlService;
 use crate::sync::api::{Backend, ControlCommand, StatusSnapshot};
 use p2p_sync_daemon_store::suffixed;
@@ -56,9 +56,8 @@ pub(crate) fn report_failure(
         StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
     let (status, service) = report(options, snapshot, mpsc::channel(1).0, broadcast::channel(1).0);
-    let health = options.health();
-    health.lock().failure = kind;
-    (status, service.with_health(health))
+    service.health.lock().failure = kind;
+    (status, service)
 }
 
 /// Returns the services of a folder that does not run.
@@ -74,7 +73,12 @@ pub(crate) fn report(
         status,
         notifications,
     };
-    let service = ControlService::new(backend, socket::access(options)).with_health(options.health());
+    let service = ControlService {
+        backend,
+        health: options.health(),
+        requests: None,
+        run: None,
+    };
     (sender, service)
 }
 

@@ -20,8 +20,7 @@ use tokio::sync::watch;
 use super::network::Prepared;
 use super::opened::Opened;
 use super::running::{Ends, Workers};
-use super::{DaemonError, Options, Shared};
-use crate::config::{DEFAULT_OWN_SAVES, DEFAULT_SCRUB_INTERVAL};
+use super::{DaemonError, DeviceServices, Options};
 use crate::sync::adapters::serving::Served;
 use crate::sync::adapters::vault::{VaultContents, shaper};
 use crate::sync::adapters::{SharedStore, SwarmStreams};
@@ -48,7 +47,7 @@ const FETCH_EVENTS: usize = 64;
 /// The inputs that all stages share.
 pub(super) struct Wiring<'a> {
     options: &'a Options,
-    device: Option<&'a Shared>,
+    device: &'a DeviceServices,
     opened: &'a Opened,
     ends: &'a Ends,
     pub(super) writer: Arc<StoreWriter>,
@@ -77,15 +76,15 @@ impl<'a> Wiring<'a> {
     /// Starts the store's writer, which reports each commit to `persisted`.
     pub(super) fn new(
         options: &'a Options,
-        device: Option<&'a Shared>,
+        device: &'a DeviceServices,
         opened: &'a Opened,
         ends: &'a Ends,
         persisted: mpsc::UnboundedSender<Result<BatchNo, StoreError>>,
     ) -> Result<Self, DaemonError> {
         let writer = Arc::new(opened.store.writer(move |result| drop(persisted.send(result)))?);
-        let budget = device.map_or(DEFAULT_OWN_SAVES, |device| device.own_saves);
         let is_first_scan = opened.store.view()?.next_installed_below(None, None).is_none();
-        let saves = Saves::open(&opened.installer, budget, is_first_scan).map_err(ScanError::Io)?;
+        let saves =
+            Saves::open(&opened.installer, options.own_saves, is_first_scan).map_err(ScanError::Io)?;
         let kept = opened.installer.kept();
         writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
         Ok(Self {
@@ -137,9 +136,8 @@ impl<'a> Wiring<'a> {
             })
         };
         let (provider, backup_provider) = (provider(false)?, provider(true)?);
-        let lenders = self.device.map(|it| it.lenders.clone()).unwrap_or_default();
         let root = RootDir::open(folder).map_err(ScanError::Io)?;
-        let lender = lenders.add(root, Arc::new(self.store()));
+        let lender = self.device.lenders.add(root, Arc::new(self.store()));
         let (opener, limits) = (network.opener.clone(), network.limits.clone());
         let vault = Arc::<VaultContents>::default();
         let (fetch_sender, fetch) = mpsc::channel(FETCH_EVENTS);
@@ -181,11 +179,11 @@ impl<'a> Wiring<'a> {
         rules: &Arc<Rules>,
         events: mpsc::Sender<ScanEvent>,
     ) -> Result<(Scanning, Hints, UnboundedReceiver<Scrubbed>), DaemonError> {
-        let (options, device, opened) = (self.options, self.device, self.opened);
+        let (options, opened) = (self.options, self.opened);
         let folder = &options.folder;
         let (watcher, hints) = FileWatcher::start(folder);
         let watcher = Arc::new(watcher);
-        let conventions = device.map(|it| it.conventions.clone()).unwrap_or_default();
+        let conventions = options.conventions.clone();
         let documents = Documents {
             folder: folder.as_path().into(),
             samba: Arc::new(Samba::new(
@@ -212,10 +210,7 @@ impl<'a> Wiring<'a> {
             .with_volume(opened.installer.volume());
         let root = Root::open(folder).map_err(ScanError::Io)?;
         let root = root.with_volume(opened.installer.volume());
-        engine.configure_scrub(
-            p2p_sync_folder::scrub::timestamps(&root),
-            device.map_or(Some(DEFAULT_SCRUB_INTERVAL), |it| it.scrub_interval),
-        );
+        engine.configure_scrub(p2p_sync_folder::scrub::timestamps(&root), options.scrub_interval);
         let (scrubber, scrubbed) = Scrubber::new(root);
         let activity = Activity::new(opened.in_use.clone(), opened.journal_recovered.clone());
         let store = Arc::new(self.store());
@@ -275,7 +270,7 @@ impl<'a> Wiring<'a> {
         let history = History::new(view, writer, installer, texts, mergers.clone(), ask_sender);
         let history = Arc::new(history);
         if !mergers.rules.is_empty() && !is_read_only {
-            let notifications = self.ends.notifications.subscribe();
+            let notifications = self.device.notifications.subscribe();
             tokio::spawn(ancestors::keep_ancestors(Arc::downgrade(&history), notifications));
         }
         let storage = Storage {
@@ -339,7 +334,7 @@ impl<'a> Wiring<'a> {
             vault: vault.clone(),
             ledger: Arc::new(Ledger::new(opened.store.ledger(), judges)),
             status: self.ends.status.clone(),
-            notifications: self.ends.notifications.clone(),
+            notifications: self.device.notifications.clone(),
             is_shared: opened.installer.volume().is_shared,
             lock_files: LockFiles {
                 changed: scanning.documents.clone().spawn(),

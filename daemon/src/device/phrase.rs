@@ -27,8 +27,7 @@ pub(super) fn check_is_new(plan: &Plan, is_for_join: bool) -> Result<(), FolderE
 }
 
 fn is_opened_by(folder: &Folder, key: &DeviceId) -> bool {
-    let health = folder.current().and_then(|run| run.served.health);
-    let recovery = health.and_then(|health| health.report().recovery.clone());
+    let recovery = (folder.current()).and_then(|run| run.served.health.report().recovery.clone());
     recovery.is_some_and(|it| it.keys.contains(key))
 }
 

@@ -138,7 +138,7 @@ impl Device {
             device: Weak::clone(&device),
             bound: None,
         });
-        let pages = Pages::of_device(self.web_ui.clone(), all, bound.clone(), self.stopping.subscribe());
+        let pages = Pages::new(self.web_ui.clone(), all, bound.clone(), self.stopping.subscribe());
         let routes = Routes::new(FolderServiceServer::new(rpcs.clone()))
             .add_service(DevicePauseServiceServer::new(rpcs.clone()))
             .add_service(VaultRecoveryServiceServer::new(rpcs.clone()))

@@ -24,7 +24,7 @@ use super::folder::{Run, Siblings, Stage};
 use super::hosts::FolderEndpoint;
 use super::{Device, Folder, last_failure, locked};
 use crate::daemon::{
-    Daemon, DaemonError, Options, Shared, read_only, repair, report_to_systemd, settings, standby,
+    DaemonError, DeviceServices, FolderRun, Options, read_only, repair, report_to_systemd, settings, standby,
 };
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::Health;
@@ -133,7 +133,7 @@ impl Supervisor {
             notifier: Notifier::new(settings.notify_command.clone())
                 .or_desktop(settings.folders.notifies_desktop),
             options: Options {
-                socket: None,
+                recovery_key: folder.plan.recovery_key,
                 ..options
             },
             device,
@@ -270,12 +270,12 @@ impl Supervisor {
         }
     }
 
-    fn start(&self) -> Result<Daemon, DaemonError> {
+    fn start(&self) -> Result<FolderRun, DaemonError> {
         let (device, folder, place) = (&self.device, &self.folder, self.place()?);
         let settings = &folder.plan.settings;
         folder.plan.check_overrides()?;
         super::plan::record_mode(&folder.plan)?;
-        let shared = Shared {
+        let services = DeviceServices {
             attachment: place.attachment.clone(),
             limiter: Arc::clone(&device.limiter),
             lenders: device.lenders.clone(),
@@ -286,19 +286,13 @@ impl Supervisor {
             ),
             offers: device.offers.clone(),
             notifications: folder.notifications.clone(),
-            mode: settings.folders.mode,
-            recovery_key: folder.plan.recovery_key,
-            scrub_interval: settings.scrub_interval,
-            own_saves: settings.own_saves(),
-            conventions: settings.folders.conventions(),
         };
         let options = self.options.clone();
-        let daemon = on_temporary_thread(move || Daemon::start_with(options, Some(shared)))?;
+        let daemon = on_temporary_thread(move || FolderRun::start(&options, &services))?;
         super::owner::record_user(folder.plan.state_dir());
         device.record_socket(folder.plan.path());
         device.hosts.listen(&place, &device.runtime);
         self.clear_record();
-        daemon.set_absent_after(settings.absent_after);
         if !settings.arrived_command.is_empty() {
             let (path, command) = (settings.folder.clone(), settings.arrived_command.clone());
             daemon.arrivals.spawn_hook(path, command);
@@ -306,7 +300,7 @@ impl Supervisor {
         Ok(daemon)
     }
 
-    fn announce(&self, daemon: &Daemon) {
+    fn announce(&self, daemon: &FolderRun) {
         let run = Run {
             served: daemon.served(),
             status: daemon.status(),
@@ -436,8 +430,8 @@ impl Supervisor {
 /// Runs `start` on a thread that exits afterwards. The supervisor's thread sleeps during a run, so it would keep the stack and
 /// the heap pages that `start` used.
 fn on_temporary_thread(
-    start: impl FnOnce() -> Result<Daemon, DaemonError> + Send + 'static,
-) -> Result<Daemon, DaemonError> {
+    start: impl FnOnce() -> Result<FolderRun, DaemonError> + Send + 'static,
+) -> Result<FolderRun, DaemonError> {
     let (runtime, span) = (Handle::current(), tracing::Span::current());
     let thread = std::thread::Builder::new().name("start".to_owned());
     let thread = thread.spawn(move || {

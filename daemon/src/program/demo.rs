@@ -5,19 +5,13 @@
 
 mod tree;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use p2p_sync_core::access::{Role, Scopes};
-use p2p_sync_folder::ignore_rules::RuleSource;
-use p2p_sync_folder::installer::Retention;
-use p2p_sync_folder::vfs::Modes;
-use tokio::sync::oneshot;
+use p2p_sync_folder::free_space::Reserve;
 
-use crate::daemon::{Daemon, Options};
-use crate::sync::api::ControlCommand;
-use p2p_sync_daemon_transfer::bandwidth::Limits;
+use crate::daemon::DaemonError;
+use crate::node::{FolderError, FolderMode, Node, Role, StartError};
 use tree::Tree;
 
 /// How long one step may take before the demo gives up.
@@ -34,13 +28,13 @@ const SMALL_FILES: usize = 2_000;
 pub(crate) enum DemoError {
     /// A device could not be started.
     #[error("Cannot start a device")]
-    Start(#[source] crate::daemon::DaemonError),
+    Start(#[from] StartError),
     /// A device stopped by itself.
     #[error("A demo device stopped unexpectedly")]
-    Stopped(#[source] crate::daemon::DaemonError),
+    Stopped(#[source] DaemonError),
     /// A command was refused.
-    #[error("The device refused: {0}")]
-    Refused(String),
+    #[error("A demo device refused a command")]
+    Refused(#[from] FolderError),
     /// A file could not be read or written.
     #[error("Cannot use {}", path.display())]
     Io {
@@ -73,7 +67,11 @@ pub(crate) async fn run(source: Option<&Path>, write_line: &mut dyn FnMut(&str))
         source,
     })?;
     let demo = Demo::start(place.path(), write_line).await?;
-    let result = demo.steps(source, write_line).await;
+    let result = async {
+        demo.pair(write_line).await?;
+        demo.steps(source, write_line).await
+    };
+    let result = result.await;
     let stopped = demo.stop().await;
     result?;
     stopped?;
@@ -84,55 +82,35 @@ pub(crate) async fn run(source: Option<&Path>, write_line: &mut dyn FnMut(&str))
 struct Demo {
     a: PathBuf,
     b: PathBuf,
-    atlas: Daemon,
-    laptop: Daemon,
+    atlas: Node,
+    laptop: Node,
 }
 
 impl Demo {
     async fn start(place: &Path, write_line: &mut dyn FnMut(&str)) -> Result<Self, DemoError> {
-        let a = place.join("atlas");
-        let b = place.join("laptop");
         write_line(&format!(
             "Starting two devices, atlas and laptop, with folders in {}",
             place.display()
         ));
-        let atlas = Daemon::start(options("atlas", &a, place)).map_err(DemoError::Start)?;
-        let laptop = Daemon::start(options("laptop", &b, place)).map_err(DemoError::Start)?;
-        let demo = Self { a, b, atlas, laptop };
-        demo.pair(write_line).await?;
-        Ok(demo)
+        Ok(Self {
+            a: place.join("atlas"),
+            b: place.join("laptop"),
+            atlas: start_node("atlas", place).await?,
+            laptop: start_node("laptop", place).await?,
+        })
     }
 
     async fn pair(&self, write_line: &mut dyn FnMut(&str)) -> Result<(), DemoError> {
-        let mut status = self.atlas.status();
-        let ready = status.wait_for(|status| !status.listen.is_empty() && status.engine.group.is_some());
-        ready
-            .await
-            .map_err(|_| DemoError::Refused("it stopped".to_owned()))?;
+        make_dir(&self.a)?;
+        make_dir(&self.b)?;
+        let inviter = self.atlas.add_folder(&self.a, FolderMode::SendReceive).await?;
+        let joiner = self.laptop.add_folder(&self.b, FolderMode::SendReceive).await?;
         let started = Instant::now();
-        let (reply, answer) = oneshot::channel();
-        let invite = ControlCommand::CreateInvite {
-            role: Role::Editor,
-            expires: None,
-            max_uses: 1,
-            scopes: Scopes::whole(),
-            person: None,
-            reply,
-        };
-        let ticket = command(&self.atlas, invite, answer).await?;
+        let ticket = inviter.invite(Role::Editor).await?;
         write_line(&format!("atlas creates an invite:  {:.28}…", ticket.to_string()));
-        let (reply, answer) = oneshot::channel();
-        let join = ControlCommand::Join {
-            ticket,
-            choice: None,
-            reply,
-        };
-        let joined = command(&self.laptop, join, answer).await?;
-        write_line(&format!(
-            "laptop joins as {} after {} ms",
-            joined.role,
-            started.elapsed().as_millis()
-        ));
+        let role = joiner.join(ticket).await?;
+        let took = started.elapsed().as_millis();
+        write_line(&format!("laptop joins as {role} after {took} ms"));
         Ok(())
     }
 
@@ -226,65 +204,23 @@ impl Demo {
     }
 
     async fn stop(self) -> Result<(), DemoError> {
-        let (a, b) = tokio::join!(self.atlas.run_until(async {}), self.laptop.run_until(async {}));
+        let (a, b) = tokio::join!(self.atlas.stop(), self.laptop.stop());
         a.and(b).map_err(DemoError::Stopped)
     }
 }
 
-fn options(name: &str, folder: &Path, place: &Path) -> Options {
-    Options {
-        folder: folder.to_owned(),
-        state_dir: place.join(format!("{name}-state")),
-        socket: None,
-        control_group: None,
-        control_read_only_group: None,
-        listen: vec![
-            libp2p::Multiaddr::from(std::net::Ipv4Addr::LOCALHOST).with(libp2p::multiaddr::Protocol::Tcp(0)),
-        ],
-        fallback_port: false,
-        peers: Vec::new(),
-        name: name.to_owned(),
-        join: None,
-        mdns: false,
-        lan_pairing: false,
-        trust_lan: false,
-        relay: false,
-        map_port: false,
-        relays: Vec::new(),
-        modes: Modes::Full,
-        ignore: RuleSource::new(true, Vec::new(), folder),
-        ambiguous: Vec::new(),
-        retention: Retention::default(),
-        rebind: false,
-        min_free: p2p_sync_folder::free_space::Reserve::Bytes(0),
-        author_quota: 0,
-        // Nobody is there to confirm that the tree is to go.
-        delete_guard: false,
-        merge_texts: true,
-        merge_with: BTreeMap::new(),
-        keep_deleted: false,
-        scan_interval: Duration::from_secs(10),
-        automatic_locks: true,
-        document_locks: true,
-        speed_limits: Limits::default(),
-    }
-}
-
-async fn command<T>(
-    daemon: &Daemon,
-    command: ControlCommand,
-    answer: oneshot::Receiver<Result<T, crate::sync::api::ControlError>>,
-) -> Result<T, DemoError> {
-    let refused = |error: &dyn std::error::Error| DemoError::Refused(p2p_sync_folder::error_chain(error));
-    daemon
-        .control()
-        .send(command)
-        .await
-        .map_err(|error| refused(&error))?;
-    answer
-        .await
-        .map_err(|error| refused(&error))?
-        .map_err(|error| refused(&error))
+/// Starts a device that uses only loopback, and asks no questions.
+async fn start_node(name: &str, place: &Path) -> Result<Node, StartError> {
+    let builder = Node::builder(place.join(format!("{name}-state"))).name(name);
+    let builder = builder.listen("/ip4/127.0.0.1/tcp/0").mdns(false);
+    let node = builder.start_with(|settings| {
+        (settings.lan_pairing, settings.relay) = (false, false);
+        settings.folders.notifies_desktop = false;
+        settings.min_free = Reserve::Bytes(0);
+        // Nobody is there to confirm the deletion of the tree.
+        settings.delete_guard = false;
+    });
+    node.await
 }
 
 fn write(path: &Path, bytes: &[u8]) -> Result<(), DemoError> {

@@ -102,7 +102,7 @@ pub(crate) async fn offer_one(
         device: form.text("device"),
         role: role_of(form),
     };
-    let (shared, is_queued) = folders.service()?.offer(request).await.map_err(|error| {
+    let (shared, is_queued) = folders.service().offer(request).await.map_err(|error| {
         let [name, label] = [&folder.name, &list.label(folder)].map(|it| format!("Cannot share {it} "));
         let why = error
             .message()

@@ -86,7 +86,7 @@ impl WebAccess {
 
     /// Starts the fixed address, and resumes the sessions that [`Self::stop`] has saved.
     pub async fn start(&self, web: Web, folders: Arc<dyn FolderSource>, stopping: watch::Receiver<bool>) {
-        let (dir, folders) = (self.0.dir.clone(), Folders::Device(folders));
+        let (dir, folders) = (self.0.dir.clone(), Folders(folders));
         let unusable =
             |error: io::Error| tracing::warn!(%error, "Cannot resume the web UI's sessions; sign in again");
         let taken = spawn_blocking(move || Resumable::take(&dir, SystemTime::now())).await;

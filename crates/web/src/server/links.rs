@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 use super::WebUi;
 use super::temporary::Temporary;
 use crate::auth::sessions::{self, Sessions, TOKEN_LIFE};
-use crate::state::{FolderSource, Folders, Site, locked};
+use crate::state::{FolderSource, Folders, locked};
 
 /// Answers `OpenPage` on one control socket.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ pub struct Pages {
 
 impl Pages {
     /// All sockets of a device pass the same `web_ui`.
-    pub fn of_device(
+    pub fn new(
         web_ui: WebUi,
         folders: Arc<dyn FolderSource>,
         bound: Option<String>,
@@ -36,19 +36,9 @@ impl Pages {
     ) -> Self {
         Self {
             web_ui,
-            folders: Folders::Device(folders),
+            folders: Folders(folders),
             bound,
             stopping,
-        }
-    }
-
-    /// For a folder that runs without a device.
-    pub fn of_folder(site: Arc<Site>, stopping: watch::Receiver<bool>) -> Self {
-        Self {
-            web_ui: WebUi::default(),
-            stopping,
-            folders: Folders::Only(site),
-            bound: None,
         }
     }
 
@@ -79,9 +69,9 @@ impl PageService for Pages {
         let named = request.metadata().get(FOLDER_METADATA);
         let named = named.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
         let list = self.folders.list().await?;
-        let base = match (&self.folders, named.as_ref().or(self.bound.as_ref())) {
-            (Folders::Device(_), Some(name)) => list.base(list.find(name)?),
-            _ => String::new(),
+        let base = match named.as_ref().or(self.bound.as_ref()) {
+            Some(name) => list.base(list.find(name)?),
+            None => String::new(),
         };
         let url = self
             .open(caller.uid, &base)

@@ -8,7 +8,6 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::access::Role;
 use p2p_sync_daemon_api::folder::LocalSize;
 use p2p_sync_daemon_api::status::with_reason;
-use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::device_pause_service_server::DevicePauseService;
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::words::escape;
@@ -192,30 +191,13 @@ impl DeviceInfo {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Folders {
-    Device(Arc<dyn FolderSource>),
-    /// A folder that runs without a device.
-    Only(Arc<Site>),
-}
+pub(crate) struct Folders(pub(crate) Arc<dyn FolderSource>);
 
 impl Folders {
     /// Lists the folders and offers without waiting for any folder.
     pub(crate) async fn list(&self) -> Result<List, Status> {
-        let listed = match self {
-            Self::Device(device) => {
-                let request = Request::new(v1::ListFoldersRequest { without_status: true });
-                device.list_folders(request).await?.into_inner()
-            }
-            Self::Only(site) => v1::ListFoldersResponse {
-                folders: vec![v1::Folder {
-                    name: "folder".to_owned(),
-                    path: (site.rpcs.root().as_os_str().as_bytes()).to_vec(),
-                    is_default: true,
-                    ..v1::Folder::default()
-                }],
-                ..v1::ListFoldersResponse::default()
-            },
-        };
+        let request = Request::new(v1::ListFoldersRequest { without_status: true });
+        let listed = self.0.list_folders(request).await?.into_inner();
         Ok(List {
             folders: listed.folders,
             offers: listed.offers,
@@ -224,17 +206,11 @@ impl Folders {
     }
 
     pub(crate) fn info(&self) -> DeviceInfo {
-        self.service()
-            .ok()
-            .and_then(FolderSource::info)
-            .unwrap_or_default()
+        self.0.info().unwrap_or_default()
     }
 
     pub(crate) fn site(&self, name: &str) -> Option<Arc<Site>> {
-        match self {
-            Self::Device(device) => device.site(name),
-            Self::Only(site) => Some(Arc::clone(site)),
-        }
+        self.0.site(name)
     }
 
     /// Runs `work` on a folder's runtime.
@@ -255,11 +231,8 @@ impl Folders {
         sites.filter(|site| site.is_running()).collect()
     }
 
-    pub(crate) fn service(&self) -> Result<&dyn FolderSource, Status> {
-        match self {
-            Self::Device(device) => Ok(&**device),
-            Self::Only(_) => Err(Status::not_found("This daemon cannot add folders.")),
-        }
+    pub(crate) fn service(&self) -> &dyn FolderSource {
+        &*self.0
     }
 }
 

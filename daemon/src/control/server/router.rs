@@ -53,7 +53,7 @@ pub(crate) struct Served {
     pub(super) runtime: Handle,
     /// The same services, for the web UI.
     pub(crate) site: Arc<Site>,
-    pub(crate) health: Option<crate::sync::health::Health>,
+    pub(crate) health: crate::sync::health::Health,
 }
 
 /// The folder that a call is meant for.

@@ -5,7 +5,6 @@ mod clients;
 mod conflicts;
 mod ledger;
 mod members;
-mod page;
 mod quarantine;
 mod versions;
 
@@ -16,6 +15,7 @@ use p2p_sync_core::engine::{CommandError, FolderState, JoinChoice, Notification}
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
+use p2p_sync_folder::free_space::Reserve;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::control_service_client::ControlServiceClient;
 use p2p_sync_proto::v1::watch_response::Change;
@@ -23,6 +23,7 @@ use tempfile::TempDir;
 use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tonic::Code;
+use tonic::service::Routes;
 use tonic::transport::{Channel, Endpoint};
 
 use super::*;
@@ -30,6 +31,18 @@ use crate::config::paths::SocketPlace;
 use crate::sync::api::history::{HistoryPage, Pick, RestoreStep, VersionPart};
 use crate::sync::api::{ControlCommand, ControlError, Joined, JournalSummary, StatusSnapshot};
 use p2p_sync_daemon_transfer::bandwidth::Report as LimitsReport;
+
+impl ControlService {
+    /// Returns services whose event loop is the test.
+    pub(in crate::control) fn fake(backend: Backend) -> Self {
+        Self {
+            backend,
+            health: Health::new("/srv/sync".into(), "/srv/state".into(), &[], Reserve::Bytes(0)),
+            requests: None,
+            run: None,
+        }
+    }
+}
 
 struct Running {
     _dir: TempDir,
@@ -158,13 +171,19 @@ fn start(reach: impl Fn(u32, u32) -> Reach + Send + Sync + 'static) -> Running {
         status: status_reader,
         notifications: notifications.clone(),
     };
-    let service = ControlService::new(backend, Access::current(None, None));
+    let (end_streams, stopping) = latest::channel(false);
+    let served = ControlService::fake(backend).into_served(stopping);
+    let router = Router::new(Routes::default(), move |_| {
+        std::future::ready(Ok(served.clone())).boxed()
+    });
     let (stop, stopped) = oneshot::channel();
-    let shutdown = async {
+    let shutdown = async move {
         let _ = stopped.await;
+        end_streams.send_replace(true);
     };
     tokio::spawn(event_loop(inbox));
-    let server = tokio::spawn(service.serve_callers(socket, reach, shutdown));
+    let access = Access::current(None, None);
+    let server = tokio::spawn(serve_router(socket, access, reach, router, shutdown));
     Running {
         _dir: dir,
         path,

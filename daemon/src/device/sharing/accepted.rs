@@ -53,7 +53,7 @@ impl Device {
                 .1
                 .current()?
                 .served
-                .health?
+                .health
                 .report();
             let address = report.devices.get(&sender)?.identity.address.clone()?;
             let address = address.with_p2p(peer_of(&sender).ok()?).ok()?.to_string();

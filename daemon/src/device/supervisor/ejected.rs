@@ -13,7 +13,7 @@ use tokio::task::{block_in_place, spawn_blocking};
 use tracing::{info, warn};
 
 use super::{Folder, Next, Run, Stage, Supervisor, stopped};
-use crate::daemon::{Daemon, is_present, standby};
+use crate::daemon::{FolderRun, is_present, standby};
 use crate::sync::api::{COMMAND_QUEUE, ControlCommand, ControlError, LoopRequest, StatusSnapshot};
 
 /// The file in the state directory of an ejected folder: `1`, followed by ` paused`, ` resumed` or ` until MILLISECONDS` if
@@ -65,12 +65,13 @@ impl Supervisor {
         let (requests, mut request_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (_running, stopping) = watch::channel(false);
         let notifications = self.folder.notifications.clone();
-        let (status, service) =
+        let (status, mut service) =
             standby::report(&self.options, last.ejected(), commands.clone(), notifications);
+        service.requests = Some(requests);
         let served = {
             // This runtime ends on `resume`, and would take that call with it.
             let _device = self.device.runtime.enter();
-            service.with_requests(requests).into_served(stopping)
+            service.into_served(stopping)
         };
         let run = Run {
             served,
@@ -108,7 +109,7 @@ impl Supervisor {
     }
 
     /// Gives a new run the pause that was set while the folder was ejected, and removes the record.
-    pub(super) async fn end_ejection(&self, daemon: &Daemon) {
+    pub(super) async fn end_ejection(&self, daemon: &FolderRun) {
         let Ok(Some(record)) = word_file::read(&self.record_path()) else {
             return;
         };

@@ -295,7 +295,7 @@ pub(super) async fn add(
     let label = form.text("name");
     let request = v1::AddFolderRequest {
         path: folder_path(form)?,
-        name: folders.service()?.name_for(&label)?,
+        name: folders.service().name_for(&label)?,
         mode: mode_of(form),
         for_join: ticket.is_some(),
         ticket: ticket.unwrap_or_default(),
@@ -378,7 +378,7 @@ async fn question(
 ) -> Result<Option<Reply>, Status> {
     if form.get("resume").is_none()
         && let Some((last, members)) = folders
-            .service()?
+            .service()
             .resumed_mode(as_user(visitor, request.clone()))?
         && !(request.for_join && request.mode() == last && !has_rules)
     {
@@ -411,7 +411,7 @@ async fn question(
     if form.get(missing::CHOICE).is_none()
         && !request.for_join
         && let Some((last, members)) = folders
-            .service()?
+            .service()
             .missing_at(as_user(visitor, request.path.clone()))?
     {
         return Ok(Some(
@@ -429,7 +429,7 @@ async fn add_and_join(
     form: Query,
     patterns: Vec<String>,
 ) -> Result<(v1::Folder, Option<Vec<String>>), Status> {
-    let (service, label) = (folders.service()?, form.text("name"));
+    let (service, label) = (folders.service(), form.text("name"));
     let (ticket, has_label) = (
         request.for_join.then(|| request.ticket.clone()),
         label != request.name,
@@ -467,7 +467,7 @@ pub(super) async fn set_label(
 ) -> Result<(), Status> {
     let change = [(LABEL.to_owned(), label)].into();
     folders
-        .service()?
+        .service()
         .edit_settings(&folder.name, as_user(visitor, change), false)
         .await
 }
@@ -488,9 +488,7 @@ async fn join(
             })
             .await;
     }
-    if let Ok(device) = folders.service()
-        && device.defer_join(name, &ticket)?
-    {
+    if folders.service().defer_join(name, &ticket)? {
         return Ok(());
     }
     let request = Request::new(v1::JoinRequest {

@@ -159,7 +159,7 @@ impl Subject<'_> {
             name: self.folder.name.clone(),
             path: super::directory::folder_path(form)?,
         };
-        let (service, to) = (self.folders.service()?, request.path.clone());
+        let (service, to) = (self.folders.service(), request.path.clone());
         let request = as_user(self.visitor, request);
         let path = if form.get(missing::ANYWAY).is_some() {
             service.adopt(request).await.map(|()| to)?
@@ -227,7 +227,7 @@ impl Subject<'_> {
 
     async fn refill(&self) -> Result<Reply, Status> {
         let name = as_user(self.visitor, self.folder.name.clone());
-        self.folders.service()?.refill(name).await?;
+        self.folders.service().refill(name).await?;
         Ok(Reply::done(
             self.visitor.at("/"),
             "The folder is being downloaded. If files are missing afterwards, restore them under Files > Deleted.",
@@ -276,7 +276,7 @@ impl Subject<'_> {
         };
         let notice = format!("Stopped syncing {}. {kept}.", self.list.label(self.folder));
         let request = Request::new(v1::RemoveFolderRequest { name });
-        self.folders.service()?.remove_folder(request).await?;
+        self.folders.service().remove_folder(request).await?;
         let back = DASHBOARD.to_owned();
         Ok(Reply::Done { back, notice })
     }

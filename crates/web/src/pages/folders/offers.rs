@@ -102,7 +102,7 @@ pub(crate) async fn accept(
         let request = Request::new(v1::GetOfferRequest {
             name: offer.name.clone(),
         });
-        Ok::<_, Status>(folders.service()?.get_offer(request).await?.into_inner().ticket)
+        Ok::<_, Status>(folders.service().get_offer(request).await?.into_inner().ticket)
     };
     let ticket = current().await?;
     let added = adding::add(folders, list, visitor, form, Some(ticket.clone())).await;
@@ -136,7 +136,7 @@ pub(crate) async fn decline(folders: &Folders, list: &List, query: &Query) -> Re
         format!("Declined {}.", escape(offers::label(list, offer).as_bytes())),
     );
     let request = Request::new(v1::DeclineOfferRequest { name });
-    folders.service()?.decline_offer(request).await?;
+    folders.service().decline_offer(request).await?;
     let back = DASHBOARD.to_owned();
     Ok(Reply::Done { back, notice })
 }

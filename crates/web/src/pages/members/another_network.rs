@@ -35,7 +35,7 @@ pub(crate) async fn answer(
             Err(status) => error = Some(status),
         }
     }
-    let (settings, _) = folders.service()?.device_settings().await?;
+    let (settings, _) = folders.service().device_settings().await?;
     let relay = html! {
         label for="relay" { "Relay address" }
         input id="relay" name="relay" type="text" value=(form.map(|it| it.text("relay")).unwrap_or_default()) required
@@ -76,7 +76,7 @@ pub(crate) async fn answer(
 /// Each folder has its own relays.
 fn states(folders: &Folders, list: &List, chosen: &[v1::Folder]) -> Markup {
     let state_of = |folder: &v1::Folder| {
-        let public = folders.service().ok()?.public_addresses(&folder.name).ok()?;
+        let public = folders.service().public_addresses(&folder.name).ok()?;
         Some(state(&*folders.site(&folder.name)?, &public))
     };
     html! {
@@ -113,7 +113,7 @@ async fn change(
     visitor: &Visitor,
     form: &Query,
 ) -> Result<String, Status> {
-    let device = folders.service()?;
+    let device = folders.service();
     if form.get("map_port").is_some() {
         let change = [(MAP_PORT.to_owned(), "true".to_owned())].into();
         device.edit_device(as_user(visitor, change), None).await?;

@@ -137,14 +137,14 @@ impl<'a> Page<'a> {
     /// A mistyped address or limit fails before anything changes. Addresses come last, because they restart the folders.
     async fn save(&self, form: &Query) -> Result<String, Status> {
         let texts = both(nickname::edited(form), addresses::edited(self, form));
-        let ((nickname, addresses), limits) = both(texts, limits::edited(self.folders.service()?, form))?;
+        let ((nickname, addresses), limits) = both(texts, limits::edited(self.folders.service(), form))?;
         let mut results = roles::save(self, form).await;
         for mut request in limits {
             request.device.clone_from(&self.device.id);
             results.push(ask(self.site().map(|site| limits::set(site, request))).await);
         }
         if let Some(nickname) = nickname {
-            let saved = self.folders.service()?.set_nickname(&self.device.id, &nickname);
+            let saved = self.folders.service().set_nickname(&self.device.id, &nickname);
             results.push(saved.map(|()| "Nickname saved.".to_owned()));
         }
         if let Some(wanted) = addresses {

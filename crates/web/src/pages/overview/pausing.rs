@@ -99,7 +99,7 @@ pub(crate) async fn set_device(folders: &Folders, paused: bool, form: &Query) ->
         paused,
         duration: duration(form),
     };
-    let set = folders.service()?.set_device_pause(Request::new(request)).await;
+    let set = folders.service().set_device_pause(Request::new(request)).await;
     let notice = match set.map(|set| escape(set.get_ref().name.as_bytes())) {
         Ok(name) if paused => format!(
             "Paused {name} in all folders{}. Changes can still travel through other members.",

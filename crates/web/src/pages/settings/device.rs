@@ -35,7 +35,7 @@ pub(crate) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
             Err(error) => Some(forms::attach(form, &error)),
         },
         (sync_settings::DEFAULTS, form) => {
-            return Ok(sync_settings::defaults(server.folders.service()?, visitor, form.as_ref()).await?);
+            return Ok(sync_settings::defaults(server.folders.service(), visitor, form.as_ref()).await?);
         }
         _ => return service::answer(server, list, call).await,
     };
@@ -47,7 +47,7 @@ pub(crate) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
 
 /// Saves only the edited fields, so that an outdated page does not undo a later change. **An invalid one changes nothing.**
 async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
-    let (device, sites) = (server.folders.service()?, server.folders.running(list));
+    let (device, sites) = (server.folders.service(), server.folders.running(list));
     let (limits, (listen, password)) = both(limits::edited(device, form), remote::edited(form))?;
     let proxy_keys = remote::PROXY.into_iter().map(|(key, ..)| key);
     let proxy_keys: Vec<_> = proxy_keys.filter(|key| is_edited(form, key)).collect();
@@ -110,7 +110,7 @@ async fn view(
         ask(sites.first().map(|site| site.rpcs.get_status(request()))),
     );
     let status = status.map(|it| it.into_inner().status.unwrap_or_default());
-    let current = async { server.folders.service()?.device_settings().await }.await;
+    let current = server.folders.service().device_settings().await;
     let network = current
         .clone()
         .map(|(values, _)| network::section(&values, status.as_ref().ok(), entered));

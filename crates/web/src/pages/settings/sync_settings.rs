@@ -103,7 +103,7 @@ pub(crate) async fn answer(subject: &Subject<'_>, call: &mut Call) -> Option<Rep
 }
 
 fn current(subject: &Subject<'_>) -> Result<Values, Status> {
-    let mut current = subject.folders.service()?.settings(&subject.folder.name)?;
+    let mut current = subject.folders.service().settings(&subject.folder.name)?;
     if let Some(label) = current.get_mut(LABEL).filter(|label| label.is_empty()) {
         let name = &subject.folder.name;
         label.clone_from(subject.list.device.labels.get(name).unwrap_or(name));
@@ -160,7 +160,7 @@ fn form(
 
 async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
     let (device, changes) = (
-        subject.folders.service()?,
+        subject.folders.service(),
         as_user(subject.visitor, changes(form)?),
     );
     let changed = fields::all()

@@ -136,3 +136,11 @@ async fn a_caller_that_may_only_look_is_answered_and_changes_nothing() {
     assert_eq!(info.reason, "CALLER_READS_ONLY");
     members::refused(channel(&running.path).await).await;
 }
+
+#[tokio::test]
+async fn a_caller_that_may_only_read_gets_no_link_to_the_web_ui() {
+    let running = start(|_, _| Reach::Reads);
+    let mut client = v1::page_service_client::PageServiceClient::new(channel(&running.path).await);
+    let refused = client.open_page(v1::OpenPageRequest {}).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+}

@@ -21,7 +21,7 @@ fn suffix(page: &Page<'_>) -> String {
 fn stored(page: &Page<'_>, share: &Share<'_>) -> Result<(Vec<String>, Vec<String>), Status> {
     let text = page
         .folders
-        .service()?
+        .service()
         .settings(&share.folder.name)?
         .remove(KEY)
         .unwrap_or_default();
@@ -86,7 +86,7 @@ pub(super) async fn save(page: &Page<'_>, wanted: &BTreeSet<String>) -> Result<S
             let change = as_user(page.visitor, [(KEY.to_owned(), all.join("\n"))].into());
             let saved = page
                 .folders
-                .service()?
+                .service()
                 .edit_settings(&share.folder.name, change, false)
                 .await;
             saved.map_err(|error| share.failure(&error))?;

@@ -50,7 +50,7 @@ pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
 }
 
 pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
-    let (device, visitor) = (server.folders.service()?, &call.visitor);
+    let (device, visitor) = (server.folders.service(), &call.visitor);
     let ending = match (&*call.path, &call.form) {
         (RESTART, _) => Ending::Restart,
         (STOP, _) => Ending::Stop,
