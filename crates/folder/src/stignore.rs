@@ -137,11 +137,28 @@ pub(crate) fn current_header(folder: &Path) -> Option<String> {
     Some(read_lines(folder)?.0)
 }
 
-/// Returns the patterns and notes for a `.stignore` that has changed or appeared since a device's patterns got their block.
-pub(crate) fn untranslated(folder: &Path, own: &[u8]) -> Option<(Vec<String>, Vec<String>)> {
+/// A `.stignore` that has changed or appeared since a device's patterns got their block.
+#[derive(Debug, Default)]
+pub(crate) struct Changed {
+    pub(crate) patterns: Vec<String>,
+    pub(crate) notes: Vec<String>,
+    /// The place and cause of each line for which [`import`] would ignore everything, and so stop shared files too.
+    pub(crate) unusable: Vec<String>,
+}
+
+pub(crate) fn untranslated(folder: &Path, own: &[u8]) -> Option<Changed> {
     let (header, lines) = read_lines(folder)?;
-    let is_translated = without_block(&saved_text::to_utf8(own.to_vec())).0 == Some(header.as_bytes());
-    (!is_translated).then(|| order::translate(lines, BUDGET))
+    if without_block(&saved_text::to_utf8(own.to_vec())).0 == Some(header.as_bytes()) {
+        return None;
+    }
+    let unusable = lines.iter().filter_map(PatternLine::why_unusable).collect();
+    let usable = lines.into_iter().filter(|line| line.why_unusable().is_none());
+    let (patterns, notes) = order::translate(usable.collect(), BUDGET);
+    Some(Changed {
+        patterns,
+        notes,
+        unusable,
+    })
 }
 
 /// Returns the notes that are still in this device's patterns; `None` if those contain no translation.

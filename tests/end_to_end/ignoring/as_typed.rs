@@ -78,6 +78,8 @@ fn a_line_with_a_plain_intention_ignores_what_it_means() -> Result<()> {
         ("Pers\u{f6}nlich/", "Perso\u{308}nlich/a"),
         ("/Tax [2025]/", "Tax [2025]/a"),
         ("*.{p12,pfx}", "a.pfx"),
+        ("Wallet, *.kdbx", "a.kdbx"),
+        ("*.gpg *.asc", "a.gpg"),
     ];
     let text = format!("\u{feff}{}", cases.map(|(line, _)| line).join("\r\n"));
     group[0].write(
@@ -195,4 +197,47 @@ fn a_nested_ignore_file_and_a_changed_stignore_apply() -> Result<()> {
         "{status}"
     );
     Ok(())
+}
+
+#[test]
+fn an_unusable_stignore_withholds_new_files_and_lets_edits_pass() -> Result<()> {
+    let mut group = Group::of(2)?;
+    exchange(&mut group, 0, 1, "shared")?;
+    group[0].write(".stignore", "#include more\n")?;
+    group[0].write("diary", "secret")?;
+    group[0].write("public", "public")?;
+    wait_warned(&mut group[0], "BAD_PATTERN", ".stignore:1: cannot read more")?;
+    group[0].write("shared", "edited")?;
+    until("the edit", || Ok(fs::read(group[1].path("shared"))? == b"edited"))?;
+    wait_withheld(&mut group[0], &[".stignore", "diary", "public"])?;
+    group[0].write(".stignore", "diary\n")?;
+    wait_for(&mut group[1], "public", true)?;
+    expect_private(&mut group, 0, &["diary"])
+}
+
+#[test]
+fn a_joiner_withholds_new_files_until_it_has_the_ignore_file_above_them() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["member", "role", "ben", "admin"])?;
+    group[1].ctl_ok(["ignore", "add", "/project/.p2psyncignore"])?;
+    group[0].write("project/.p2psyncignore", ".env\nPrivate/\n")?;
+    exchange(&mut group, 0, 1, "project/src/first")?;
+    group[0].stop()?;
+    let mut cleo = Device::new("cleo")?;
+    for name in ["project/.env", "project/Private/a", "project/src/public", "other"] {
+        cleo.write(name, name)?;
+    }
+    cleo.start()?;
+    cleo.join(&group[1].invite()?)?;
+    wait_for(&mut group[1], "other", true)?;
+    cleo.restart()?;
+    wait_withheld(
+        &mut cleo,
+        &["project/.env", "project/Private", "project/src/public"],
+    )?;
+    group[0].start()?;
+    group[0].connect(&cleo)?;
+    wait_for(&mut group[0], "project/src/public", true)?;
+    wait_withheld(&mut cleo, &["Nothing is withheld"])?;
+    expect_private(&mut group, 0, &["project/.env", "project/Private"])
 }

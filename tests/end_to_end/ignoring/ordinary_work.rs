@@ -113,13 +113,20 @@ fn projects_builds_downloads_editors_and_git_need_no_answer() -> Result<()> {
     shell(
         &group[0],
         "cp target/tool dist/tool; mv film.mkv.part film.mkv; cp a.conf.new a.conf
-         cp text text~; echo final > .text.swp; mv .text.swp text; cp text~ text.1
+         cp text text~; echo final > .text.swp; mv .text.swp text
          echo {} > .env.json; echo {} > package.json; echo unsaved > q~; cp q~ q
          cd app; cp .env.example .env; git checkout -q topic",
     )?;
     exchange(&mut group, 0, 1, "second")?;
-    shell(&group[0], "cp app/.env.example dist/example")?;
-    for name in ["dist/tool", "film.mkv", "a.conf", "app/main.py", "dist/example"] {
+    shell(&group[0], "cp app/.env.example dist/example; cp text~ text.1")?;
+    for name in [
+        "dist/tool",
+        "film.mkv",
+        "a.conf",
+        "app/main.py",
+        "dist/example",
+        "text.1",
+    ] {
         wait_for(&mut group[1], name, true)?;
     }
     exchange(&mut group, 0, 1, "third")?;
@@ -129,6 +136,15 @@ fn projects_builds_downloads_editors_and_git_need_no_answer() -> Result<()> {
         !status.contains("WITHHELD") && !status.contains("BAD_PATTERN"),
         "{status}"
     );
+
+    // A ref has the bytes of an ignored file that names its commit.
+    shell(
+        &group[0],
+        "cd app; commit=$(git commit-tree -p HEAD -m release HEAD^{tree}); echo $commit > ../release.log",
+    )?;
+    exchange(&mut group, 0, 1, "fourth")?;
+    shell(&group[0], "cd app; git tag v1 $(cat ../release.log)")?;
+    wait_for(&mut group[1], "app/.git/refs/tags/v1", true)?;
 
     // An unusable line holds back no part of a commit.
     group[0].write(".p2psyncignore", format!("{TEMPLATES}../bank\n"))?;

@@ -224,7 +224,7 @@ fn the_ignore_rules_of_a_new_folder_apply_from_its_first_scan() -> Result<()> {
         let send = |rules: &str| browser.send(&format!("/{name}"), &format!("{form}&ignore={rules}"));
         for (rules, error) in [
             ("[a", "Invalid ignore rule"),
-            ("Private,+*.key", "a comma does not"),
+            ("Private,+public", "a comma does not"),
             ("*.key%0A/private/", "nothing that matches /private/ ("),
             ("../Private", "patterns start there"),
         ] {

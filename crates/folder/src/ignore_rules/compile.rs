@@ -118,12 +118,15 @@ impl<'a> RulesBuilder<'a> {
     }
 
     /// Adds the translation of a `.stignore`.
-    pub(super) fn add_translated(&mut self, patterns: &[String], notes: Vec<String>) {
-        for text in patterns {
+    pub(super) fn add_translated(&mut self, file: stignore::Changed) {
+        for text in &file.patterns {
             let place = Place::File(stignore::STIGNORE.into(), 0);
             self.push(Pattern::exact(text, place, true), true);
         }
-        self.problems.extend(notes);
+        self.problems.extend(file.notes);
+        for why in file.unusable {
+            self.unusable(why);
+        }
     }
 
     pub(super) fn add(&mut self, line: &str, dir: Option<&RelPath>, place: Place) {

@@ -70,8 +70,7 @@ impl RuleSource {
             }
         }
         let mut changed = self.builder();
-        let (patterns, notes) = stignore::untranslated(&self.folder, own).unwrap_or_default();
-        changed.add_translated(&patterns, notes);
+        changed.add_translated(stignore::untranslated(&self.folder, own).unwrap_or_default());
         let used = [nested, changed].into_iter().filter(|it| !it.is_empty());
         used.map(super::RulesBuilder::build).collect()
     }

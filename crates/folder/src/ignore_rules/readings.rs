@@ -69,7 +69,10 @@ pub(super) fn read(line: &str, root: Option<Root<'_>>) -> Result<Vec<String>, St
             false => Err(format!("`{line}` does not match as written; write !{meant}")),
         };
     }
-    let mut readings = vec![line.to_owned(), meant];
+    let mut readings = vec![line.to_owned(), meant.clone()];
+    if !is_comment(line) {
+        readings.extend(list_items(&meant).unwrap_or_default());
+    }
     readings.dedup();
     readings.retain(|it| spellings(it).iter().any(|it| check(it).is_ok()));
     match readings.is_empty() {
@@ -102,6 +105,23 @@ pub(super) fn spellings(pattern: &str) -> Vec<String> {
 pub(super) fn composed(text: &str) -> Option<String> {
     let form = ComposingNormalizerBorrowed::new_nfc();
     (!form.is_normalized(text)).then(|| form.normalize(text).into_owned())
+}
+
+/// Splits a list such as `Private, *.key` or `*.key *.pem`. `Smith, John` and `Report *.pdf` are names.
+fn list_items(line: &str) -> Option<Vec<String>> {
+    let is_ending = |item: &&str| {
+        let ending = item.strip_prefix("*.").or_else(|| item.strip_prefix('.'));
+        ending.is_some_and(|it| it.starts_with(char::is_alphanumeric))
+    };
+    let [separated, words] = [&[',', ';'][..], &[' ']].map(|separators| {
+        let items = line.split(separators).map(str::trim);
+        Vec::from_iter(items.filter(|item| !item.is_empty() && !item.starts_with('!')))
+    });
+    let items = match separated.iter().skip(1).any(is_ending) {
+        true => separated,
+        false => Some(words).filter(|words| words.len() > 1 && words.iter().all(is_ending))?,
+    };
+    (!line.contains(['{', '[', '\\'])).then(|| items.into_iter().map(str::to_owned).collect())
 }
 
 /// Expands the first `{a,b}`.
@@ -322,6 +342,9 @@ mod tests {
             (r"%USERPROFILE%\Sync\a", "/a"),
             ("/mnt/data/Sync/a", "/a"),
             ("a/ // b", "a/"),
+            ("Private, *.key # b", "*.key"),
+            (".env;.netrc", ".netrc"),
+            ("*.key *.pem", "*.pem"),
         ] {
             assert_eq!(read(line).unwrap().last().unwrap(), meant, "{line}");
         }
@@ -334,6 +357,11 @@ mod tests {
             "*~",
             ".*",
             "C#/",
+            "Smith, John/",
+            "Report *.pdf",
+            "*.py,cover",
+            "{*.key,*.pem}",
+            "*[,.a]",
             "Invoice #12",
             "Invoice #12.pdf",
             "C# notes/",

@@ -70,6 +70,12 @@ impl PatternLine {
         }
     }
 
+    /// Returns the place and cause if this line ignores everything only because its meaning is unknown.
+    pub(super) fn why_unusable(&self) -> Option<String> {
+        let (why, _effect) = self.note.as_ref()?.rsplit_once(", so ")?;
+        (self.ignores && self.globs.contains(&Glob::everything())).then(|| format!("{}: {why}", self.place))
+    }
+
     pub(super) fn patterns(&self) -> Vec<String> {
         let sign = if self.ignores { "" } else { "!" };
         self.globs

@@ -16,6 +16,7 @@ mod anchors;
 mod consent;
 mod group_rules;
 mod inferred;
+mod nested;
 mod record;
 mod suspects;
 mod table;
@@ -100,6 +101,8 @@ pub(in crate::engine) struct Ignoring {
     applied: [u8; 32],
     walk: Option<RulesWalk>,
     group: GroupRules,
+    /// The subdirectories whose ignore files are still to be downloaded.
+    awaited: BTreeSet<RelPath>,
     anchors: Anchors,
     record: KeptBack,
     consent: Consent,
@@ -124,6 +127,7 @@ impl Ignoring {
             applied: applied.unwrap_or_default(),
             walk: None,
             group: GroupRules::default(),
+            awaited: BTreeSet::new(),
             anchors: Anchors::recover(settings),
             unscanned: BTreeSet::new(),
             waiting: false,
@@ -274,6 +278,7 @@ impl Ignoring {
     /// Resets the state after the group was left: nothing is known about any path.
     pub(super) fn left_group(&mut self, cx: &mut Context<'_>) {
         self.unscanned.clear();
+        self.awaited.clear();
         self.anchors.save(cx);
         self.consent.save(cx);
         if !self.record.is_empty() {

@@ -87,6 +87,7 @@ impl Folder {
         self.ignoring.note_path(path, global, cx.store());
         let need = self.find_need(path, global, cx);
         let is_settled = need.is_none();
+        self.ignoring.note_need(path, !is_settled, cx);
         let needed = self.work.needs(path);
         let have = need.and_then(|_| cx.store().installed(path));
         let unaccepted = (have.as_ref())

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Ignoring;
 use super::record::KeptKind;
+use super::{Ignoring, nested};
 use crate::engine::context::Context;
 use crate::ids::ContentHash;
 use crate::ignore::{IgnoreRules, OwnVerdict};
@@ -95,7 +95,11 @@ impl Ignoring {
         self.record.paths.retain(|path, kept| {
             let before = kept.verdict;
             if is_complete && (before.is_some() || has_group_rules) {
-                kept.verdict = Some(rules.own_verdict(path, kept.is_dir));
+                let verdict = Some(rules.own_verdict(path, kept.is_dir));
+                let is_awaited = |dir: RelPath| nested::lacks_file(&dir, &*rules, cx.store());
+                if verdict <= before || !path.ancestors().any(is_awaited) {
+                    kept.verdict = verdict;
+                }
             }
             let is_weaker = before < kept.verdict && (is_edit || before.is_none());
             if rules.is_ignored(path, kept.is_dir) {

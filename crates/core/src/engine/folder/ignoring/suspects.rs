@@ -2,12 +2,25 @@
 
 use super::Ignoring;
 use super::record::KeptKind;
-use super::withholding::synced_row;
+use super::withholding::{synced_row, was_shared};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::births::now_ns;
 use crate::engine::replica::dir_moves::is_trash;
+use crate::file_set::git::GitDir;
 use crate::ignore::Sighting;
 use crate::rel_path::RelPath;
+use crate::tree::Node;
+
+/// Returns whether a file has bytes that were shared at the path of which `backup` is the `NAME~` or `NAME.bak`.
+fn is_old_version(backup: &RelPath, found: &Sighting, store: Store<'_>) -> bool {
+    let name = backup.file_name();
+    let end = name.iter().rposition(|byte| matches!(byte, b'~' | b'.'));
+    let path = end.and_then(|end| backup.with_file_name(&name[..end]).ok());
+    path.zip(found.content).is_some_and(|(path, content)| {
+        let size = found.size;
+        was_shared(&path, &Node::File { content, size }, store)
+    })
+}
 
 impl Ignoring {
     /// Returns whether an entry is another synced folder, whose private files are unknown here, or has bytes that the group lacks
@@ -19,7 +32,13 @@ impl Ignoring {
             let is_backup = from.as_bytes().strip_suffix(b"~") == Some(path.as_bytes());
             let is_finished =
                 || rules.is_ignored(from, false) && rules.naming(from, false).is_ended_by(from, path);
-            self.is_kept_file(from) && !is_backup && !is_finished()
+            // A ref equals any file that names its commit.
+            let is_gits = || GitDir::member(path, |entry| store.is_live(entry)).is_some();
+            self.is_kept_file(from)
+                && !is_backup
+                && !is_finished()
+                && !is_gits()
+                && !is_old_version(from, found, store)
         });
         let is_trashed = || path.parent().is_some_and(|dir| is_trash(&dir)) && rules.has_user_patterns();
         let is_unshared = |content| store.view.path_with_content(&content).is_none();

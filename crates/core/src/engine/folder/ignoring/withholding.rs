@@ -18,7 +18,7 @@ use crate::file_set::git::GitDir;
 use crate::ignore::{GROUP_FILE, Naming, OwnVerdict, Sighting};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
-use crate::tree::Installed;
+use crate::tree::{Installed, Node};
 
 pub(super) fn synced_row(path: &RelPath, store: Store<'_>) -> Option<Installed> {
     store.installed(path).filter(|row| !row.is_set_aside())
@@ -35,13 +35,17 @@ fn is_shared_history(path: &RelPath, store: Store<'_>) -> bool {
         .is_some_and(|head| synced_row(&head, store).is_some())
 }
 
-/// Returns whether publishing an entry reveals nothing: the group has had it at this path and it was not withdrawn, or it
-/// is a synced file that was moved.
+/// Returns whether the group has had an entry at a path, and it was not withdrawn.
+pub(super) fn was_shared(path: &RelPath, node: &Node, store: Store<'_>) -> bool {
+    !store.versions_with(path, node).is_empty() && store.withdrawal_of(path, node).is_none()
+}
+
+/// Returns whether publishing an entry reveals nothing: it was shared at this path, or is a synced file that was moved.
 fn is_public(path: &RelPath, after: &Observed, store: Store<'_>) -> bool {
     let node = &after.entry.node;
     let source = || synced_row(&store.recorded_elsewhere(path, after)?, store);
     store.installed(path).is_some_and(|row| row.entry.node == *node)
-        || (!store.versions_with(path, node).is_empty() && store.withdrawal_of(path, node).is_none())
+        || was_shared(path, node, store)
         || (node.is_dir() && store.has_live_below(path))
         || source().is_some_and(|row| row.fingerprint.ino == after.fingerprint.ino)
 }
@@ -301,9 +305,10 @@ impl Ignoring {
 
     /// Returns the record for a new entry that unknown rules may ignore.
     fn awaiting_rules(&self, path: &RelPath, is_dir: bool, cx: &Context<'_>) -> Option<Kept> {
+        let is_below_awaited = self.awaits_nested_rules(path) && !(is_dir && is_shared_dir(path, cx.store()));
         let verdict = if self.missed_deleted_rules(cx.now.wall_ms) {
             None
-        } else if self.is_partial() && !is_shared_history(path, cx.store()) {
+        } else if (self.is_partial() || is_below_awaited) && !is_shared_history(path, cx.store()) {
             // A missing pattern may ignore it. If none does, complete rules are consent.
             Some(OwnVerdict::Ignored)
         } else {
