@@ -62,7 +62,7 @@ async fn keepers(client: &LoopClient, paths: &[RelPath]) -> Result<BTreeSet<Devi
             drop(tokio::time::timeout(REMOVAL_TIMEOUT, steps.wait_for(|step| step.is_done)).await);
             let answers = steps.borrow().report.devices.clone().into_iter();
             let has_kept = |(device, state): &(DeviceId, CopyState)| {
-                *state < CopyState::Missing && !keepers.contains(device)
+                *state != CopyState::Missing && !keepers.contains(device)
             };
             let found: Vec<DeviceId> = answers.filter(has_kept).map(|(device, _)| device).collect();
             if found.is_empty() || Instant::now() >= deadline {
@@ -199,8 +199,8 @@ impl RecordedFileService for Rpcs {
             .map(|it| device_text(&convert::named(it, &self.client.status())));
         let kept = listed(names.collect()).map(|names| {
             format!(
-                "A copy may remain on {names}, which has changed it while ignoring it, is busy, or runs an older release. \
-                 Delete it there."
+                "A copy may remain on {names}, which has another version, holds changes back, is busy, or runs an older \
+                 release. Delete it there."
             )
         });
         Ok(Response::new(v1::WithdrawFilesResponse {

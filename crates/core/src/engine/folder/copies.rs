@@ -7,7 +7,7 @@ use crate::engine::io::{Cause, CopyState, FileAt};
 use crate::engine::scrub::ScrubId;
 use crate::fold::Version;
 use crate::rel_path::RelPath;
-use crate::tree::Installed;
+use crate::tree::{Installed, Node};
 
 impl Folder {
     /// Returns the synced file at a path and its size, unless a newer version of the group is about to replace it.
@@ -37,22 +37,26 @@ impl Folder {
         let origin = want.as_ref().and_then(|want| want.copy_of.as_ref());
         let is_excluded =
             self.selection.excludes(path) || origin.is_some_and(|it| self.selection.excludes(it));
-        if is_excluded || self.ignoring.is_ignored(path, want.as_ref(), have.as_ref()) {
-            // The device that withdrew a file asks whether it is gone.
+        let withdrawn = || {
             let versions = cx.view.versions_of(path);
-            let node = versions
-                .iter()
-                .filter_map(Version::node)
-                .find(|it| it.content() == Some(file.content));
-            let is_gone = node.is_some_and(|node| {
-                have.is_none_or(|have| have.entry.node != *node)
-                    && taken_back::is_withdrawn(path, node, global, cx.store())
+            let mut nodes = versions.iter().filter_map(Version::node);
+            let node = nodes.find(|it| it.content() == Some(file.content))?;
+            taken_back::is_withdrawn(path, node, global, cx.store()).then(|| node.clone())
+        };
+        // The device that withdrew a file asks whether it is gone. An earlier version counts too, unless the path stays shared.
+        let remains = |node: &Node| {
+            (have.as_ref()).is_some_and(|have| have.entry.node == *node || !cx.store().is_live(path))
+        };
+        if is_excluded || self.ignoring.is_ignored(path, want.as_ref(), have.as_ref()) {
+            return Err(match withdrawn() {
+                Some(node) if !remains(&node) => CopyState::Missing,
+                _ => CopyState::LeftOut,
             });
-            return Err(if is_gone {
-                CopyState::Missing
-            } else {
-                CopyState::LeftOut
-            });
+        }
+        let is_held =
+            self.state.is_suspended() || !global.replica.mode.receives() || self.mass.is_waiting(path);
+        if is_held && withdrawn().as_ref().is_some_and(remains) {
+            return Err(CopyState::LeftOut);
         }
         if self.scrub.awaits_repair(path) && self.work.needs(path) {
             return Err(CopyState::Damaged);
