@@ -14,7 +14,7 @@ use crate::output::{Stop, escape};
 use crate::view::join::show;
 use crate::{CALL_TIMEOUT, Client, JOIN_TIMEOUT, Session, lan, queries};
 
-/// Asks a user on a terminal before a folder that was never shared sends its files to the group of a ticket.
+/// Asks a user on a terminal before a folder that is not shared sends its files to the group of a ticket.
 pub(crate) async fn confirm_sharing(session: &mut Session<'_>, ticket: &str) -> Result<(), Stop> {
     if !may_ask(session) || lan::lan_name(ticket) == Some("") {
         return Ok(());
@@ -23,7 +23,8 @@ pub(crate) async fn confirm_sharing(session: &mut Session<'_>, ticket: &str) -> 
     let folder = status.folder.unwrap_or_default();
     let listed = folders::fetch(session, true).await.unwrap_or_default().folders;
     let sends_nothing = |it: &v1::Folder| it.path == folder.path && it.mode() == v1::FolderMode::ReceiveOnly;
-    if status.peers.is_some_and(|it| it.total > 0) || listed.iter().any(sends_nothing) {
+    let is_member = status.peers.is_some_and(|it| it.total > 0) && folder.state() != v1::FolderState::Removed;
+    if is_member || listed.iter().any(sends_nothing) {
         return Ok(());
     }
     let request = v1::CountMatchesRequest {

@@ -54,18 +54,19 @@ pub(crate) async fn warn(session: &mut Session<'_>) {
 }
 
 /// Asks a user on a terminal whether to forget the ignored files before a folder gets its first other member.
-pub(crate) async fn before_sharing(session: &mut Session<'_>) -> Result<(), Stop> {
+/// Returns whether they were forgotten.
+pub(crate) async fn before_sharing(session: &mut Session<'_>) -> Result<bool, Stop> {
     if !may_ask(session)
         || queries::status(session)
             .await?
             .peers
             .is_some_and(|it| it.total > 0)
     {
-        return Ok(());
+        return Ok(false);
     }
     let files = list(session).await?;
     if files.total == 0 || !files.can_reset {
-        return Ok(());
+        return Ok(false);
     }
     let question = format!(
         "A device that joins would see the name of {}, because the rule came after the scan. {RESETS}\n\
@@ -73,8 +74,8 @@ pub(crate) async fn before_sharing(session: &mut Session<'_>) -> Result<(), Stop
         describe(&files.paths, files.total)
     );
     match ask(session, &question)?.to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(reset(session).await?),
-        "n" | "no" => Ok(()),
+        "y" | "yes" => Ok(reset(session).await.map(|()| true)?),
+        "n" | "no" => Ok(false),
         _ => Err(Failure::new(Exit::No, "NOT_CONFIRMED", "Cancelled; nothing was changed").into()),
     }
 }

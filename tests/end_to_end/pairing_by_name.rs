@@ -14,7 +14,7 @@ use crate::page::Browser;
 use crate::{settle_as_left, settle_without_conflict};
 
 /// Started devices, each in a group of its own, of which the first is connected to the others.
-fn neighbours<const N: usize>(names: [&str; N]) -> Result<[Device; N]> {
+pub(crate) fn neighbours<const N: usize>(names: [&str; N]) -> Result<[Device; N]> {
     let devices: Vec<Device> = names.into_iter().map(Device::started).collect::<Result<_>>()?;
     for other in &devices[1..] {
         devices[0].connect(other)?;
@@ -23,7 +23,7 @@ fn neighbours<const N: usize>(names: [&str; N]) -> Result<[Device; N]> {
 }
 
 /// Waits until a device is asked, and returns who asks, with which digits.
-fn asked(device: &mut Device) -> Result<(String, String)> {
+pub(crate) fn asked(device: &mut Device) -> Result<(String, String)> {
     device.wait("a device to ask to be let in", PATIENCE, |device| {
         let answer = device.ctl_json(["approve", "--json"])?;
         let request = &answer["requests"][0];
@@ -36,7 +36,7 @@ fn asked(device: &mut Device) -> Result<(String, String)> {
 }
 
 /// Lets `joiner` ask for a name while `member`, whom it asks, does something about it.
-fn while_asking<T>(
+pub(crate) fn while_asking<T>(
     joiner: &Device,
     member: &mut Device,
     args: &[&str],

@@ -4,6 +4,7 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::args::InviteRole;
+use crate::exit::{Exit, Failure};
 use crate::output::{Stop, escape, short, table};
 use crate::view::member::named;
 use crate::view::{DeviceJson, role};
@@ -52,6 +53,11 @@ pub(crate) async fn approve(
     given: Option<InviteRole>,
     person: Option<String>,
 ) -> Result<(), Stop> {
+    if crate::recorded::before_sharing(session).await? {
+        let text = "The names are forgotten, and the join request has ended with the old log";
+        let hint = "on the other device, ask again: syncctl join lan:NAME";
+        return Err(Failure::new(Exit::No, "NOT_CONFIRMED", text).hint(hint).into());
+    }
     let request = v1::ApproveJoinRequest {
         device,
         code,

@@ -10,6 +10,7 @@ use super::{exchange, wait_for, wait_warned};
 use crate::conflicts::has_ancestor;
 use crate::folders::until;
 use crate::page::Browser;
+use crate::pairing_by_name::{asked, neighbours, while_asking};
 
 /// Runs `syncctl` on a terminal with an answer typed in advance. Returns whether it succeeded, and the screen.
 fn on_terminal(device: &Device, args: &[&str], answer: &str) -> Result<(bool, String)> {
@@ -66,6 +67,19 @@ fn a_terminal_asks_before_a_join_shares_existing_files() -> Result<()> {
 }
 
 #[test]
+fn a_terminal_asks_before_a_removed_viewer_joins_again() -> Result<()> {
+    let mut group = Group::of(2)?;
+    group[0].ctl_ok(["member", "role", "ben", "viewer"])?;
+    exchange(&mut group, 0, 1, "first")?;
+    group[1].write("notes.txt", "private")?;
+    group[0].ctl_ok(["member", "remove", "ben", "--yes"])?;
+    until("the removal", || Ok(group[1].status()?.state() == "removed"))?;
+    let (is_done, screen) = on_terminal(&group[1], &["join", &group[0].invite()?], "n")?;
+    ensure!(!is_done && screen.contains("notes.txt"), "{screen}");
+    Ok(())
+}
+
+#[test]
 fn the_web_ui_asks_before_a_join_shares_existing_files() -> Result<()> {
     let (mut anna, ben) = (Device::started("anna")?, with_files()?);
     let (browser, path) = (Browser::open(&ben)?, ben.folder().display().to_string());
@@ -98,6 +112,49 @@ fn the_first_invite_offers_to_forget_ignored_names() -> Result<()> {
     group.add(Device::started("ben")?)?;
     exchange(&mut group, 0, 1, "first")?;
     ensure!(!group[1].ctl_ok(["log", "--json"])?.contains("divorce"));
+    Ok(())
+}
+
+#[test]
+fn the_first_approval_offers_to_forget_ignored_names() -> Result<()> {
+    let [mut anna, ben] = neighbours(["anna", "ben"])?;
+    anna.write("Private/divorce lawyer.pdf", "private")?;
+    anna.wait_in_sync()?;
+    anna.ctl_ok(["ignore", "add", "/Private/"])?;
+    for is_first in [true, false] {
+        let (joined, (is_done, screen)) = while_asking(&ben, &mut anna, &["lan:anna"], |anna| {
+            let (device, code) = asked(anna)?;
+            on_terminal(anna, &["approve", &device, &code, "--role", "editor"], "y")
+        })?;
+        ensure!(
+            is_done != is_first && screen.contains("syncctl join lan:") == is_first,
+            "{screen} {joined:?}"
+        );
+    }
+    ben.wait_in_sync()?;
+    ensure!(!ben.ctl_ok(["log", "--json"])?.contains("divorce"));
+    Ok(())
+}
+
+#[test]
+fn a_withdrawal_names_the_devices_that_keep_an_earlier_version_or_receive_nothing() -> Result<()> {
+    let mut group = Group::of(3)?;
+    group[0].write("passwords", "old")?;
+    group.settle()?;
+    group[1].ctl_ok(["ignore", "add", "passwords"])?;
+    group[0].write("passwords", "new")?;
+    until("the edit", || Ok(fs::read(group[2].path("passwords"))? == b"new"))?;
+    group[2].stop()?;
+    group[2].configure("[folder]\nmode = 'send-only'\n")?;
+    group[2].start()?;
+    exchange(&mut group, 2, 0, "first")?;
+    group[0].ctl_ok(["ignore", "add", "passwords"])?;
+    let withdrawn = group[0].ctl(["ignore", "withdraw", "passwords", "--yes"])?;
+    ensure!(
+        withdrawn.code == Some(1) && ["ben", "cleo"].iter().all(|name| withdrawn.stderr.contains(name)),
+        "{withdrawn:?}"
+    );
+    ensure!(fs::read(group[1].path("passwords"))? == b"old" && group[2].path("passwords").exists());
     Ok(())
 }
 
