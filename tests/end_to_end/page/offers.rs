@@ -121,3 +121,20 @@ fn removing_a_folder_ends_its_offers_and_its_members_are_named_before_it_resumes
     );
     Ok(())
 }
+
+#[test]
+fn an_accepted_offer_is_tried_again_without_another_question() -> Result<()> {
+    let mut group = offered(&["art"])?;
+    group[0].stop()?;
+    let (path, browser) = (dir(&group[1], "art"), Browser::open(&group[1])?);
+    let page = browser.wait_for("/folders", ">Offline<")?;
+    let accept = format!(
+        "/folders/accept?offer=art&from={}",
+        between(&page, "&amp;from=", "\"")?
+    );
+    browser.send(&accept, &format!("name=art&path={}", text(&path)))?;
+    let form = browser.wait_for(&accept, "Try now")?;
+    let consent = format!(r#"type="hidden" name="shares" value="{}""#, text(&path));
+    ensure!(form.contains(&consent), "{form}");
+    Ok(())
+}

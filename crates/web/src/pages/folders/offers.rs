@@ -7,7 +7,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
 use tonic::{Request, Status};
 
-use super::adding;
+use super::{adding, existing};
 use crate::auth::Visitor;
 use crate::http::{Query, Refusal, Reply};
 use crate::paths::{ACCEPT, DASHBOARD, DECLINE};
@@ -67,6 +67,7 @@ fn form_view(
         input type="hidden" name="offered" value=(offers::role(list, offer));
         @if list.accepted_in(offer).is_some() {
             @for name in ["path", "mode"] { input type="hidden" name=(name) value=(entered.text(name)); }
+            input type="hidden" name=(existing::CONSENT) value=(entered.text("path"));
             p { "You have accepted it. If that device is on but shows as offline, try its addresses directly. This can take a minute." }
             (ui::submit("Try now", DASHBOARD))
         } @else {
