@@ -8,12 +8,21 @@ use super::*;
 
 #[test]
 fn a_commit_brings_back_a_repository_that_was_deleted_under_automatic_locks() -> Result<()> {
-    if Command::new("git").arg("--version").output().is_err() {
-        println!("Skipped: there is no git");
-        return Ok(());
-    }
+    commit_to_deleted_repository("git init --template= repo")
+}
+
+#[test]
+fn a_commit_brings_back_a_deleted_reftable_repository() -> Result<()> {
+    commit_to_deleted_repository("git init --template= --ref-format=reftable repo")
+}
+
+fn commit_to_deleted_repository(init: &str) -> Result<()> {
     let group = Group::of(2)?;
     let (anna, ben) = (&group[0], &group[1]);
+    if let Err(error) = shell(&anna.folder(), init) {
+        println!("Skipped: git is missing or too old: {error}");
+        return Ok(());
+    }
     let commit = |device: &Device, name: &str| {
         let git = "git -c user.name=Test -c user.email=test@example.org -c maintenance.auto=false";
         shell(
@@ -21,7 +30,6 @@ fn a_commit_brings_back_a_repository_that_was_deleted_under_automatic_locks() ->
             &format!("echo {name} > {name}; git add .; {git} commit -m {name}"),
         )
     };
-    shell(&anna.folder(), "git init --template= repo")?;
     commit(anna, "first")?;
     group.settle()?;
     commit(anna, "second")?;
