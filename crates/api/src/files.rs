@@ -131,6 +131,8 @@ pub struct RestorePreview {
     pub problems: Vec<(RelPath, String)>,
     /// Whether anything changes, including directories.
     pub has_effect: bool,
+    /// Identifies the changes, and the versions by other devices that they replace.
+    pub plan: String,
 }
 
 /// A version that is a regular file.

@@ -1,6 +1,9 @@
 //! A button does what its page showed, also if the page is stale or filtered.
 
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
 
 use anyhow::{Context, Result, ensure};
 use p2p_sync_tests::harness::{Device, Group};
@@ -103,7 +106,10 @@ fn a_stale_page_replaces_no_file_and_ends_no_lock() -> Result<()> {
     fs::remove_file(device.path("plan"))?;
     let browser = Browser::open(&device)?;
     let deleted = browser.wait_for("/deleted", "action=\"/restore")?;
+    device.ctl_ok(["pause"])?;
     device.write("plan", "newer")?;
+    browser.submit(&deleted, "/restore", "")?;
+    device.ctl_ok(["resume"])?;
     published(&device)?;
     browser.submit(&deleted, "/restore", "")?;
     ensure!(text(&device, "plan")? == "newer");
@@ -135,5 +141,61 @@ fn the_log_names_the_choice_in_a_conflict() -> Result<()> {
         log.contains("resolved a conflict in") && !log.contains(">changed <"),
         "{log}"
     );
+    Ok(())
+}
+
+#[test]
+fn a_stale_preview_of_a_restore_leads_to_a_new_one() -> Result<()> {
+    let group = Group::of(2)?;
+    for name in ["deleted", "edited"] {
+        group[0].write(name, "old")?;
+    }
+    group.settle()?;
+    let (browser, then) = (Browser::open(&group[0])?, now()?);
+    fs::remove_file(group[0].path("deleted"))?;
+    group.settle()?;
+    let preview = browser.get(&format!("/restore?at={then}"))?;
+    group[1].write("edited", "newer")?;
+    let tree = group.settle()?;
+    let again = follow(&browser, &browser.submit(&preview, "/restore", "")?)?;
+    ensure!(
+        again.contains("1 file is reverted") && group[0].tree()? == tree,
+        "{again}"
+    );
+    browser.submit(&again, "/restore", "")?;
+    ensure!(text(&group[0], "deleted")? == "old" && text(&group[0], "edited")? == "old");
+    Ok(())
+}
+
+#[test]
+fn the_log_shows_a_new_mode_of_a_directory() -> Result<()> {
+    let device = Device::started("anna")?;
+    device.write("private/file", "file")?;
+    published(&device)?;
+    fs::set_permissions(device.path("private"), fs::Permissions::from_mode(0o777))?;
+    published(&device)?;
+    let log = Browser::open(&device)?.get("/log")?;
+    ensure!(log.contains("permissions of"), "{log}");
+    Ok(())
+}
+
+#[test]
+fn a_rewind_stays_in_a_directory_whose_name_is_not_utf_8() -> Result<()> {
+    let device = Device::started("anna")?;
+    let dir = device.folder().join(OsStr::from_bytes(b"d\xff"));
+    fs::create_dir(&dir)?;
+    published(&device)?;
+    let (browser, then) = (Browser::open(&device)?, now()?);
+    fs::write(dir.join("inside"), "new")?;
+    device.write("outside", "new")?;
+    published(&device)?;
+    let form = browser.get("/rewind?path=d%FF")?;
+    let field = super::field(&form, "dir")?.replace('%', "%25");
+    browser.submit(
+        &browser.get(&format!("/rewind?dir={field}&at={then}"))?,
+        "/rewind",
+        &format!("at={then}"),
+    )?;
+    ensure!(!dir.join("inside").exists() && device.path("outside").exists());
     Ok(())
 }

@@ -1,7 +1,10 @@
 //! Restores a version, or everything below a path as of a time after a preview.
 
+use std::ffi::OsStr;
+
 use futures::StreamExt as _;
 use maud::{Markup, html};
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::restore_request::Pick;
@@ -12,7 +15,7 @@ use super::{bytes, path_of};
 use crate::auth::Visitor;
 use crate::http::{Query, Refusal, link};
 use crate::paths::OPEN_QUESTIONS;
-use crate::state::{Site, empty};
+use crate::state::{Site, blocking, empty};
 use crate::time;
 use crate::ui::{self, Mood};
 
@@ -78,7 +81,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
                 (ui::empty("check", "Nothing to restore", "No file of that time has been changed or deleted since."))
             }
             div.acts {
-                @if preview.has_effect { (visitor.form(&url("/restore"), &html! { button { "Restore" } })) }
+                @if preview.has_effect { (visitor.form(&link(&url("/restore"), "plan", preview.plan.as_bytes()), &html! { button { "Restore" } })) }
                 a.button.quiet href=(visitor.at(&url("/files"))) { "Cancel" }
             }
         }
@@ -95,6 +98,10 @@ fn name(path: &[u8]) -> String {
 /// Returns the view to go back to, and the result.
 pub(crate) async fn apply(site: &Site, query: &Query) -> (String, Result<String, Status>) {
     let path = query.get("path").unwrap_or_default();
+    if let Err(error) = check_preview(site, query).await {
+        let at = query.get("at").unwrap_or_default();
+        return (link(&link("/restore", "path", path), "at", at), Err(error));
+    }
     let outcome = run(site, path, query).await;
     if outcome.is_ok()
         && let Ok(Some(path)) = path_of(query)
@@ -111,6 +118,24 @@ pub(crate) async fn apply(site: &Site, query: &Query) -> (String, Result<String,
     (back, outcome)
 }
 
+/// Fails if a restore by time would no longer do what its preview showed.
+async fn check_preview(site: &Site, query: &Query) -> Result<(), Status> {
+    if let Some((plan, at)) = query.get("plan").zip(time::parse(&query.text("at"))?)
+        && site
+            .rpcs
+            .preview_restore(path_of(query)?, time::system(at))
+            .await?
+            .plan
+            .as_bytes()
+            != plan
+    {
+        return Err(Status::aborted(
+            "The folder has changed since the preview, so nothing was done; review it again.",
+        ));
+    }
+    Ok(())
+}
+
 /// Waits briefly until the ledger no longer has a restored path as deleted, since the next page is read from it.
 async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
     for _ in 0..SCAN_POLLS {
@@ -124,8 +149,12 @@ async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
 }
 
 async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> {
+    // A new file may not be in the ledger yet.
     if let Some(file) = path_of(query)?.filter(|_| query.get("deleted").is_some())
-        && site.rpcs.path_state(file).await?.present
+        && let on_disk = site.rpcs.root().join(OsStr::from_bytes(file.as_bytes()))
+        && blocking(move || on_disk.symlink_metadata().is_ok())
+            .await
+            .unwrap_or(true)
     {
         return Err(Status::aborted(format!(
             "{} exists again, so it was not replaced. Open it to see its versions.",

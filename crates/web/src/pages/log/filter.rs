@@ -55,6 +55,19 @@ pub(super) struct Scope {
     pub(super) kind: String,
 }
 
+/// Returns whether an item changes only a directory's date, which follows its entries.
+async fn is_dir_date(rpcs: &dyn FolderApi, item: &v1::EventItem) -> bool {
+    if let Some(What::Put(put)) = &item.what
+        && put.is_metadata
+        && put.kind() == v1::VersionKind::Directory
+        && !item.void
+        && let Some(base) = put.base.first()
+    {
+        return matches!(changes::item(rpcs, base).await, Some(What::Put(old)) if old.mode == put.mode);
+    }
+    false
+}
+
 impl Filter {
     /// Returns `None` for a search by words, to which no undo can be limited.
     pub(super) fn scope(&self) -> Option<Scope> {
@@ -128,8 +141,7 @@ impl Filter {
             let mut has_dates = false;
             for mut item in std::mem::take(&mut event.items) {
                 item.void |= event.void;
-                // A directory's date follows its entries.
-                let is_dir_date = matches!(&item.what, Some(What::Put(put)) if put.is_metadata && put.kind() == v1::VersionKind::Directory && !item.void);
+                let is_dir_date = is_dir_date(rpcs, &item).await;
                 has_dates |= is_dir_date;
                 if self.has_kind(&item) && !(is_dir_date && is_brief && self.kind.is_empty()) {
                     let paths = paths(rpcs, &item).await;

@@ -17,12 +17,13 @@ use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
 use p2p_sync_folder::vfs::is_dir_fingerprint;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Rewinder;
 use super::apply::{BATCH_PATHS, Replacing, next_batch};
 use super::facts::Known;
+use super::{Rewinder, digest};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::RestorePreview;
 use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
+use crate::sync::api::rewind::RewindAsk;
 use crate::sync::history::locked::WITHHELD;
 use crate::sync::history::renames::Scope;
 use crate::sync::history::{Ask, History};
@@ -203,6 +204,8 @@ impl History {
         let plan = rewinder
             .plan_restore(rewinder.wanted_at(path, time).await?)
             .await?;
+        let (own, copy) = (rewinder.ask(RewindAsk::Unsettled).await??.device, plan.clone());
+        let digest = self.query(move |view| digest(view, &copy, own)).await?;
         let files = plan.steps.iter().filter_map(|step| match step {
             RewindStep::Put { path, entry, was } if !entry.node.is_dir() => {
                 Some((path.clone(), was.is_some()))
@@ -220,6 +223,7 @@ impl History {
                 .map(|(path, it)| (path.clone(), explanation(it))))
             .collect(),
             has_effect: !plan.steps.is_empty(),
+            plan: digest,
         })
     }
 }
