@@ -50,7 +50,7 @@ async fn open(request: v1::ListVaultGroupsRequest) -> Result<Opened, Status> {
     let opened = tokio::task::spawn_blocking(move || {
         let site = place.site(None)?;
         let groups = open_all(&site, &phrase, "phrase", |why| {
-            tracing::warn!(why, "Cannot read the vault")
+            tracing::warn!(why, "Cannot read the vault");
         })?;
         Ok(Opened {
             place,

@@ -93,7 +93,7 @@ pub(super) fn take_stock(
                     stock.done.insert(path);
                 }
                 Some(Node::File { .. }) if is_empty || is_version() => {
-                    drop(stock.outdated.insert(path, found))
+                    stock.outdated.insert(path, found);
                 }
                 Some(_) if is_version() => in_the_way.push(place),
                 None if found.is_dir() => {}
