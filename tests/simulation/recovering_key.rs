@@ -127,11 +127,11 @@ impl TestGroup {
             .renew_recovery(CommandId(u64::MAX - 7), now, device.store.durable());
         self.flush(index);
         self.restart(index);
-        let secret = self.secret(index)?;
-        self.members(index, MembersCommand::ForgetRecovery)?;
         for other in (0..self.devices.len()).filter(|other| *other != index) {
             self.connect(index, other);
         }
+        let secret = self.secret(index)?;
+        self.members(index, MembersCommand::ForgetRecovery)?;
         self.pass(10_000);
         Ok(secret)
     }

@@ -46,7 +46,8 @@ use crate::time::BootInstant;
 
 /// Setting: addresses to keep dialling, one per line.
 const DIAL: &str = "dial";
-/// Setting: the secret half of the recovery key, until its words have been written down.
+/// Setting: the secret half of the recovery key, until its words have been written down. It is empty if the store was
+/// replaced, so that a secret may have been lost with it.
 pub(super) const RECOVERY: &str = "recovery";
 /// Setting: the group that this device left by command.
 pub(super) const LEFT: &str = "left";
@@ -96,6 +97,8 @@ pub(super) struct Joining {
     pub(super) removed: Option<Vec<SignedEvent>>,
     /// The secret of the recovery key, until its words have been written down.
     pub(super) recovery: Option<RecoverySecret>,
+    /// Whether the absence of that secret proves nothing, because the store was replaced.
+    pub(super) may_have_lost_recovery: bool,
     /// Whether the ledger is known to name all phrases that were written down from this device.
     pub(super) has_recorded_phrases: bool,
     /// The public key of an existing phrase, for the first group that this run founds.
@@ -135,6 +138,7 @@ impl Joining {
             recovery: settings
                 .get(RECOVERY)
                 .and_then(|bytes| RecoverySecret::from_slice(bytes)),
+            may_have_lost_recovery: settings.get(RECOVERY).is_some_and(Vec::is_empty),
             left: settings
                 .get(LEFT)
                 .and_then(|bytes| <[u8; 32]>::try_from(&bytes[..]).ok())

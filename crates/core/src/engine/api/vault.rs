@@ -59,10 +59,11 @@ impl VaultInput<'_> {
                 } = &engine.parts;
                 *result = match folder.state.group_to_change(global) {
                     Ok(current) if current.id != group => Err(OTHER_GROUP),
-                    Ok(_) => (global
-                        .replica
-                        .vault_access(joining.recovery.as_ref(), engine.store(view)))
-                    .ok_or(CommandError::CatchingUp),
+                    Ok(_) => {
+                        let store = engine.store(view);
+                        let unrecorded = joining.unrecorded_phrases(&global.replica, store);
+                        (global.replica.vault_access(&unrecorded, store)).ok_or(CommandError::CatchingUp)
+                    }
                     Err(CommandError::NotAllowed) => {
                         Err(CommandError::Invalid("This device is no longer a member"))
                     }

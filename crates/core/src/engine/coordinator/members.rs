@@ -36,7 +36,15 @@ impl Parts {
             }
             MembersCommand::Remove { devices, how } => return self.remove_members(&devices, &how, cx),
             MembersCommand::ShowRecovery => return self.joining.show_recovery(),
-            MembersCommand::ForgetRecovery => return self.forget_recovery(cx),
+            MembersCommand::ForgetRecovery => {
+                let (_, key) = key_pair(&self.joining.forget_recovery(cx)?);
+                // If no event can be made now, `record_phrases` makes it later.
+                self.joining.has_recorded_phrases = false;
+                if self.folder.state.group_to_change(&self.global).is_ok() {
+                    self.publish_annotated(EventKind::Admin, Vec::new(), vec![WrittenDown(key).encode()], cx);
+                }
+                None
+            }
             MembersCommand::UseRecovery { secret } => return self.use_recovery(&secret, cx),
             MembersCommand::ChangeRole {
                 device,
@@ -105,17 +113,6 @@ impl Parts {
         Ok(Reply::Done)
     }
 
-    /// Erases the stored secret, and records that its phrase is written down. If no event can be made now, [`Self::record_phrases`]
-    /// makes it later.
-    fn forget_recovery(&mut self, cx: &mut Context<'_>) -> Result<Reply, CommandError> {
-        let (_, key) = key_pair(&self.joining.forget_recovery(cx)?);
-        self.joining.has_recorded_phrases = false;
-        if self.folder.state.group_to_change(&self.global).is_ok() {
-            self.publish_annotated(EventKind::Admin, Vec::new(), vec![WrittenDown(key).encode()], cx);
-        }
-        Ok(Reply::Done)
-    }
-
     /// Records the phrases that were reused, or written down under an earlier release. A device restored from a backup first gets
     /// its own events back; otherwise this would fork its log.
     pub(super) fn record_phrases(&mut self, cx: &mut Context<'_>) {
@@ -128,7 +125,7 @@ impl Parts {
             return;
         }
         self.joining.has_recorded_phrases = true;
-        for key in RecoveryKeys(&self.global.replica).unrecorded(self.joining.recovery.as_ref(), cx.store()) {
+        for key in self.joining.unrecorded_phrases(&self.global.replica, cx.store()) {
             self.publish_annotated(EventKind::Admin, Vec::new(), vec![WrittenDown(key).encode()], cx);
         }
     }

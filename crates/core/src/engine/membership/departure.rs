@@ -393,7 +393,7 @@ impl Joining {
     /// Drops what belongs to the group whose state is being deleted.
     pub(in crate::engine) fn forget_membership(&mut self) {
         self.requests.clear();
-        self.recovery = None;
+        (self.recovery, self.may_have_lost_recovery) = (None, false);
         self.elsewhere = Elsewhere::default();
     }
 }

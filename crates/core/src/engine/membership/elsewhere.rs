@@ -108,6 +108,10 @@ impl Joining {
         pending: &mut Pending,
     ) {
         global.replica.group = Some(Group::new(group));
+        if self.recovery.is_none() {
+            self.may_have_lost_recovery = true;
+            pending.set_setting(super::RECOVERY, Some(Vec::new()));
+        }
         self.must_compare = true;
         self.keep_join_settings(pending, global);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Joining, RECOVERY};
-use crate::engine::context::Context;
+use crate::engine::context::{Context, Store};
 use crate::engine::io::{CommandError, MembersReply, RecoverySecret, Reply};
 use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
@@ -52,6 +52,14 @@ impl Joining {
             .is_some()
         {
             cx.pending.set_setting(RECOVERY, None);
+        }
+    }
+
+    /// Returns this device's keys whose phrases are written down, but not recorded so in the ledger.
+    pub(in crate::engine) fn unrecorded_phrases(&self, replica: &Replica, store: Store<'_>) -> Vec<DeviceId> {
+        match self.may_have_lost_recovery {
+            true => Vec::new(),
+            false => RecoveryKeys(replica).unrecorded(self.recovery.as_ref(), store),
         }
     }
 

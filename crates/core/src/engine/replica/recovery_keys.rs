@@ -161,12 +161,8 @@ impl RecoveryKeys<'_> {
 
     /// Returns the device that has yet to record a phrase as written down; `None` if a user is known to have one. A replacement
     /// suggests that the original is lost, so that one then counts only if it has been used.
-    pub(super) fn awaited_creator(
-        &self,
-        stored: Option<&RecoverySecret>,
-        store: Store<'_>,
-    ) -> Option<DeviceId> {
-        let (group, unrecorded) = (self.0.group.as_ref()?, self.unrecorded(stored, store));
+    pub(super) fn awaited_creator(&self, unrecorded: &[DeviceId], store: Store<'_>) -> Option<DeviceId> {
+        let group = self.0.group.as_ref()?;
         let keys = Vec::from_iter(group.recovery_keys());
         let mut grants = group
             .devices()

@@ -13,7 +13,7 @@ use super::recovery_keys::RecoveryKeys;
 use crate::access::{Role, RoleChange};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
-use crate::engine::io::{RecoverySecret, StateView};
+use crate::engine::io::StateView;
 use crate::ids::{ContentHash, DeviceId, EventId, GroupId};
 
 pub(super) const SETTING: &str = "vault";
@@ -86,7 +86,7 @@ impl VaultAccess {
                     .to_owned()
             }
             (creator, _) if *creator == me => {
-                "the recovery phrase is not written down; run: syncctl recovery show".to_owned()
+                "the recovery phrase is not written down; run: syncctl recovery show, or if it is gone: syncctl recovery new".to_owned()
             }
             (_, name) => format!(
                 "{name} has not recorded that the recovery phrase is written down; upgrade that device, or run there: syncctl recovery show"
@@ -123,10 +123,10 @@ impl Replica {
         cx.pending.set_setting(SETTING, value);
     }
 
-    /// `stored` is the secret of the recovery key, if this device still has it.
+    /// `unrecorded` are the keys whose phrases only this device knows to be written down.
     pub(in crate::engine) fn vault_access(
         &self,
-        stored: Option<&RecoverySecret>,
+        unrecorded: &[DeviceId],
         store: Store<'_>,
     ) -> Option<VaultAccess> {
         let group = self.group.as_ref()?;
@@ -135,7 +135,7 @@ impl Replica {
             members.map(|(device, ..)| *device).collect()
         };
         group.founder()?;
-        let awaited = RecoveryKeys(self).awaited_creator(stored, store);
+        let awaited = RecoveryKeys(self).awaited_creator(unrecorded, store);
         let departures = group.devices().filter_map(|device| group.departure(device));
         let removals = group.effective_revokes().into_iter().chain(departures);
         // Cancelling an invite voids the grants that it had not seen.
