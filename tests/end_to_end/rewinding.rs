@@ -440,6 +440,11 @@ fn held_deletions_come_back() -> Result<()> {
         fs::remove_dir_all(group[1].path("photos"))?;
         group[1].start()?;
         wait_for_warning(&group[1], "DELETIONS_HELD", true)?;
+        let refused = group[1].ctl(["undo", "--path", "photos", "--yes"])?;
+        ensure!(
+            refused.code == Some(1) && refused.stderr.contains("undo held"),
+            "{refused:?}"
+        );
         group[1].ctl_ok(command.iter().copied())?;
         wait_for_warning(&group[1], "DELETIONS_HELD", false)?;
         group.settle_as(&tree)?;

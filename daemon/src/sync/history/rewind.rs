@@ -77,6 +77,7 @@ impl Rewinder {
         let _permit = permit.transpose().map_err(|_| ControlError::Restoring)?;
         self.publish().await?;
         let unsettled = self.ask(RewindAsk::Unsettled).await??;
+        selection::check_recorded(&command, &unsettled)?;
         let (history, missing) = (Arc::clone(&self.0), unsettled.missing.clone());
         let command = Arc::new(command);
         let wanted = Arc::clone(&command);

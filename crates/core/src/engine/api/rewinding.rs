@@ -21,6 +21,8 @@ pub struct Unsettled {
     pub questioned: Vec<DeviceId>,
     /// Local changes that wait to be published, or never will be.
     pub unpublished: BTreeSet<RelPath>,
+    /// Local changes that are published when the folder is resumed.
+    pub paused: BTreeSet<RelPath>,
     /// Files that stay private because a rule once ignored them.
     pub withheld: BTreeSet<RelPath>,
 }
@@ -35,6 +37,7 @@ impl SyncEngine {
         let unpublished = reported
             .chain(self.local_only())
             .filter(|path| !self.held_deletions().contains(*path));
+        let queued = folder.unpublished.queue().keys();
         Unsettled {
             device: Some(self.device().short()),
             missing: self.held_deletions().clone(),
@@ -44,6 +47,7 @@ impl SyncEngine {
                 .map(|it| it.device)
                 .collect(),
             unpublished: unpublished.cloned().collect(),
+            paused: queued.filter(|_| self.is_paused()).cloned().collect(),
             withheld: self.withheld().cloned().collect(),
         }
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::rewind::{Plan, Reversal, Timeline};
+use p2p_sync_core::engine::{StateView as _, Unsettled};
 use p2p_sync_core::ids::{DeviceId, EventId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 
@@ -13,6 +13,25 @@ use crate::sync::api::ControlError;
 use crate::sync::api::rewind::{RewindCommand, Rewound, Selection};
 use crate::sync::history::lookup::path_then;
 use p2p_sync_daemon_store::StoreView;
+
+/// Fails if a command asks for this device's latest changes while the ledger lacks them. It would take back earlier work instead.
+pub(super) fn check_recorded(command: &RewindCommand, unsettled: &Unsettled) -> Result<(), ControlError> {
+    if !matches!(command.selection, Selection::LatestBurst(it) if Some(it.short()) == unsettled.device) {
+        return Ok(());
+    }
+    let is_requested = |path: &&RelPath| command.request.path.iter().all(|top| path.is_within(top));
+    let why = if let Some(path) = unsettled.missing.iter().find(is_requested) {
+        format!("The deletion of {path} is held; to get the files back: syncctl undo held")
+    } else if let Some(path) = unsettled.paused.iter().find(is_requested) {
+        format!(
+            "The folder is paused, so the latest change of {path} is not recorded yet. Resume it first, name an earlier \
+             event, or get files back with: syncctl restore --before TIME PATH"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(ControlError::NoVersion(why))
+}
 
 /// Returns what a command changes, and its result so far. `missing` has the held deletions.
 pub(super) fn changes(
