@@ -69,7 +69,7 @@ pub(crate) async fn rewind(session: &mut Session<'_>, args: RewindArgs) -> Resul
         keep_new: args.keep_new,
         ..Default::default()
     };
-    run(session, request, args.common).await
+    run(session, request, args.common, None).await
 }
 
 pub(crate) async fn undo(
@@ -95,7 +95,7 @@ pub(crate) async fn undo(
             },
             ..Default::default()
         };
-        return run(session, request, common).await;
+        return run(session, request, common, path.as_ref().map(place::again)).await;
     }
     // The guard knows which changes belong to a mass change.
     let name = id
@@ -118,10 +118,12 @@ pub(crate) async fn undo(
     mass::run(session, name, None, common.dry_run).await
 }
 
+/// `typed` is the `--path` of an undo, which depends on the current directory.
 async fn run(
     session: &mut Session<'_>,
     mut request: v1::RewindRequest,
     args: CommonArgs,
+    typed: Option<String>,
 ) -> Result<(), Stop> {
     (request.device, request.dry_run) = (args.device.unwrap_or_default(), args.dry_run || !args.yes);
     request.allow_earlier = args.allow_earlier;
@@ -166,12 +168,9 @@ async fn run(
         return Ok(());
     }
     let message = format!("{} cannot be changed", counted(json.failed, "path", "paths"));
-    let mut again = match (result.event.get(..12), &request.path[..]) {
-        (Some(id), []) => format!("fix the cause, then run: syncctl undo {id}"),
-        (Some(id), path) => format!(
-            "fix the cause, then run: syncctl undo {id} --path {}",
-            shell(path)
-        ),
+    let mut again = match (result.event.get(..12), typed) {
+        (Some(id), None) => format!("fix the cause, then run: syncctl undo {id}"),
+        (Some(id), Some(path)) => format!("fix the cause, then run: syncctl undo {id} --path {path}"),
         (None, _) => "fix the cause, then run this command again".to_owned(),
     };
     if result.earlier_available > 0 {
