@@ -24,7 +24,7 @@ mod wiring;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig};
+use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::vfs::Modes;
 use tokio::sync::{mpsc, watch};
@@ -39,6 +39,7 @@ use self::running::{Ends, Running};
 use crate::control::{ControlService, RunServices, Served};
 use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, StatusSnapshot};
 pub(crate) use crate::sync::event_loop::changing::{Changeable, Changer};
+use crate::sync::event_loop::{EventLoop, Inbox};
 use crate::sync::health::Health;
 pub(crate) use binding::{
     check_not_vanished, has_synced_files, is_present, make_folder_dir, make_private_dir,
@@ -94,58 +95,26 @@ impl FolderRun {
             status: status_view.clone(),
             notifications: services.notifications.clone(),
         };
-        let config = EngineConfig {
-            secret,
-            name: options.name.clone(),
-            seed: identity::random32()?,
-            trust_lan: options.trust_lan,
-            lan_pairing: options.lan_pairing,
-            // What another folder lacks was not deleted by accident.
-            delete_guard: (options.delete_guard && opened.bound == Bound::AsLeft).then_some(DELETE_GUARD),
-            automatic_locks: options.automatic_locks,
-            keeps_modes: options.modes == Modes::Full && opened.installer.volume().keeps_modes,
-        };
-        let mut engine = tokio::task::block_in_place(|| {
-            binding::engine(options, &config, &opened.journal, &mut opened.store)
-        })?;
-        engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
-        if opened.installer.volume().keeps_modes {
-            engine.enforce_locks();
-        }
-        engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
-        engine.set_mode(options.mode);
-        engine.reuse_recovery_key(options.recovery_key);
+        let engine = tokio::task::block_in_place(|| open_engine(options, secret, &mut opened))?;
         let device = engine.device();
-        let running = Running::start(
-            options,
-            services,
-            secret,
-            engine,
-            opened,
-            Ends {
-                control: control.downgrade(),
-                requests: requests.downgrade(),
-                inbox: crate::sync::event_loop::Inbox::new(control_inbox, requests_inbox),
-                changes,
-                status,
-                stopping: stopping.clone(),
-            },
-        )?;
+        let ends = Ends {
+            control: control.downgrade(),
+            requests: requests.downgrade(),
+            inbox: Inbox::new(control_inbox, requests_inbox),
+            changes,
+            status,
+            stopping: stopping.clone(),
+        };
+        let running = Running::start(options, services, secret, engine, opened, ends)?;
         let health = running.event_loop.health();
         let documents = Arc::new(running.event_loop.documents());
         let arrivals = running.event_loop.arrivals.clone();
         health.lock().absent_after = options.absent_after;
-        let run_services = RunServices {
-            samba: documents.samba.clone(),
-            vault: running.event_loop.vault(),
-            merges: running.event_loop.merge_backend(),
-            versions: running.event_loop.versions_backend(),
-        };
         let service = ControlService {
             backend,
             health: health.clone(),
             requests: Some(requests.clone()),
-            run: Some(run_services),
+            run: Some(run_services(&running.event_loop)),
         };
         let served = service.into_served(stopping);
         let opener = running.opener.clone();
@@ -237,6 +206,39 @@ impl FolderRun {
             result = &mut self.task => result,
         }
         .unwrap_or_else(|error| Err(DaemonError::Loop(error.to_string())))
+    }
+}
+
+/// Loads the engine's state from the store and the journal, and configures it. Blocks.
+fn open_engine(options: &Options, secret: [u8; 32], opened: &mut Opened) -> Result<SyncEngine, DaemonError> {
+    let config = EngineConfig {
+        secret,
+        name: options.name.clone(),
+        seed: identity::random32()?,
+        trust_lan: options.trust_lan,
+        lan_pairing: options.lan_pairing,
+        // What another folder lacks was not deleted by accident.
+        delete_guard: (options.delete_guard && opened.bound == Bound::AsLeft).then_some(DELETE_GUARD),
+        automatic_locks: options.automatic_locks,
+        keeps_modes: options.modes == Modes::Full && opened.installer.volume().keeps_modes,
+    };
+    let mut engine = binding::engine(options, &config, &opened.journal, &mut opened.store)?;
+    engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
+    if opened.installer.volume().keeps_modes {
+        engine.enforce_locks();
+    }
+    engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
+    engine.set_mode(options.mode);
+    engine.reuse_recovery_key(options.recovery_key);
+    Ok(engine)
+}
+
+fn run_services(event_loop: &EventLoop) -> RunServices {
+    RunServices {
+        samba: event_loop.documents().samba,
+        vault: event_loop.vault(),
+        merges: event_loop.merge_backend(),
+        versions: event_loop.versions_backend(),
     }
 }
 

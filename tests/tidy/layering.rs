@@ -199,7 +199,8 @@ const DAEMON_LAYERS: Layers = &[
     &["control"],
     &["daemon"],
     &["device"],
-    &["program", "node"],
+    &["node"],
+    &["program"],
     &["lib", "main"],
 ];
 
