@@ -17,6 +17,7 @@ pub struct Provenance {
 
 impl Provenance {
     /// Finds the founder's first scan: the events after the Genesis that only add files, some of which are older than the group.
+    /// A date in the future says nothing about a file's age.
     #[must_use]
     pub fn of(view: &dyn StateView, log: ShortId) -> Self {
         let mut events = (0..).map_while(|seq| view.event(log, seq)?.event.read_stored().ok());
@@ -24,7 +25,6 @@ impl Provenance {
             |event: &VerifiedEvent| event.body.items.iter().any(|it| matches!(it, Item::Genesis(_)));
         let mut scan_end = 0;
         if let Some(genesis) = events.next().filter(is_genesis) {
-            let is_old = |put: &Put| put.entry.mtime_ns / 1_000_000 <= genesis.header.wall_ms.cast_signed();
             let (mut last_ms, mut is_flagged) = (genesis.header.wall_ms, false);
             for event in events
                 .take_while(only_adds)
@@ -39,10 +39,14 @@ impl Provenance {
                     break;
                 }
                 (last_ms, is_flagged) = (event.header.wall_ms, is_flagged || is_from_start);
-                if !puts(&event).any(|put| !put.entry.node.is_dir() && is_old(put)) {
+                let since = genesis.header.wall_ms.cast_signed() + 1..=event.header.wall_ms.cast_signed();
+                let is_new =
+                    |put: &Put| put.entry.node.is_dir() || since.contains(&(put.entry.mtime_ns / 1_000_000));
+                if !puts(&event).all(is_new) {
+                    scan_end = event.header.seq + 1;
+                } else if !is_from_start {
                     break;
                 }
-                scan_end = event.header.seq + 1;
             }
         }
         Self { scan_end }
