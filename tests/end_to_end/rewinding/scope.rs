@@ -125,20 +125,38 @@ fn a_first_scan_is_never_taken_back() -> Result<()> {
     group.settle_as(&all)
 }
 
+/// Returns the time between the first and the last event that changed files in a directory since a time.
+fn span_of_events(device: &Device, dir: &str, since: &str) -> Result<Duration> {
+    let log = device.ctl_json(["log", "--since", since, "--json"])?;
+    let events = log["events"].as_array().into_iter().flatten();
+    let in_dir = events.filter(|it| it["items"].to_string().contains(dir));
+    let times: Vec<jiff::Timestamp> = in_dir
+        .filter_map(|it| it["time"].as_str()?.parse().ok())
+        .collect();
+    let (first, last) = times.iter().min().zip(times.iter().max()).context("No events")?;
+    Ok(last.duration_since(*first).unsigned_abs())
+}
+
 #[test]
 fn one_command_is_one_burst() -> Result<()> {
-    let device = Device::started("lone")?;
-    published(&device)?;
-    (0..30).try_for_each(|number| device.write(&format!("project/{number}"), "good"))?;
-    let before = published(&device)?;
-    after(PAUSE)?;
-    // As `rsync --delete` does. The deletions are published later than the writes.
-    (0..20).try_for_each(|number| fs::remove_file(device.path(&format!("project/{number}"))))?;
-    (20..35).try_for_each(|number| device.write(&format!("project/{number}"), format!("bad {number}")))?;
-    published(&device)?;
-    let said = device.ctl_ok(["undo", "--yes"])?;
-    ensure!(published(&device)? == before, "{said}");
-    Ok(())
+    // An overloaded machine may publish the parts of a command more than two seconds apart. Then they are two bursts.
+    for _ in 0..20 {
+        let device = Device::started("lone")?;
+        published(&device)?;
+        (0..30).try_for_each(|number| device.write(&format!("project/{number}"), "good"))?;
+        let (before, then) = (published(&device)?, after(PAUSE)?);
+        // As `rsync --delete` does. The deletions are published later than the writes.
+        (0..20).try_for_each(|number| fs::remove_file(device.path(&format!("project/{number}"))))?;
+        (20..35)
+            .try_for_each(|number| device.write(&format!("project/{number}"), format!("bad {number}")))?;
+        published(&device)?;
+        if span_of_events(&device, "project/", &then)? <= Duration::from_secs(2) {
+            let said = device.ctl_ok(["undo", "--yes"])?;
+            ensure!(published(&device)? == before, "{said}");
+            return Ok(());
+        }
+    }
+    anyhow::bail!("No command was published within two seconds")
 }
 
 #[test]
@@ -243,7 +261,7 @@ fn another_version_than_the_wanted_one_needs_its_own_yes() -> Result<()> {
 fn a_deleted_conflict_copy_returns() -> Result<()> {
     let mut group = Group::of(2)?;
     change_apart(&mut group, &["dir/plan.bin"], "\0anna", "\0ben")?;
-    after(PAUSE)?;
+    let then = after(PAUSE)?;
     fs::remove_dir_all(group[0].path("dir"))?;
     group.settle()?;
     let said = group[0].ctl_ok(["undo", "--yes"])?;
@@ -252,6 +270,11 @@ fn a_deleted_conflict_copy_returns() -> Result<()> {
     let mut contents = files.collect::<Result<Vec<_>, _>>()?;
     contents.sort();
     ensure!(contents == ["\0anna", "\0ben"], "{contents:?}: {said}");
+    let again = rewind(&group[0], ".", &then, &[])?;
+    ensure!(
+        paths(&again, "delete").is_empty() && paths(&again, "restore").is_empty(),
+        "{again}"
+    );
     Ok(())
 }
 
@@ -266,6 +289,108 @@ fn a_directory_that_only_a_negation_includes_moves_back_whole() -> Result<()> {
     }
     let (before, then) = (published(&device)?, now()?);
     fs::rename(device.path("d"), device.path("e"))?;
+    let done = rewind(&device, ".", &then, &[])?;
+    ensure!(device.tree()? == before, "{done}");
+    Ok(())
+}
+
+#[test]
+fn a_first_scan_with_dates_in_the_future_is_not_taken_back() -> Result<()> {
+    let mut device = Device::new("lone")?;
+    device.write("file", "from a device whose clock is ahead")?;
+    fs::File::open(device.path("file"))?
+        .set_modified(std::time::SystemTime::now() + Duration::from_hours(24))?;
+    device.start()?;
+    let before = published(&device)?;
+    let refused = device.ctl(["undo", "--yes"])?;
+    ensure!(refused.code == Some(1) && device.tree()? == before, "{refused:?}");
+    Ok(())
+}
+
+#[test]
+fn a_pause_does_not_turn_an_undo_against_earlier_work() -> Result<()> {
+    let device = Device::started("lone")?;
+    for name in ["diary", "work"] {
+        published(&device)?;
+        device.write(name, name)?;
+    }
+    let before = published(&device)?;
+    device.ctl_ok(["pause"])?;
+    fs::remove_file(device.path("diary"))?;
+    crate::folders::until("the scan", || {
+        Ok(device.ctl(["why", "diary"])?.stdout.contains("a local change"))
+    })?;
+    let refused = device.ctl(["undo", "--yes"])?;
+    ensure!(
+        refused.code == Some(1) && refused.stderr.contains("paused"),
+        "{refused:?}"
+    );
+    device.ctl_ok(["undo", "--path", "work", "--dry-run"])?;
+    device.ctl_ok(["resume"])?;
+    device.ctl_ok(["undo", "--path", "diary", "--yes"])?;
+    ensure!(published(&device)? == before);
+    Ok(())
+}
+
+#[test]
+fn the_hint_of_a_failed_undo_works_in_a_subdirectory() -> Result<()> {
+    let group = Group::of(2)?;
+    for content in ["good", "bad"] {
+        group[0].write("d/x", content)?;
+        group.settle()?;
+    }
+    group[1].ctl_ok(["lock", "d/x"])?;
+    crate::folders::until("the lock", || {
+        Ok(group[0].path("d/x").metadata()?.permissions().readonly())
+    })?;
+    let path = group[0].path("d/x").display().to_string();
+    let failed = group[0].ctl(["undo", "--path", &path, "--yes"])?;
+    ensure!(failed.stderr.contains(&format!("--path {path}")), "{failed:?}");
+    Ok(())
+}
+
+#[test]
+fn a_chosen_conflict_copy_returns_once() -> Result<()> {
+    let mut group = Group::of(2)?;
+    change_apart(&mut group, &["dir/plan.bin"], "\0anna", "\0ben")?;
+    let conflict = group[0].ctl_json(["conflict", "show", "dir/plan.bin", "--json"])?;
+    let (copy, then) = (
+        conflict["versions"][1]["copy"]["path"]
+            .as_str()
+            .context("No copy")?,
+        now()?,
+    );
+    let (file, other) = (text(&group[0], "dir/plan.bin")?, text(&group[0], copy)?);
+    group[0].ctl_ok(["conflict", "keep", copy])?;
+    group.settle()?;
+    for _ in 0..2 {
+        let done = rewind(&group[0], ".", &then, &[])?;
+        group.settle()?;
+        ensure!(
+            text(&group[1], "dir/plan.bin")? == file && text(&group[1], copy)? == other,
+            "{done}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_rewind_fails_while_a_database_is_open() -> Result<()> {
+    let device = Device::started("lone")?;
+    published(&device)?;
+    let open = || rusqlite::Connection::open(device.path("data.db"));
+    open()?.execute_batch("PRAGMA journal_mode = WAL; CREATE TABLE t (n)")?;
+    let (before, then) = (published(&device)?, now()?);
+    open()?.execute_batch("INSERT INTO t VALUES (1)")?;
+    published(&device)?;
+    let program = open()?;
+    program.execute_batch("INSERT INTO t VALUES (2)")?;
+    let refused = device.ctl(["rewind", ".", "--to", &then, "--yes"])?;
+    ensure!(
+        refused.code == Some(1) && refused.stdout.contains("close that"),
+        "{refused:?}"
+    );
+    drop(program);
     let done = rewind(&device, ".", &then, &[])?;
     ensure!(device.tree()? == before, "{done}");
     Ok(())

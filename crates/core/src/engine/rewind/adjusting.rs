@@ -7,6 +7,7 @@ use super::changes::{PathTarget, Reversal, present};
 use super::trace::Trace;
 use super::{ChangeKind, Reason};
 use crate::engine::io::StateView;
+use crate::fold::Version;
 use crate::fold::names::{Words, all_copy_names};
 use crate::rel_path::RelPath;
 use crate::tree::Entry;
@@ -74,7 +75,7 @@ impl Reversal {
         }
     }
 
-    /// Brings back the discarded conflict copies as plain files, unless the folder will have their contents anyway.
+    /// Brings back the conflict copies that were discarded or chosen as plain files, unless the folder will have their contents anyway.
     pub(super) fn add_copies(&mut self, view: &dyn StateView, trace: &Trace) {
         let content = |entry: Option<&Entry>| entry?.node.content();
         let mut kept: BTreeSet<_> = self
@@ -82,7 +83,27 @@ impl Reversal {
             .values()
             .filter_map(|it| content(it.outcome()))
             .collect();
-        for (path, dot) in &trace.discarded {
+        // The choice of a copy discards nothing: it writes the copy's content to the file.
+        let mut lost = trace.discarded.clone();
+        for (path, _) in self.paths.iter().filter(|(_, it)| it.left.is_none()) {
+            let since = &self.request.since;
+            let versions = view.versions_of(path).into_iter();
+            let (before, later): (Vec<_>, Vec<_>) = versions.partition(|it| since.includes(it.dot));
+            let is_chosen = |copy: &&Version| {
+                later
+                    .iter()
+                    .any(|it| it.node() == copy.node() && !self.stays(it.dot))
+            };
+            let state = since.state_of(view, path, before);
+            lost.extend(
+                state
+                    .copies()
+                    .into_iter()
+                    .filter(is_chosen)
+                    .map(|it| (path.clone(), it.dot)),
+            );
+        }
+        for (path, dot) in &lost {
             let Some(version) = view.version(path, *dot).filter(|it| self.stays(it.dot)) else {
                 continue;
             };
@@ -91,7 +112,11 @@ impl Reversal {
             };
             let words = || Words::of(&view.event(dot.device, dot.seq)?.event.read_stored().ok()?);
             let names = all_copy_names(path, *dot, &version.event.to_hex(), words().as_ref());
-            let is_free = |name: &RelPath| present(view, name).is_none() && view.copy_origin(name).is_none();
+            // An earlier attempt may have brought it back.
+            let is_free = |name: &RelPath| {
+                present(view, name).is_none_or(|it| it.node.content() == Some(hash))
+                    && view.copy_origin(name).is_none()
+            };
             let name = names.into_iter().find(is_free);
             if let Some(name) = name.filter(|name| !name.is_own() && self.is_requested(path))
                 && view
@@ -99,12 +124,12 @@ impl Reversal {
                     .is_none_or(|at| self.paths.contains_key(&at))
                 && kept.insert(hash)
             {
-                let wanted = version.entry;
+                let (wanted, now) = (version.entry, present(view, &name));
                 self.paths.insert(
                     name,
                     PathTarget {
                         wanted,
-                        ..PathTarget::none(None)
+                        ..PathTarget::none(now)
                     },
                 );
             }

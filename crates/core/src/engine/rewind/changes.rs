@@ -243,8 +243,9 @@ impl Reversal {
         let wanted = self
             .request
             .since
-            .winner_of(view, &source, before)
-            .and_then(|it| it.entry);
+            .state_of(view, &source, before)
+            .winner()
+            .and_then(|it| it.entry.clone());
         let (now, key) = (present(view, path), |entry: &Entry| {
             (entry.node.clone(), entry.mode)
         });

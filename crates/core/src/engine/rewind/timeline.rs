@@ -135,16 +135,11 @@ impl Moment {
     pub fn version_at(&self, view: &dyn StateView, path: &RelPath) -> Option<Version> {
         let mut versions = view.versions_of(path);
         versions.retain(|version| self.includes(version.dot));
-        self.winner_of(view, path, versions)
+        self.state_of(view, path, versions).winner().cloned()
     }
 
     /// Folds versions of a path, and applies the earlier Discards. A discarded version would otherwise win over a deletion.
-    pub(super) fn winner_of(
-        &self,
-        view: &dyn StateView,
-        path: &RelPath,
-        versions: Vec<Version>,
-    ) -> Option<Version> {
+    pub(super) fn state_of(&self, view: &dyn StateView, path: &RelPath, versions: Vec<Version>) -> PathState {
         let mut state = PathState::of(versions);
         let mentions = (state.heads.len() > 1)
             .then(|| view.mentions(path))
@@ -162,6 +157,6 @@ impl Moment {
                 ));
             }
         }
-        state.winner().cloned()
+        state
     }
 }
