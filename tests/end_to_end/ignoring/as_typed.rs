@@ -80,6 +80,7 @@ fn a_line_with_a_plain_intention_ignores_what_it_means() -> Result<()> {
         ("*.{p12,pfx}", "a.pfx"),
         ("Wallet, *.kdbx", "a.kdbx"),
         ("*.gpg *.asc", "a.gpg"),
+        ("- `.netrc` ; logins", ".netrc"),
     ];
     let text = format!("\u{feff}{}", cases.map(|(line, _)| line).join("\r\n"));
     group[0].write(

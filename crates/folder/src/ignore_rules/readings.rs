@@ -7,7 +7,7 @@ use icu_normalizer::ComposingNormalizerBorrowed;
 
 use super::compile::check;
 
-const QUOTES: [char; 6] = ['"', '\'', '\u{201c}', '\u{201d}', '\u{2018}', '\u{2019}'];
+const QUOTES: [char; 7] = ['"', '\'', '`', '\u{201c}', '\u{201d}', '\u{2018}', '\u{2019}'];
 /// The maximum number of alternatives that braces expand to.
 const ALTERNATIVES_MAX: usize = 16;
 
@@ -71,7 +71,10 @@ pub(super) fn read(line: &str, root: Option<Root<'_>>) -> Result<Vec<String>, St
     }
     let mut readings = vec![line.to_owned(), meant.clone()];
     if !is_comment(line) {
-        readings.extend(list_items(&meant).unwrap_or_default());
+        // In a list, ` ; ` starts no comment.
+        let list = body.split_once(" # ").map_or(body, |(list, _)| list);
+        let items = list_items(&meant).or_else(|| list.contains(" ; ").then(|| list_items(list))?);
+        readings.extend(items.unwrap_or_default());
     }
     readings.dedup();
     readings.retain(|it| spellings(it).iter().any(|it| check(it).is_ok()));
@@ -157,6 +160,14 @@ fn is_existing_name(pattern: &str, folder: &Path) -> bool {
 
 fn intention(line: &str, root: Option<Root<'_>>) -> Result<String, &'static str> {
     let line = trim(line);
+    let item = (line.strip_prefix("- ")).filter(|item| item.contains(char::is_alphanumeric));
+    let line = trim(item.unwrap_or(line));
+    if line.starts_with("file://") {
+        return Err("is a URL, but patterns start at the folder, as in /private/");
+    }
+    if line.starts_with("(?i)") || line.starts_with("(?d)") {
+        return Err("starts with a flag of Syncthing; remove it, and write [Aa] for either case");
+    }
     let text = with_slashes(&unquoted(line).unwrap_or_else(|| without_comment(line).to_owned()));
     if line.starts_with('"') && text.contains('"') {
         return Err("has quotes inside; write one pattern per line");
@@ -189,7 +200,7 @@ fn without_comment(line: &str) -> &str {
         let (before, rest) = line.split_at(*at);
         let is_apart = before.ends_with(is_blank) && !before.trim_end_matches(is_blank).ends_with('\\');
         let Some(text) = rest.strip_prefix('#') else {
-            return is_apart && rest.starts_with("// ");
+            return is_apart && (rest.starts_with("// ") || rest.starts_with("; "));
         };
         // `Invoice #12.pdf`, `* #*` and `C# notes` are names.
         let word = text.split(is_blank).next().unwrap_or_default();
@@ -203,7 +214,7 @@ fn without_comment(line: &str) -> &str {
         }
     };
     let start = line
-        .match_indices(['#', '/'])
+        .match_indices(['#', '/', ';'])
         .map(|(at, _)| at)
         .find(starts_comment);
     start.map_or(line, |at| line[..at].trim_end_matches(is_blank))
@@ -345,6 +356,10 @@ mod tests {
             ("Private, *.key # b", "*.key"),
             (".env;.netrc", ".netrc"),
             ("*.key *.pem", "*.pem"),
+            ("*.key ; *.pem", "*.pem"),
+            ("a/ ; b", "a/"),
+            ("`a b`", "a b"),
+            ("- `.env`", ".env"),
         ] {
             assert_eq!(read(line).unwrap().last().unwrap(), meant, "{line}");
         }
@@ -355,6 +370,8 @@ mod tests {
             "~$*",
             "~/",
             "*~",
+            "- *",
+            "a; b",
             ".*",
             "C#/",
             "Smith, John/",
@@ -392,6 +409,8 @@ mod tests {
             "~/Other/a",
             r"D:\a",
             "key[1",
+            "(?i)a",
+            "file:///home/me/Sync/a%20b",
             "\"a\", \"b\"",
             "B\u{fffd}ro/",
             "a\0",
