@@ -158,7 +158,7 @@ needs() {
       need python3 fusermount3:fuse3
       ;;
     metrics)
-      need curl
+      need curl python3
       need_server promtool prometheus
       ;;
     proxy)

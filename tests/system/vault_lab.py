@@ -1,4 +1,4 @@
-"""What suite-vault and bench-vault share: a daemon with a vault, and its recovery phrase."""
+"""A daemon with a vault, and its recovery phrase, for the suites and bench-vault."""
 
 import os
 import pty
@@ -9,6 +9,34 @@ from pathlib import Path
 
 from programs_group import NO_RELAY, free_port
 from twohosts import PATIENCE, Failed, Host, eventually
+
+
+def write_down_phrase(command: list[str]) -> str:
+    """Answers this `syncctl recovery show` on a terminal, and returns the phrase."""
+    ours, theirs = pty.openpty()
+    process = subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs)
+
+    def read_until(prompt: str) -> re.Match[str]:
+        text = ""
+        while not (found := re.search(prompt, text)):
+            if not select.select([ours], [], [], PATIENCE)[0]:
+                raise Failed(f"waited for {prompt!r} after {text!r}")
+            text += os.read(ours, 4096).decode()
+        return found
+
+    try:
+        words = dict(re.findall(r" (\d+) ([a-z]+)\b", read_until("press Enter: ").string))
+        os.write(ours, b"\n")
+        for _ in range(3):
+            os.write(ours, words[read_until(r"Word (\d+): ")[1]].encode() + b"\n")
+        if process.wait(PATIENCE) != 0:
+            raise Failed(f"recovery show ended with {process.returncode}")
+    finally:
+        process.kill()
+        process.wait()
+        os.close(ours)
+        os.close(theirs)
+    return " ".join(words[str(number)] for number in range(1, 25))
 
 
 class Device(Host):
@@ -39,29 +67,5 @@ class Device(Host):
         self.must("wait", "--for", "vault")
 
     def write_down_phrase(self) -> str:
-        """Answers `syncctl recovery show` on a terminal, and returns the phrase."""
         eventually("the group to have a phrase", lambda: "RECOVERY_UNREAD" in self.must("status", "--json"))
-        ours, theirs = pty.openpty()
-        process = subprocess.Popen(self.command("recovery", "show"), stdin=theirs, stdout=theirs, stderr=theirs)
-
-        def read_until(prompt: str) -> re.Match[str]:
-            text = ""
-            while not (found := re.search(prompt, text)):
-                if not select.select([ours], [], [], PATIENCE)[0]:
-                    raise Failed(f"waited for {prompt!r} after {text!r}")
-                text += os.read(ours, 4096).decode()
-            return found
-
-        try:
-            words = dict(re.findall(r" (\d+) ([a-z]+)\b", read_until("press Enter: ").string))
-            os.write(ours, b"\n")
-            for _ in range(3):
-                os.write(ours, words[read_until(r"Word (\d+): ")[1]].encode() + b"\n")
-            if process.wait(PATIENCE) != 0:
-                raise Failed(f"recovery show ended with {process.returncode}")
-        finally:
-            process.kill()
-            process.wait()
-            os.close(ours)
-            os.close(theirs)
-        return " ".join(words[str(number)] for number in range(1, 25))
+        return write_down_phrase(self.command("recovery", "show"))
