@@ -132,6 +132,12 @@ impl Activity {
         (self.kinds == [Kind::Edit].into()).then_some(&self.paths)
     }
 
+    /// Returns whether a rewind or restore made it.
+    #[must_use]
+    pub const fn is_way_back(&self) -> bool {
+        self.mark.is_some()
+    }
+
     /// Returns whether it edits one file, and nothing else.
     #[must_use]
     pub fn is_one_edit(&self) -> bool {

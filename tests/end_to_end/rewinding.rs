@@ -204,8 +204,11 @@ fn undo_takes_back_the_latest_burst_or_one_from_the_log() -> Result<()> {
     ensure!(device.tree()? == emptied, "An outdated preview was applied");
     browser.answer(&action, "")?;
     ensure!(published(&device)? == all);
-    (0..20).try_for_each(|number| device.write(&format!("many/{number}"), "spoilt"))?;
-    published(&device)?;
+    // The last file has an event of its own, and is no repeated save although the rewind has just written it.
+    for mut numbers in [0..19, 19..20] {
+        numbers.try_for_each(|number| device.write(&format!("many/{number}"), "spoilt"))?;
+        published(&device)?;
+    }
     device.ctl_ok(["undo", "--yes"])?;
     ensure!(published(&device)? == all && !device.status()?.0.to_string().contains("FILES_REVERTED"));
 

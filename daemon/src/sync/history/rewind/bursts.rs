@@ -64,7 +64,7 @@ impl<'v> Log<'v> {
         Some(activity)
     }
 
-    /// Returns whether an item replaces a file that this device saved moments ago.
+    /// Returns whether an item replaces a file that this device saved moments ago. A rewind or restore is no save.
     fn replaces_recent(&self, item: &Item, event: &VerifiedEvent) -> bool {
         let Item::Put(put) = item else { return false };
         let mut own = put
@@ -73,7 +73,8 @@ impl<'v> Log<'v> {
             .filter(|dot| dot.device == self.name && !put.entry.node.is_dir());
         own.any(|dot| {
             self.read(dot.seq)
-                .is_some_and(|it| it.header.wall_ms.abs_diff(event.header.wall_ms) <= MAX_GAP_MS)
+                .filter(|it| it.header.wall_ms.abs_diff(event.header.wall_ms) <= MAX_GAP_MS)
+                .is_some_and(|it| !p2p_sync_item_messages::activity(&it).is_some_and(|it| it.is_way_back()))
         })
     }
 
