@@ -1,6 +1,7 @@
 //! Selects and converts the items of an event that are shown.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
 
 use p2p_sync_core::engine::merging::MergeRecord;
 use p2p_sync_core::ids::Dot;
@@ -9,7 +10,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::bursts::{TAG_REWIND, TAG_REWIND_CONTINUED};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
-use p2p_sync_proto::words::device_text;
+use p2p_sync_proto::v1::other_item::Annotation;
 
 use crate::control::client::LoopClient;
 use crate::control::{convert, history, merges};
@@ -156,46 +157,46 @@ const fn applies_to_all(item: &Item) -> bool {
     )
 }
 
-fn describe_rewind(rewind: p2p_sync_core::ledger::Rewind) -> String {
-    let place = rewind
-        .path
-        .map_or_else(|| "the folder".to_owned(), |path| path.to_string());
-    let time = crate::sync::history::local_time(rewind.time_ms);
-    match rewind.is_undo {
-        true => format!("undid the changes of {time} in {place}"),
-        false => format!("rewound {place} to {time}"),
-    }
-}
-
-/// Describes an annotation that has no message of its own, starting with a verb.
 fn describe(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> What {
-    let description = match tag {
-        TAG_WRITTEN_DOWN => Some("recorded that the recovery phrase is written down".to_owned()),
-        TAG_CAPABILITIES => Some("advertised its capabilities".to_owned()),
-        TAG_PURGE => event
-            .purged_path()
-            .map(|path| format!("ordered a purge of {path}")),
-        TAG_WITHDRAWAL => Some("withdrew ignored files".to_owned()),
-        TAG_CANCELLATION => Some("withdrew ignored changes before they reached another device".to_owned()),
-        TAG_LOSS => Some("cancelled changes that it lost and that no device has".to_owned()),
-        TAG_REWIND => Some(
-            event
-                .rewind()
-                .map_or_else(|| "began a rewind or undo".to_owned(), describe_rewind),
-        ),
-        TAG_REWIND_CONTINUED => Some("continued a rewind or undo".to_owned()),
-        TAG_PURGE_DONE => Some("confirmed a purge".to_owned()),
-        TAG_RESTORE => event.restore().map(|restore| {
-            let device = history::author(restore.device.short(), names)
-                .0
-                .unwrap_or_default();
-            format!("restored files after a mass change by {}", device_text(&device))
-        }),
-        _ => None,
-    };
+    let annotation = annotation(tag, event, names);
+    let words = annotation.as_ref().and_then(Annotation::words);
     What::Other(v1::OtherItem {
         tag,
-        description: description.unwrap_or_default(),
+        description: words
+            .map(|(verb, object)| format!("{verb} {object}"))
+            .unwrap_or_default(),
+        annotation,
+    })
+}
+
+fn annotation(tag: u64, event: &VerifiedEvent, names: &StatusSnapshot) -> Option<Annotation> {
+    let marker = |marker: v1::Marker| Annotation::Marker(marker.into());
+    Some(match tag {
+        TAG_WRITTEN_DOWN => marker(v1::Marker::PhraseWrittenDown),
+        TAG_CAPABILITIES => marker(v1::Marker::Capabilities),
+        TAG_WITHDRAWAL => marker(v1::Marker::Withdrawal),
+        TAG_CANCELLATION => marker(v1::Marker::Cancellation),
+        TAG_LOSS => marker(v1::Marker::Loss),
+        TAG_REWIND if let Some(rewind) = event.rewind() => Annotation::Rewind(v1::RewindAnnotation {
+            path: rewind
+                .path
+                .map(|path| path.as_bytes().to_vec())
+                .unwrap_or_default(),
+            time: UNIX_EPOCH
+                .checked_add(Duration::from_millis(rewind.time_ms))
+                .map(Into::into),
+            is_undo: rewind.is_undo,
+        }),
+        TAG_REWIND => marker(v1::Marker::Rewind),
+        TAG_REWIND_CONTINUED => marker(v1::Marker::RewindContinued),
+        TAG_PURGE => Annotation::Purge(v1::PurgeAnnotation {
+            path: event.purged_path()?.as_bytes().to_vec(),
+        }),
+        TAG_PURGE_DONE => marker(v1::Marker::PurgeDone),
+        TAG_RESTORE => Annotation::Restore(v1::RestoreAnnotation {
+            device: history::author(event.restore()?.device.short(), names).0,
+        }),
+        _ => return None,
     })
 }
 
