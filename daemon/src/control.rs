@@ -11,6 +11,7 @@
 
 mod authority;
 mod availability;
+mod backlog;
 mod caller;
 mod choosing;
 mod client;

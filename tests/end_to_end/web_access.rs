@@ -293,6 +293,24 @@ fn a_password_session_outlasts_a_restart_unless_the_settings_or_the_password_cha
 }
 
 #[test]
+fn a_folders_services_check_the_user_of_the_session() -> Result<()> {
+    for (setting, is_restricted) in [("add_folders = false", true), ("", false)] {
+        let (device, port) = start(setting)?;
+        set_password(&device, PASSWORD)?;
+        let mut client = Client::new(port, None);
+        client.sign_in()?;
+        // Without a location, a caller who may add a vault gets another error.
+        let page = client.expect(200, "POST /vault", &client.form()?)?;
+        ensure!(page.contains("notice bad"), "{page}");
+        ensure!(
+            page.contains("this session may not add a vault") == is_restricted,
+            "{page}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn foreign_oversized_and_idle_requests_neither_act_nor_block() -> Result<()> {
     let (device, port) = start("tls = true")?;
     set_password(&device, PASSWORD)?;

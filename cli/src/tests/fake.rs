@@ -368,6 +368,20 @@ impl ControlService for Fake {
         Ok(Response::new(v1::WhyResponse::default()))
     }
 
+    async fn get_path_state(
+        &self,
+        _: Request<v1::GetPathStateRequest>,
+    ) -> Result<Response<v1::GetPathStateResponse>, Status> {
+        Err(Status::unimplemented("syncctl does not call this"))
+    }
+
+    async fn get_snapshot(
+        &self,
+        _: Request<v1::GetSnapshotRequest>,
+    ) -> Result<Response<v1::GetSnapshotResponse>, Status> {
+        Err(Status::unimplemented("syncctl does not call this"))
+    }
+
     async fn pause(&self, _: Request<v1::PauseRequest>) -> Result<Response<v1::PauseResponse>, Status> {
         Ok(Response::new(v1::PauseResponse {}))
     }

@@ -26,6 +26,17 @@ pub struct Caller {
     pub reach: Reach,
 }
 
+impl Caller {
+    /// Returns the caller of a web UI session. Only a user who may make every call can start one.
+    pub const fn of_session(uid: u32) -> Self {
+        Self {
+            uid,
+            pid: None,
+            reach: Reach::Everything,
+        }
+    }
+}
+
 /// The user id of a web UI session that `[web] add_folders` restricts. No real user has it.
 pub const RESTRICTED_SESSION: u32 = u32::MAX;
 

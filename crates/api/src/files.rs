@@ -1,20 +1,26 @@
-//! The file browser's access to a folder. These calls pass open files, or listings that exceed a gRPC message.
+//! The file browser's access to a folder. These calls pass open files, compiled rules, or listings that exceed a gRPC message.
 
 use std::any::Any;
+use std::fmt::Debug;
 use std::fs::File;
 use std::io;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use icu_normalizer::DecomposingNormalizerBorrowed;
 use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
+use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Incoming;
+use p2p_sync_proto::v1;
 use tonic::Status;
 
-/// Listings from the ledger, versions and uploads. A directory of `None` is the whole folder.
+use crate::rule_files::RuleEdit;
+
+/// Listings from the ledger, versions, uploads and the ignore files. A directory of `None` is the whole folder.
 #[tonic::async_trait]
-pub trait Files {
+pub trait Files: Debug + Send + Sync {
     /// Lists the children of a directory that may not be on this device.
     async fn list_missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, Status>;
 
@@ -24,14 +30,15 @@ pub trait Files {
     /// Lists the children that a directory had before a time.
     async fn list_before(&self, dir: Option<RelPath>, time: SystemTime) -> Result<Vec<Listed>, Status>;
 
-    /// Lists deletions below a directory, newest first. Without a filter, a subdirectory stands for the entries deleted with it.
+    /// Lists deletions below a directory with their authors, newest first. Without a filter, a subdirectory stands for the entries
+    /// deleted with it.
     async fn list_deleted(
         &self,
         dir: Option<RelPath>,
         filter: NameFilter,
         skip: usize,
         limit: usize,
-    ) -> Result<Vec<Deleted>, Status>;
+    ) -> Result<Vec<(Deleted, v1::Device)>, Status>;
 
     async fn preview_restore(&self, dir: Option<RelPath>, time: SystemTime)
     -> Result<RestorePreview, Status>;
@@ -61,6 +68,15 @@ pub trait Files {
 
     /// Waits for a limited time until the ledger has this node at a path. Returns whether it does.
     async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, Status>;
+
+    /// Returns the text of the group's ignore file, or of this device's.
+    async fn rule_text(&self, of_group: bool) -> Result<String, Status>;
+
+    /// Returns the rules from all sources before and after an edit, without saving it.
+    async fn preview_rules(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status>;
+
+    /// Fails unless the file still has the old text. Returns once the new rules apply.
+    async fn save_rules(&self, edit: RuleEdit) -> Result<(), Status>;
 }
 
 #[derive(Debug)]

@@ -1,10 +1,6 @@
 //! The files of ignore patterns as text. `of_group` selects the group's file instead of this device's.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use p2p_sync_folder::ignore_rules::Rules;
-use tonic::Status;
 
 /// A replacement of a whole file.
 #[derive(Debug, Clone)]
@@ -39,15 +35,4 @@ fn difference(text: &str, other: &str) -> Vec<String> {
         .filter(|(_, line)| !known.contains(line))
         .map(|(_, line)| line.to_owned())
         .collect()
-}
-
-#[tonic::async_trait]
-pub trait RuleFiles {
-    async fn rule_text(&self, of_group: bool) -> Result<String, Status>;
-
-    /// Returns the rules from all sources before and after an edit, without saving it.
-    async fn preview_rules(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status>;
-
-    /// Fails unless the file still has the old text. Returns once the new rules apply.
-    async fn save_rules(&self, edit: RuleEdit) -> Result<(), Status>;
 }

@@ -1,14 +1,12 @@
 //! Builds gRPC statuses with a machine-readable reason.
 
-use std::error::Error;
-use std::fmt;
-use std::sync::Arc;
+use std::collections::HashMap;
 
 use p2p_sync_proto::reason;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-/// Tells apart errors that share a released reason. It is the source of their status, so only this process sees it.
+/// Tells apart errors that share a released reason. It is the entry `cause` in the metadata of their `ErrorInfo`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// The invite is unknown to the other device, or was revoked.
@@ -17,27 +15,34 @@ pub enum Cause {
     UnrecognizedDirectory,
 }
 
-impl Error for Cause {}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{self:?}")
-    }
-}
-
 impl Cause {
-    pub fn attach(self, mut status: Status) -> Status {
-        status.set_source(Arc::new(self));
-        status
+    const KEY: &str = "cause";
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::BadInvite => "BAD_INVITE",
+            Self::UnrecognizedDirectory => "UNRECOGNIZED_DIRECTORY",
+        }
+    }
+
+    pub fn attach(self, status: Status) -> Status {
+        let mut details = status.get_error_details();
+        let Some(mut info) = details.error_info().cloned() else {
+            return status;
+        };
+        info.metadata.insert(Self::KEY.to_owned(), self.name().to_owned());
+        details.set_error_info(info.reason, info.domain, info.metadata);
+        Status::with_error_details(status.code(), status.message(), details)
     }
 
     pub fn is_in(self, status: &Status) -> bool {
-        status.source().and_then(|it| it.downcast_ref()) == Some(&self)
+        let info = status.get_details_error_info();
+        info.is_some_and(|info| info.metadata.get(Self::KEY).is_some_and(|it| it == self.name()))
     }
 }
 
 pub fn with_reason(code: Code, reason: &'static str, message: impl Into<String>) -> Status {
-    let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, std::collections::HashMap::new());
+    let details = ErrorDetails::with_error_info(reason, reason::DOMAIN, HashMap::new());
     Status::with_error_details(code, message, details)
 }
 

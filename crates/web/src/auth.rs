@@ -18,13 +18,13 @@ use self::sessions::Sessions;
 use self::tls::Tls;
 pub(crate) use self::visitor::{Visitor, as_user};
 use crate::http::config::Web;
-use crate::state::{Folders, locked};
+use crate::state::{Device, locked};
 
 /// The state of a running server.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
-    pub(crate) folders: Folders,
+    pub(crate) device: Device,
     pub(crate) sessions: Mutex<Sessions>,
     /// `None` for a temporary server.
     pub(crate) fixed: Option<Fixed>,
@@ -35,10 +35,10 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    pub(crate) fn new(address: SocketAddr, folders: Folders, sessions: Sessions) -> io::Result<Self> {
+    pub(crate) fn new(address: SocketAddr, device: Device, sessions: Sessions) -> io::Result<Self> {
         Ok(Self {
             address,
-            folders,
+            device,
             sessions: Mutex::new(sessions),
             fixed: None,
             moved_to: None,

@@ -30,4 +30,4 @@ pub use self::server::{WebUi, links::Pages};
 pub use self::state::folders::{
     Configuration, DeviceInfo, Ending, FolderSource, IfMissing, LastKnown, OfferInfo, Resumed,
 };
-pub use self::state::site::Site;
+pub use self::state::site::FolderUi;

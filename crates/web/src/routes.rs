@@ -88,7 +88,7 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
     let id = cookie(&head.headers, server.address).unwrap_or_default();
     match (&head.method, path) {
         (&Method::GET, "/style.css") => {
-            let style = assets::stylesheet(&server.folders.info().theme);
+            let style = assets::stylesheet(&server.device.info().theme);
             return Ok(typed("text/css; charset=utf-8", style));
         }
         (&Method::GET, "/live.js") => return Ok(typed("text/javascript; charset=utf-8", SCRIPT)),
@@ -134,8 +134,10 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         (None, DEVICE | service::RESTART | service::STOP, Some(_)) => peer.signed_in.spare(),
         _ => {}
     }
-    let list = server.folders.list().await?;
+    let folders = server.device.folders(visitor.issuer);
+    let list = folders.list().await?;
     let call = Call {
+        folders,
         visitor: Visitor {
             device: Arc::clone(&list.device),
             ..visitor
@@ -198,38 +200,30 @@ fn open(
 
 /// Answers a request whose path names no folder.
 async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
-    let visitor = &call.visitor;
-    let question = before_sharing(&server.folders, list, shared_by(list, None, &call), &call).await?;
+    let Call { visitor, folders, .. } = &call;
+    let question = before_sharing(folders, list, shared_by(list, None, &call), &call).await?;
     let reply = match (&*call.path, &call.form) {
         _ if let Some(question) = question => question,
-        ("/", None) if !list.is_single() => dashboard::page(&server.folders, list, visitor).await,
-        (DASHBOARD, None) => dashboard::page(&server.folders, list, visitor).await,
-        (dashboard::LIVE, None) => dashboard::update(&server.folders, list, visitor).await,
-        (pausing::PAUSE_ALL, Some(form)) => pausing::set_all(&server.folders, list, true, form).await,
-        (pausing::RESUME_ALL, Some(form)) => pausing::set_all(&server.folders, list, false, form).await,
-        (PAUSE_DEVICE, Some(form)) => pausing::set_device(&server.folders, true, form).await?,
-        (RESUME_DEVICE, Some(form)) => pausing::set_device(&server.folders, false, form).await?,
+        ("/", None) if !list.is_single() => dashboard::page(folders, list, visitor).await,
+        (DASHBOARD, None) => dashboard::page(folders, list, visitor).await,
+        (dashboard::LIVE, None) => dashboard::update(folders, list, visitor).await,
+        (pausing::PAUSE_ALL, Some(form)) => pausing::set_all(folders, list, true, form).await,
+        (pausing::RESUME_ALL, Some(form)) => pausing::set_all(folders, list, false, form).await,
+        (PAUSE_DEVICE, Some(form)) => pausing::set_device(folders, true, form).await?,
+        (RESUME_DEVICE, Some(form)) => pausing::set_device(folders, false, form).await?,
         (path, _) if path.starts_with(DEVICE) => device::answer(server, list, &call).await?,
-        (path, _) if path.starts_with(OTHER_DEVICE) => {
-            other_device::answer(&server.folders, list, &call).await?
-        }
+        (path, _) if path.starts_with(OTHER_DEVICE) => other_device::answer(folders, list, &call).await?,
         (ACCEPT, None) => offers::page(list, visitor, &call.query)?,
-        (ACCEPT, Some(form)) => offers::accept(&server.folders, list, visitor, &call.query, form).await?,
+        (ACCEPT, Some(form)) => offers::accept(folders, list, visitor, &call.query, form).await?,
         (DECLINE, None) => offers::cancellation(list, visitor, &call.query)?,
-        (DECLINE, Some(_)) => offers::decline(&server.folders, list, &call.query).await?,
-        (new_device::arrival::LIVE, None) => {
-            new_device::arrival::update(&server.folders, list, &call.query).await
-        }
+        (DECLINE, Some(_)) => offers::decline(folders, list, &call.query).await?,
+        (new_device::arrival::LIVE, None) => new_device::arrival::update(folders, list, &call.query).await,
         (ANOTHER_NETWORK | another_network::LIVE, _) => {
-            another_network::answer(&server.folders, list, None, &call).await?
+            another_network::answer(folders, list, None, &call).await?
         }
-        (ADD_DEVICE, form) => new_device::answer(&server.folders, list, visitor, form.as_ref()).await,
-        (JOIN, Some(form)) if bundle::is_in(form) => {
-            bundle::answer(&server.folders, list, visitor, form).await
-        }
-        (path @ (ADD | JOIN), form) => {
-            adding::answer(&server.folders, list, visitor, path, form.as_ref()).await
-        }
+        (ADD_DEVICE, form) => new_device::answer(folders, list, visitor, form.as_ref()).await,
+        (JOIN, Some(form)) if bundle::is_in(form) => bundle::answer(folders, list, visitor, form).await,
+        (path @ (ADD | JOIN), form) => adding::answer(folders, list, visitor, path, form.as_ref()).await,
         (directory::SUGGESTIONS, None) => directory::suggestions(visitor, &call.query).await?,
         (path, None) if path.starts_with(HELP) && !list.is_single() => {
             help::page(path, &call.query).ok_or_else(Refusal::not_found)?
@@ -238,6 +232,7 @@ async fn of_device(server: &Arc<Server>, list: &List, call: Call) -> Answer {
     };
     let frame = Frame {
         server,
+        folders,
         list,
         folder: list
             .folders
@@ -264,18 +259,19 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
         guard::check_folder(form, &visitor)?;
     }
     call.visitor = visitor.clone();
-    let (site, is_posted) = (server.folders.site(&folder.name), call.form.is_some());
+    let folders = &call.folders.clone();
+    let (site, is_posted) = (folders.site(&folder.name), call.form.is_some());
     let subject = Subject {
-        folders: &server.folders,
+        folders,
         list,
         folder,
         visitor: &visitor,
     };
     let shared = shared_by(list, Some(folder), &call);
-    let reply = match before_sharing(&server.folders, list, shared, &call).await? {
+    let reply = match before_sharing(folders, list, shared, &call).await? {
         Some(question) => Some(question),
         None if matches!(&*call.path, ANOTHER_NETWORK | another_network::LIVE) => {
-            Some(another_network::answer(&server.folders, list, Some(folder), &call).await?)
+            Some(another_network::answer(folders, list, Some(folder), &call).await?)
         }
         None => sync_settings::answer(&subject, &mut call).await,
     };
@@ -294,6 +290,7 @@ async fn of_folder(server: &Server, list: &List, name: Option<&str>, mut call: C
     };
     let frame = Frame {
         server,
+        folders,
         list,
         folder: Some(folder),
         visitor: &visitor,

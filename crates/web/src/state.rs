@@ -17,7 +17,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tonic::{Request, Status};
 
-pub(crate) use self::folders::{DeviceInfo, FolderSource, Folders, List, ask, base_of};
+pub(crate) use self::folders::{Device, DeviceInfo, FolderSource, Folders, List, ask, base_of};
 pub(crate) use self::now::Now;
 pub(crate) use self::site::{Report, Site};
 

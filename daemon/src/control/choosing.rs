@@ -13,6 +13,7 @@ use super::client::LoopClient;
 use super::service::Rpcs;
 use super::status::bad_argument;
 use super::{convert, history};
+use crate::sync::api::files::FilesCommand;
 use crate::sync::api::selection::{Held, LeaveStep, Part};
 use crate::sync::api::{ChoiceCommand, ControlCommand, ControlError, LoopRequest};
 
@@ -37,6 +38,20 @@ impl ChooseService for Rpcs {
             loose_files: parts.loose.files,
             loose_bytes: parts.loose.bytes,
             free_bytes: parts.free,
+        }))
+    }
+
+    async fn get_local_size(
+        &self,
+        _: Request<v1::GetLocalSizeRequest>,
+    ) -> Result<Response<v1::GetLocalSizeResponse>, Status> {
+        let size = self.client.read_files(FilesCommand::LocalSize).await?;
+        Ok(Response::new(v1::GetLocalSizeResponse {
+            files: size.files,
+            directories: size.directories,
+            bytes: size.bytes,
+            group_ignored_files: size.group_ignored.0,
+            group_ignored_bytes: size.group_ignored.1,
         }))
     }
 

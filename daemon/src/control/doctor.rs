@@ -10,7 +10,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::SEND_ONLY_DIFFERS;
-use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::findings::{Code, of_warning, sort};
 use p2p_sync_proto::v1::doctor_service_server::DoctorService;
 use p2p_sync_proto::v1::overview_service_server::OverviewService;

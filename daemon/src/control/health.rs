@@ -1,13 +1,16 @@
-//! Adds connection health to the list of peers.
+//! Combines the published status with the folder's health report.
 
 use std::sync::Arc;
 
+use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::v1;
+use tokio::sync::oneshot;
 
 use super::convert;
 use super::service::Rpcs;
-use crate::sync::api::StatusSnapshot;
+use crate::sync::api::{ControlCommand, StatusSnapshot};
 use crate::sync::health::{DeviceHealth, Report};
 use crate::sync::progress::Holds;
 use p2p_sync_daemon_network::{DialFailure, RelayState};
@@ -15,6 +18,46 @@ use p2p_sync_daemon_network::{DialFailure, RelayState};
 impl Rpcs {
     pub(super) fn health_report(&self) -> Arc<Report> {
         self.health.report()
+    }
+
+    /// Waits, without a time limit, until the event loop has published a new status, or has stopped or failed.
+    pub(super) async fn wait_for_status(&self) {
+        if self.client.status().failure.is_none() {
+            let (reply, refreshed) = oneshot::channel();
+            let _stopped = self.client.hand_over(ControlCommand::Refresh { reply }).await;
+            let _stopped = refreshed.await;
+        }
+    }
+
+    /// Reads only what the event loop has published, so it answers while that hangs.
+    pub(super) fn snapshot(&self) -> v1::GetSnapshotResponse {
+        let status = self.client.status().clone();
+        let report = self.health_report();
+        let v1::ListPeersResponse { peers, relays } = peer_list(&status, &report);
+        let mode = match report.mode {
+            FolderMode::SendReceive => v1::FolderMode::SendReceive,
+            FolderMode::SendOnly => v1::FolderMode::SendOnly,
+            FolderMode::ReceiveOnly => v1::FolderMode::ReceiveOnly,
+        };
+        let failure = match self.health.lock().failure {
+            None => v1::FailureKind::Unspecified,
+            Some(Failure::Gone) => v1::FailureKind::Gone,
+            Some(Failure::Replaced) => v1::FailureKind::Replaced,
+            Some(Failure::Restored) => v1::FailureKind::Restored,
+            Some(Failure::Temporary) => v1::FailureKind::Temporary,
+        };
+        v1::GetSnapshotResponse {
+            status: Some(status.to_proto()),
+            peers,
+            relays,
+            mode: mode.into(),
+            failure: failure.into(),
+            held_deletions: report
+                .held_deletions
+                .iter()
+                .map(|path| path.as_bytes().to_vec())
+                .collect(),
+        }
     }
 }
 

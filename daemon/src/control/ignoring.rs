@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_daemon_api::rule_files::{RuleEdit, RuleFiles};
+use p2p_sync_daemon_api::rule_files::RuleEdit;
 use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, RuleFile, Rules};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert;
+use super::locks::LockClient;
 use super::service::Rpcs;
 use super::status::{bad_argument, cannot_run, from_error, refused};
 use crate::sync::api::{ControlCommand, ControlError, LoopRequest, ReplyTo, RulesCommand};
@@ -99,36 +100,6 @@ impl IgnoreService for Rpcs {
                 .await?,
         );
         Ok(Response::new(v1::ReleaseWithheldResponse { paths, total }))
-    }
-}
-
-#[tonic::async_trait]
-impl RuleFiles for Rpcs {
-    async fn rule_text(&self, of_group: bool) -> Result<String, Status> {
-        self.rules.text(of_group).await
-    }
-
-    async fn preview_rules(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status> {
-        let (source, moved) = self.rules.ask_rules(RulesCommand::Source).await?;
-        let folder = source.folder().to_owned();
-        let file = read(move || RuleFile::read(&folder, edit.of_group)).await?;
-        let edited = read(move || source.read_edited(Some((&file, &edit.new)))?.following(&moved)).await?;
-        Ok((self.rules.current().await?, edited))
-    }
-
-    async fn save_rules(&self, edit: RuleEdit) -> Result<(), Status> {
-        let (of_group, added, removed) = (edit.of_group, edit.added(), edit.removed());
-        let write = move |folder: &Path| {
-            let file = RuleFile::read(folder, of_group)?;
-            if String::from_utf8_lossy(&file.text()) != edit.old {
-                return Err(io::Error::other("it has changed in the meantime"));
-            }
-            file.replace(edit.new.as_bytes())
-        };
-        self.rules
-            .edit(&self.locks, of_group, &added, &removed, write)
-            .await
-            .map(drop)
     }
 }
 
@@ -233,7 +204,29 @@ impl RuleEditor {
         self.0.ask(|reply| ControlCommand::IgnoreRules { reply }).await
     }
 
-    async fn text(&self, of_group: bool) -> Result<String, Status> {
+    pub(super) async fn preview(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status> {
+        let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
+        let folder = source.folder().to_owned();
+        let file = read(move || RuleFile::read(&folder, edit.of_group)).await?;
+        let edited = read(move || source.read_edited(Some((&file, &edit.new)))?.following(&moved)).await?;
+        Ok((self.current().await?, edited))
+    }
+
+    pub(super) async fn save(&self, locks: &LockClient, edit: RuleEdit) -> Result<(), Status> {
+        let (of_group, added, removed) = (edit.of_group, edit.added(), edit.removed());
+        let write = move |folder: &Path| {
+            let file = RuleFile::read(folder, of_group)?;
+            if String::from_utf8_lossy(&file.text()) != edit.old {
+                return Err(io::Error::other("it has changed in the meantime"));
+            }
+            file.replace(edit.new.as_bytes())
+        };
+        self.edit(locks, of_group, &added, &removed, write)
+            .await
+            .map(drop)
+    }
+
+    pub(super) async fn text(&self, of_group: bool) -> Result<String, Status> {
         let folder = self.0.status().folder.clone();
         let file = read(move || RuleFile::read(&folder, of_group)).await?;
         Ok(String::from_utf8_lossy(&file.text()).into_owned())

@@ -32,6 +32,13 @@ impl ProgressService for Rpcs {
         Ok(Response::new(v1::GetProgressResponse { progress }))
     }
 
+    async fn list_backlogs(
+        &self,
+        request: Request<v1::ListBacklogsRequest>,
+    ) -> Result<Response<v1::ListBacklogsResponse>, Status> {
+        self.backlogs(request.into_inner()).await.map(Response::new)
+    }
+
     async fn follow_progress(
         &self,
         _request: Request<v1::FollowProgressRequest>,

@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
-use p2p_sync_daemon_web::Site;
+use p2p_sync_daemon_web::FolderUi;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch as latest};
@@ -103,15 +103,16 @@ impl ControlService {
         tokio::task::unconstrained(set_health(&reporter, &names, is_failed)).now_or_never();
         tokio::spawn(report_health(reporter, names, rpcs.client.backend.status.clone()));
         let runtime = tokio::runtime::Handle::current();
+        let routes = routes.add_service(health).prepare();
         Served {
-            routes: routes.add_service(health).prepare(),
             health: rpcs.health.clone(),
-            site: Arc::new(Site::new(Arc::new(rpcs), runtime.clone())),
+            ui: Arc::new(FolderUi::new(routes.clone(), Arc::new(rpcs), runtime.clone())),
+            routes,
             runtime,
         }
     }
 
-    pub(super) fn into_rpcs(self, stopping: latest::Receiver<bool>) -> Rpcs {
+    fn into_rpcs(self, stopping: latest::Receiver<bool>) -> Rpcs {
         let Self {
             backend,
             health,

@@ -5,7 +5,6 @@ use std::time::SystemTime;
 use futures::{FutureExt as _, TryStreamExt as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
-use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::v1::control_service_server::ControlService;
 use p2p_sync_proto::{reason, v1};
 use tokio::sync::{mpsc, watch as latest};
@@ -21,12 +20,12 @@ use super::status::{bad_argument, invalid};
 use super::undo::UndoRpcs;
 use super::versions::VersionsClient;
 use super::waiting::WaitRpcs;
-use super::{convert, history, naming, pairing, ticket_addresses, watch};
+use super::{convert, health, history, naming, pairing, ticket_addresses, watch};
 use crate::sync::api::history::PathVersion;
 use crate::sync::api::history::Pick;
 use crate::sync::api::{ControlCommand, PairingCommand, WhyAnswer};
 
-/// The services of `FolderApi`, which the web UI needs on one type. The other services have types of their own.
+/// The services that need more than a [`LoopClient`].
 #[derive(Debug, Clone)]
 pub(super) struct Rpcs {
     pub(super) client: LoopClient,
@@ -66,7 +65,18 @@ impl ControlService for Rpcs {
         _request: Request<v1::ListPeersRequest>,
     ) -> Result<Response<v1::ListPeersResponse>, Status> {
         self.client.refresh().await;
-        Ok(Response::new(self.last_peers()))
+        let snapshot = self.client.status().clone();
+        Ok(Response::new(health::peer_list(&snapshot, &self.health_report())))
+    }
+
+    async fn get_snapshot(
+        &self,
+        request: Request<v1::GetSnapshotRequest>,
+    ) -> Result<Response<v1::GetSnapshotResponse>, Status> {
+        if request.into_inner().wait {
+            self.wait_for_status().await;
+        }
+        Ok(Response::new(self.snapshot()))
     }
 
     async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
@@ -394,6 +404,15 @@ impl ControlService for Rpcs {
         let mut response = convert::why(answer, &self.client.status());
         (response.merge, response.holders) = (merge, holders);
         Ok(Response::new(response))
+    }
+
+    async fn get_path_state(
+        &self,
+        request: Request<v1::GetPathStateRequest>,
+    ) -> Result<Response<v1::GetPathStateResponse>, Status> {
+        let answer = self.client.why(history::path(request.into_inner().path)?).await?;
+        let state = Some(convert::why(answer, &self.client.status()));
+        Ok(Response::new(v1::GetPathStateResponse { state }))
     }
 
     async fn pause(

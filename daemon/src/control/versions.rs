@@ -46,6 +46,7 @@ impl VersionService for Rpcs {
         _: Request<v1::GetVersionUsageRequest>,
     ) -> Result<Response<v1::GetVersionUsageResponse>, Status> {
         let versions = self.versions.backend()?;
+        let keeps_deleted = versions.keeps_deleted();
         let (usage, keep) = blocking(move || versions.usage()).await?;
         let largest = usage.largest.iter().map(|(path, used)| v1::FileVersionUsage {
             path: path.as_bytes().to_vec(),
@@ -59,6 +60,7 @@ impl VersionService for Rpcs {
             max_bytes: usage.limit,
             keep_seconds: keep.as_secs(),
             largest: largest.collect(),
+            keeps_deleted,
         }))
     }
 

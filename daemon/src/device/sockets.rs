@@ -3,20 +3,14 @@
 use std::sync::{Arc, Weak};
 
 use futures::FutureExt as _;
-use p2p_sync_daemon_web::Pages;
+use p2p_sync_daemon_web::{FolderSource as _, Pages};
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::{error_chain, word_file};
 use p2p_sync_proto::socket_path::{SOCKET_RECORD, folder_socket_name};
-use p2p_sync_proto::v1::device_pause_service_server::DevicePauseServiceServer;
-use p2p_sync_proto::v1::eject_service_server::EjectServiceServer;
-use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
 use p2p_sync_proto::v1::page_service_server::PageServiceServer;
-use p2p_sync_proto::v1::recovery_reuse_service_server::RecoveryReuseServiceServer;
-use p2p_sync_proto::v1::vault_recovery_service_server::VaultRecoveryServiceServer;
 use p2p_sync_proto::v1::web_service_server::WebServiceServer;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tonic::service::Routes;
 
 use super::rpc::{FolderRpcs, status_of};
 use super::{Device, Folder, FolderError, locked};
@@ -139,11 +133,8 @@ impl Device {
             bound: None,
         });
         let pages = Pages::new(self.web_ui.clone(), all, bound.clone(), self.stopping.subscribe());
-        let routes = Routes::new(FolderServiceServer::new(rpcs.clone()))
-            .add_service(DevicePauseServiceServer::new(rpcs.clone()))
-            .add_service(VaultRecoveryServiceServer::new(rpcs.clone()))
-            .add_service(RecoveryReuseServiceServer::new(rpcs.clone()))
-            .add_service(EjectServiceServer::new(rpcs))
+        let routes = rpcs
+            .routes()
             .add_service(PageServiceServer::new(pages))
             .add_service(WebServiceServer::new(self.web_access.clone()));
         let router = Router::new(routes, move |target| {

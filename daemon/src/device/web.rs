@@ -4,8 +4,14 @@ use std::collections::BTreeMap;
 
 use std::sync::Arc;
 
-use p2p_sync_daemon_web::{Configuration, DeviceInfo, Ending, FolderSource, OfferInfo, Resumed, Site};
+use p2p_sync_daemon_web::{Configuration, DeviceInfo, Ending, FolderSource, FolderUi, OfferInfo, Resumed};
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::device_pause_service_server::DevicePauseServiceServer;
+use p2p_sync_proto::v1::eject_service_server::EjectServiceServer;
+use p2p_sync_proto::v1::folder_service_server::FolderServiceServer;
+use p2p_sync_proto::v1::recovery_reuse_service_server::RecoveryReuseServiceServer;
+use p2p_sync_proto::v1::vault_recovery_service_server::VaultRecoveryServiceServer;
+use tonic::service::Routes;
 
 use super::rpc::{FolderRpcs, MODES, addition};
 use super::{locked, plan};
@@ -21,6 +27,14 @@ fn last_mode(state_dir: &std::path::Path) -> v1::FolderMode {
 
 #[tonic::async_trait]
 impl FolderSource for FolderRpcs {
+    fn routes(&self) -> Routes {
+        Routes::new(FolderServiceServer::new(self.clone()))
+            .add_service(DevicePauseServiceServer::new(self.clone()))
+            .add_service(VaultRecoveryServiceServer::new(self.clone()))
+            .add_service(RecoveryReuseServiceServer::new(self.clone()))
+            .add_service(EjectServiceServer::new(self.clone()))
+    }
+
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, tonic::Status> {
         Ok(self.device()?.editable_settings(name)?)
     }
@@ -274,8 +288,8 @@ impl FolderSource for FolderRpcs {
         })
     }
 
-    fn site(&self, name: &str) -> Option<Arc<Site>> {
-        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.site)
+    fn folder_ui(&self, name: &str) -> Option<Arc<FolderUi>> {
+        Some(self.device.upgrade()?.folder(name).ok()?.current()?.served.ui)
     }
 }
 

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::Path;
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::caller::{Caller, Reach};
+use p2p_sync_daemon_api::caller::Caller;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::socket_path::folder_hash;
 use p2p_sync_proto::v1;
@@ -61,13 +61,11 @@ impl Visitor {
     }
 }
 
-/// Returns a request with the identity of the session's user, whom the RPCs that take a local path check.
+/// Returns a request with the identity of the session's user, for the methods of `FolderSource` that check it.
 pub(crate) fn as_user<T>(visitor: &Visitor, message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.extensions_mut().insert(Caller {
-        uid: visitor.issuer,
-        pid: None,
-        reach: Reach::Everything,
-    });
+    request
+        .extensions_mut()
+        .insert(Caller::of_session(visitor.issuer));
     request
 }

@@ -5,7 +5,7 @@ pub(crate) mod later;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -24,7 +24,7 @@ const DURATIONS: [(u32, &str); 4] = [
 ];
 
 async fn list(site: &Site) -> Result<v1::ListLocksResponse, Status> {
-    Ok(site.rpcs.list_locks(empty()).await?.into_inner())
+    Ok(site.rpcs.lock().list_locks(empty()).await?.into_inner())
 }
 
 fn address(to: &str, lock: &v1::Lock) -> String {
@@ -152,14 +152,14 @@ fn voter_row(voter: &v1::Voter) -> Markup {
 
 /// Returns the view to go back to, and the result.
 pub(crate) async fn acquire(site: &Site, form: &Query) -> (String, Result<String, Status>) {
-    let (typed, root) = (form.text("path"), site.rpcs.root().join(""));
+    let (typed, root) = (form.text("path"), site.root().join(""));
     let typed = typed.strip_prefix(&*root.to_string_lossy()).unwrap_or(&typed);
     let path = typed.trim_matches('/').as_bytes().to_vec();
     let is_missing = locks::is_missing(site, &path).await;
-    let listing = Request::new(v1::ListPartsRequest { path: path.clone() });
-    let directory = typed.ends_with('/') || site.rpcs.list_parts(listing).await.is_ok();
+    let listing = v1::ListPartsRequest { path: path.clone() };
+    let directory = typed.ends_with('/') || site.rpcs.choose().list_parts(listing).await.is_ok();
     let wanted = locks::wanted(v1::LockedPath { path, directory }, form);
-    let name = match site.rpcs.acquire_lock(wanted.request()).await {
+    let name = match site.rpcs.lock().acquire_lock(wanted.request()).await {
         Ok(granted) => paths(&granted.into_inner().lock.unwrap_or_default()),
         Err(refusal) => {
             let offer = locks::offer(site, &wanted, &refusal).await;
@@ -207,6 +207,6 @@ pub(crate) async fn break_lock(site: &Site, query: &Query, form: &Query) -> Resu
         path: lock.paths.first().cloned(),
         reason: form.text("reason"),
     };
-    site.rpcs.break_lock(Request::new(request)).await?;
+    site.rpcs.lock().break_lock(request).await?;
     Ok(format!("Broke the lock on {}.", paths(&lock)))
 }

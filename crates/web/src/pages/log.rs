@@ -46,7 +46,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         Err(status) => (Vec::new(), String::new(), None, Some(status)),
     };
     group::name_former(site, devices_in(&mut found)).await;
-    origins::mark(&*site.rpcs, &mut found).await;
+    origins::mark(&site.rpcs, &mut found).await;
     let filtered = |view: &str| {
         let fields = FIELDS.iter().filter_map(|name| Some((name, query.get(name)?)));
         fields.fold(visitor.at(view), |url, (name, value)| link(&url, name, value))
@@ -86,10 +86,10 @@ fn devices_in(found: &mut Found) -> Vec<&mut v1::Device> {
 }
 
 async fn search(site: &Site, query: &Query) -> Result<(Found, String, Option<Scope>), Status> {
-    let filter = Filter::of(&*site.rpcs, query).await?;
+    let filter = Filter::of(&site.rpcs, query).await?;
     let (mut found, mut token, deadline) = (Vec::new(), query.text("from"), Instant::now() + SEARCH_TIME);
     loop {
-        let (mut page, next) = filter.page(&*site.rpcs, token, true).await?;
+        let (mut page, next) = filter.page(&site.rpcs, token, true).await?;
         found.append(&mut page);
         let changes: usize = found.iter().map(|(_, changes)| changes.len()).sum();
         let is_full = changes >= ENOUGH_CHANGES || bursts::split(&found).count() >= ENOUGH;
@@ -101,7 +101,7 @@ async fn search(site: &Site, query: &Query) -> Result<(Found, String, Option<Sco
 }
 
 fn form(site: &Site, visitor: &Visitor, query: &Query) -> Markup {
-    let (own, peers) = (site.device_name(), site.rpcs.last_peers().peers);
+    let (own, peers) = (site.device_name(), site.peers());
     let members = peers
         .into_iter()
         .filter(|peer| peer.role() != v1::Role::Unspecified);

@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, escape, role, short, unaware_of_removal};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -45,7 +45,7 @@ fn may_manage(own: v1::Role, member: &v1::Member) -> bool {
 }
 
 fn own_role(site: &Site) -> v1::Role {
-    site.rpcs.last_status().role()
+    site.role()
 }
 
 pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
@@ -87,7 +87,7 @@ pub(crate) async fn list(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
             html! { section { (ui::empty("offline", "This device was removed", "To sync again, enter a new invite under Activity.")) } },
         );
     }
-    let (standings, relays) = (Standing::all(&now, visitor, None), site.rpcs.last_peers().relays);
+    let (standings, relays) = (Standing::all(&now, visitor, None), site.snapshot().relays.clone());
     Ok(html! {
         section {
             h2 { (counted(members.len() as u64, "device", "devices")) }
@@ -208,7 +208,7 @@ pub(crate) async fn change_role(site: &Site, query: &Query, form: &Query) -> Res
         scopes: scopes_of(form, &member),
         now: false,
     };
-    let changed = site.rpcs.change_role(Request::new(request)).await?.into_inner();
+    let changed = site.rpcs.member().change_role(request).await?.into_inner();
     let role = role(changed.role()).unwrap_or("none");
     Ok(format!("{} now has the role {role}.", device_text(&device)))
 }
@@ -216,7 +216,7 @@ pub(crate) async fn change_role(site: &Site, query: &Query, form: &Query) -> Res
 pub(crate) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     let (member, device) = find(site, query).await?;
     let name = device_text(&device);
-    let locks = site.rpcs.list_locks(empty()).await?.into_inner();
+    let locks = site.rpcs.lock().list_locks(empty()).await?.into_inner();
     let is_it = |other: &v1::Device| other.id == device.id;
     let held = locks
         .locks
@@ -234,7 +234,7 @@ pub(crate) async fn removal(site: &Site, visitor: &Visitor, query: &Query) -> Re
             }
             @if held > 0 { li { "Its " (counted(held as u64, "lock ends", "locks end")) "." } }
             @if is_voter { li { "It helps grant locks, so locking may be unavailable until another device takes over." } }
-            @if let Some(warning) = unaware_of_removal(&site.rpcs.last_peers().peers, std::slice::from_ref(&device)) { li { strong { (warning) "." } } }
+            @if let Some(warning) = unaware_of_removal(&site.peers(), std::slice::from_ref(&device)) { li { strong { (warning) "." } } }
             li { "It needs an invite to come back, and stays in any other folder that it shares." }
         }
         (invites::revoke_option("1", "this folder", &sharing::open(site).await?, true))
@@ -288,12 +288,13 @@ async fn revoke(site: &Site, query: &Query, form: &Query) -> Result<(String, Opt
     };
     let mut warnings = site
         .rpcs
-        .remove_member(Request::new(request))
+        .member()
+        .remove_member(request)
         .await?
         .into_inner()
         .consequences;
     let name = device_text(&device);
-    warnings.extend(unaware_of_removal(&site.rpcs.last_peers().peers, &[device]));
+    warnings.extend(unaware_of_removal(&site.peers(), &[device]));
     Ok((name, (!warnings.is_empty()).then(|| warnings.join(". "))))
 }
 
@@ -301,7 +302,8 @@ pub(crate) async fn connect(site: &Site, form: &Query) -> Result<String, Status>
     let address = form.text("address");
     let notice = format!("Connecting to {}.", escape(address.as_bytes()));
     site.rpcs
-        .connect_peer(Request::new(v1::ConnectPeerRequest { address }))
+        .control()
+        .connect_peer(v1::ConnectPeerRequest { address })
         .await?;
     Ok(notice)
 }

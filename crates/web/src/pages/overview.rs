@@ -7,9 +7,8 @@ pub(crate) mod overriding;
 pub(crate) mod pausing;
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::findings::{Code, Kind};
-use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
+use p2p_sync_proto::v1::{self, Elsewhere, FailureKind, FolderState};
 use p2p_sync_proto::words::{counted, device_text, escape, number, rate_limit, size, speed};
 
 use crate::auth::Visitor;
@@ -61,11 +60,11 @@ pub(crate) fn view(
 
 fn buttons(now: &Now, list: &List, listed: &v1::Folder, visitor: &Visitor) -> Markup {
     html! {
-        @if matches!(now.failure, Some(Failure::Gone | Failure::Replaced)) {
+        @if matches!(now.failure, FailureKind::Gone | FailureKind::Replaced) {
             a.button href=(visitor.at(MOVE)) { "Locate folder" }
-            @if now.failure == Some(Failure::Gone) && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
+            @if now.failure == FailureKind::Gone && (was_shared(list, listed) || !now.progress.devices.is_empty()) { a.button.quiet href=(visitor.at(REFILL)) { "Download again" } }
         }
-        @if now.failure != Some(Failure::Restored) { (controls::buttons(visitor, now.folder().state(), None)) }
+        @if now.failure != FailureKind::Restored { (controls::buttons(visitor, now.folder().state(), None)) }
     }
 }
 

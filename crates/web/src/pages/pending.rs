@@ -12,7 +12,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, short};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -22,13 +22,20 @@ use crate::sections::{Call, sharing};
 use crate::state::{Now, Site, empty};
 
 pub(crate) async fn load(site: &Arc<Site>, now: &Arc<Now>, call: &Call) -> Result<Questions, Status> {
-    let state = fingerprint(site, now);
+    let requests = site
+        .rpcs
+        .control()
+        .list_join_requests(empty())
+        .await?
+        .into_inner()
+        .requests;
+    let state = fingerprint(now, &requests);
     if call.query.text("state") == state {
         return Ok(Questions::Unchanged);
     }
     let (own, now, visitor) = (Arc::clone(site), Arc::clone(now), call.visitor.clone());
     let list = site
-        .run(async move { list(&own, &now, &visitor).await })
+        .run(async move { list(&own, &now, &requests, &visitor).await })
         .await??;
     Ok(Questions::Changed(
         html! { span hidden data-state=(state) {} (list) },
@@ -40,13 +47,17 @@ fn has_applied(now: &Now) -> bool {
     now.status.has_warning(Code::MASS_CHANGE_APPLIED) || now.status.has_warning(Code::FILES_REVERTED)
 }
 
-fn fingerprint(site: &Site, now: &Now) -> String {
+fn fingerprint(now: &Now, requests: &[v1::JoinRequested]) -> String {
     let (folder, mut hasher) = (now.folder(), DefaultHasher::new());
     let warnings = now.status.warnings.iter();
     let listed = warnings.filter(|it| it.code == Code::FILES_WITHHELD || it.code == Code::LEFTOVERS);
     (folder.deletions_held, folder.join_held, folder.conflicts).hash(&mut hasher);
     (
-        site.rpcs.joining_devices(),
+        requests
+            .iter()
+            .flat_map(|it| &it.device)
+            .map(|it| &it.id)
+            .collect::<Vec<_>>(),
         has_applied(now),
         listed.map(|it| &it.message).collect::<Vec<_>>(),
     )
@@ -58,9 +69,13 @@ fn fingerprint(site: &Site, now: &Now) -> String {
     hasher.finish().to_string()
 }
 
-async fn list(site: &Site, now: &Now, visitor: &Visitor) -> Result<Markup, Status> {
+async fn list(
+    site: &Site,
+    now: &Now,
+    requests: &[v1::JoinRequested],
+    visitor: &Visitor,
+) -> Result<Markup, Status> {
     let folder = now.folder();
-    let requests = site.rpcs.list_join_requests(empty()).await?.into_inner().requests;
     // Accepting would also confirm the device's held changes.
     let may_accept = folder.mass_changes.is_empty() && has_applied(now);
     let applied = mass_change::applied(
@@ -70,7 +85,7 @@ async fn list(site: &Site, now: &Now, visitor: &Visitor) -> Result<Markup, Statu
         site.may_write(),
     );
     Ok(html! {
-        @for request in &requests { (newcomer(site, visitor, request)) }
+        @for request in requests { (newcomer(site, visitor, request)) }
         @for change in &folder.mass_changes { (mass_change::question(site, visitor, change)) }
         @if folder.deletions_held > 0 { (deletions(site, visitor, folder.deletions_held)) }
         @if folder.join_held > 0 { (held(visitor, &folder)) }
@@ -95,7 +110,7 @@ fn newcomer(site: &Site, visitor: &Visitor, request: &v1::JoinRequested) -> Mark
                 label for=(field) { "Six-digit code" }
                 input.short id=(field) name="code" type="text" inputmode="numeric" pattern="[0-9]{6}" maxlength="6"
                     autocomplete="off" required;
-                (sharing::whose(if site.rpcs.is_send_only() { v1::Role::Viewer } else { v1::Role::Editor }, sharing::is_owner(site)))
+                (sharing::whose(if site.is_send_only() { v1::Role::Viewer } else { v1::Role::Editor }, sharing::is_owner(site)))
                 button { "Approve" }
                 button.quiet formaction=(visitor.at("/refuse")) formnovalidate { "Reject" }
             }))
@@ -104,7 +119,7 @@ fn newcomer(site: &Site, visitor: &Visitor, request: &v1::JoinRequested) -> Mark
 }
 
 fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
-    let missing = site.rpcs.held_deletions();
+    let missing = &site.snapshot().held_deletions;
     let more = held.saturating_sub(missing.len() as u64);
     html! {
         section {
@@ -113,12 +128,12 @@ fn deletions(site: &Site, visitor: &Visitor, held: u64) -> Markup {
                 confirm." }
             @if !missing.is_empty() {
                 ul.effects {
-                    @for path in &missing { li { (escape(path.as_bytes())) } }
+                    @for path in missing { li { (escape(path)) } }
                     @if more > 0 { li { "and " (more) " more" } }
                 }
             }
             (visitor.form("/deletions", &html! {
-                @if site.rpcs.is_send_only() {
+                @if site.is_send_only() {
                     p {
                         "A send-only folder downloads nothing. To restore them, first "
                         a href=(visitor.at(SETTINGS)) { "change the direction" } "."
@@ -151,7 +166,7 @@ pub(crate) async fn approve(site: &Site, form: &Query) -> Result<String, Status>
         role: i32::try_from(form.number("role")).unwrap_or_default(),
         person: String::new(),
     };
-    let approved = site.rpcs.approve_join(Request::new(request)).await?.into_inner();
+    let approved = site.rpcs.control().approve_join(request).await?.into_inner();
     let device = approved.device.unwrap_or_default();
     Ok(format!("{} joined the folder.", escape(device.name.as_bytes())))
 }
@@ -160,7 +175,7 @@ pub(crate) async fn approve(site: &Site, form: &Query) -> Result<String, Status>
 pub(crate) async fn refuse(site: &Site, form: &Query) -> Result<String, Status> {
     let device = form.text("device");
     let request = v1::RefuseJoinRequest { device };
-    site.rpcs.refuse_join(Request::new(request)).await?;
+    site.rpcs.control().refuse_join(request).await?;
     Ok("Join request rejected. The device can request again.".to_owned())
 }
 
@@ -184,7 +199,7 @@ pub(crate) async fn confirm(site: &Site, form: &Query) -> Result<String, Status>
         restore,
         ..Default::default()
     };
-    site.rpcs.confirm_deletes(Request::new(request)).await?;
+    site.rpcs.control().confirm_deletes(request).await?;
     Ok(if restore {
         "The files are being restored."
     } else {
@@ -204,7 +219,7 @@ pub(crate) async fn choose(site: &Site, form: &Query) -> Result<String, Status> 
         choice: choice.into(),
         ..Default::default()
     };
-    site.rpcs.join(Request::new(request)).await?;
+    site.rpcs.control().join(request).await?;
     Ok("Your choice is being applied.".to_owned())
 }
 

@@ -14,7 +14,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use self::device::configuration;
 use crate::auth::Visitor;
@@ -39,7 +39,7 @@ pub(crate) async fn refused(site: &Site, call: &Call, entered: &Query, error: &S
 }
 
 async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
-    let (visitor, status) = (&call.visitor, site.rpcs.last_status());
+    let (visitor, status) = (&call.visitor, site.status());
     let (rules, versions) = futures::join!(
         ignoring::section(site, visitor, entered),
         storage::section(site, visitor),
@@ -65,7 +65,7 @@ async fn filled(site: &Site, call: &Call, entered: &Query) -> Markup {
         (section("Locking", "locks.md", lock_settings::section(site, visitor).await))
         (options(2, "Automatic locks on this device", "locks.md"))
     };
-    let vault = section("Vault", "vault.md", Ok(vault::section(site, visitor)));
+    let vault = section("Vault", "vault.md", Ok(vault::section(site, visitor).await));
     let tabs = [
         ("tab-general", "General", general),
         (
@@ -151,7 +151,8 @@ pub(crate) async fn rename(site: &Site, form: &Query) -> Result<String, Status> 
         notice = ui::warning(&format!("{notice} Another device has the same name."));
     }
     site.rpcs
-        .rename_device(Request::new(v1::RenameDeviceRequest { name }))
+        .member()
+        .rename_device(v1::RenameDeviceRequest { name })
         .await?;
     Ok(notice)
 }

@@ -45,6 +45,10 @@ pub(super) async fn answer(
         !list.is_single() && call.form.is_none() && !matches!(&*call.path, "/download" | "/thumbnail");
     let own = Arc::clone(&site);
     let reply = site.run(async move {
+        if own.is_loading() {
+            // The role and the mode, which decide what a page offers, are not known yet.
+            let _is_late = tokio::time::timeout(HUNG_AFTER, own.refresh()).await.is_err();
+        }
         match call.form.take() {
             Some(form) => act(&own, &call, &form).await,
             None => look(&own, &call).await,

@@ -1,9 +1,8 @@
 //! Presents a folder's findings, each with a button that leads to its remedy.
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::findings::{Code, Entry, Kind, is_about_absence, sentence};
-use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::{self, FailureKind};
 use p2p_sync_proto::words::{counted, escape_line};
 
 use super::manual;
@@ -41,12 +40,12 @@ pub(crate) fn finding(
     visitor: &Visitor,
     title: Option<&str>,
     finding: &v1::Finding,
-    failure: Option<Failure>,
+    failure: FailureKind,
 ) -> Markup {
-    let failure = failure.filter(|_| finding.code == Code::FOLDER_FAILED);
+    let failure = Some(failure).filter(|_| finding.code == Code::FOLDER_FAILED);
     let remedy = match failure {
-        Some(Failure::Restored) => Some((MOVE, "Finish restore")),
-        Some(Failure::Gone | Failure::Replaced) => Some((MOVE, "Locate folder")),
+        Some(FailureKind::Restored) => Some((MOVE, "Finish restore")),
+        Some(FailureKind::Gone | FailureKind::Replaced) => Some((MOVE, "Locate folder")),
         // A row without a title is in the Activity view already.
         _ => Entry::of(&finding.code)
             .button
@@ -65,7 +64,7 @@ pub(crate) fn finding(
         }
         Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
         // Such a message ends with its own advice.
-        _ if failure == Some(Failure::Temporary) => finding.message.clone(),
+        _ if failure == Some(FailureKind::Temporary) => finding.message.clone(),
         _ => sentence(finding),
     };
     let button = html! {
@@ -126,7 +125,7 @@ mod tests {
                 &Visitor::default(),
                 None,
                 &p2p_sync_proto::findings::of_warning(&warning),
-                None,
+                FailureKind::Unspecified,
             )
             .0
         };

@@ -1,7 +1,7 @@
 //! Summarises the changes that another device has not confirmed.
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::backlog::{Backlog, Change};
+use p2p_sync_proto::v1::{Backlog, BacklogChangeKind as Kind};
 use p2p_sync_proto::words::{counted, escape, number, size};
 
 use crate::auth::Visitor;
@@ -11,8 +11,11 @@ use crate::paths::BACKLOG;
 /// Returns the sum, such as `2 files (4 KiB), 1 deletion`; `None` if there is nothing.
 pub(super) fn amount(backlogs: &[&Backlog]) -> Option<String> {
     let sum = |part: fn(&Backlog) -> u64| backlogs.iter().copied().map(part).fold(0, u64::saturating_add);
-    if backlogs.iter().any(|it| it.remaining.is_some()) {
-        let (paths, bytes) = (sum(|it| it.estimate().0), sum(|it| it.estimate().1));
+    if backlogs.iter().any(|it| it.remaining_paths.is_some()) {
+        let (paths, bytes) = (
+            sum(|it| it.remaining_paths.unwrap_or(it.paths)),
+            sum(|it| it.remaining_bytes.unwrap_or(it.bytes)),
+        );
         let about = format!("about {}", counted(paths, "change", "changes"));
         return Some(if bytes == 0 {
             about
@@ -48,43 +51,44 @@ pub(super) fn list(
     has_other_sources: bool,
 ) -> Markup {
     html! {
-        @if backlog.paths() > 0 {
+        @if backlog.paths > 0 {
             details {
                 summary id={ "backlog-" (device) (visitor.base) } {
                     "Unconfirmed changes" @if let Some(folder) = folder { " in " (folder) }
                 }
-                @let arrived = backlog.paths() - backlog.estimate().0;
-                @if arrived > 0 { p { "It already has about " (number(arrived)) " of these " (number(backlog.paths())) "." } }
-                (rows(visitor, backlog, 0))
+                @let arrived = backlog.paths - backlog.remaining_paths.unwrap_or(backlog.paths);
+                @if arrived > 0 { p { "It already has about " (number(arrived)) " of these " (number(backlog.paths)) "." } }
+                (rows(visitor, backlog))
                 @if arrived == 0 && has_other_sources { p.hint { "It may have received some since, from another device." } }
-                @if has_more(backlog) { p { a href=(url(visitor, device, 0)) { "Show all" } } }
+                @if has_more(backlog, 0) { p { a href=(url(visitor, device, 0)) { "Show all" } } }
             }
         }
     }
 }
 
-pub(crate) fn has_more(backlog: &Backlog) -> bool {
-    backlog.paths() > backlog.newest.len() as u64
+pub(crate) fn has_more(backlog: &Backlog, skipped: u64) -> bool {
+    backlog.paths > skipped.saturating_add(backlog.changes.len() as u64)
 }
 
-pub(crate) fn url(visitor: &Visitor, device: &str, page: usize) -> String {
+pub(crate) fn url(visitor: &Visitor, device: &str, page: u32) -> String {
     visitor.at(&format!("{BACKLOG}?device={device}&page={page}"))
 }
 
-pub(crate) fn rows(visitor: &Visitor, backlog: &Backlog, skipped: usize) -> Markup {
+pub(crate) fn rows(visitor: &Visitor, backlog: &Backlog) -> Markup {
     html! {
         ul.backlog {
-            @for (_, path, change) in backlog.newest.iter().rev().skip(skipped) {
+            @for change in &backlog.changes {
                 li {
-                    a href=(visitor.at(&link("/log", "path", path.as_bytes()))) { (escape(path.as_bytes())) }
-                    span.faint.nowrap[!matches!(change, Change::Rename { .. })] {
-                        @match change {
-                            Change::File { size: bytes } => (size(*bytes)),
-                            Change::Directory => "directory",
-                            Change::Link => "link",
-                            Change::Attributes => "permissions or time",
-                            Change::Deletion => "deleted",
-                            Change::Rename { from } => { "renamed from " (escape(from.as_bytes())) }
+                    a href=(visitor.at(&link("/log", "path", &change.path))) { (escape(&change.path)) }
+                    span.faint.nowrap[change.kind() != Kind::Rename] {
+                        @match change.kind() {
+                            Kind::File => (size(change.size)),
+                            Kind::Directory => "directory",
+                            Kind::Link => "link",
+                            Kind::Attributes => "permissions or time",
+                            Kind::Deletion => "deleted",
+                            Kind::Rename => { "renamed from " (escape(&change.from)) }
+                            Kind::Unspecified => {}
                         }
                     }
                 }

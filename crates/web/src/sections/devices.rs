@@ -1,7 +1,6 @@
 //! The rows that show another device's connection and progress, on the dashboard and in a folder's views.
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::backlog::Backlog;
 use p2p_sync_daemon_support::address::host_port;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, Holds};
@@ -49,7 +48,7 @@ pub(crate) struct Standing {
     /// The files and bytes of the folders; `None` unless it has confirmed them all.
     shared: Option<(u64, u64)>,
     /// What it has not confirmed, for each folder; `None` where that is unknown.
-    backlogs: Vec<Option<Backlog>>,
+    backlogs: Vec<Option<v1::Backlog>>,
     /// The lists of those changes.
     lists: Vec<Markup>,
 }
@@ -115,7 +114,7 @@ impl Standing {
         let omitted = details.and_then(|it| Some((it.omitted_files?, it.omitted_bytes)));
         let (mood, state) = summary(now, progress, connected.is_some());
         let backlog = match progress.holds() {
-            Holds::All | Holds::Chosen if state != PAUSED_HERE => Some(Backlog::default()),
+            Holds::All | Holds::Chosen if state != PAUSED_HERE => Some(v1::Backlog::default()),
             _ => now.backlog(|all| all.members.get(&device.id)),
         };
         let listening = details.map(|it| &it.listen_address).filter(|it| !it.is_empty());

@@ -63,7 +63,7 @@ pub(crate) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
                     @if let Some(dirs) = left_out(now) { @if is_counted { ", including " } a href=(visitor.at("/directories")) { (dirs) } }
                 }
             }
-            @if let (files @ 1.., _) = facts.local.group_ignored {
+            @if let files @ 1.. = facts.local.group_ignored_files {
                 dt { "No longer synced" } dd { (counted(files, "more file", "more files")) ", now ignored on all devices" }
             }
             dt { "Directories" } dd { (number(facts.local.directories)) }
@@ -151,7 +151,7 @@ pub(crate) fn unsent(now: &Now) -> Option<String> {
     if now.overview.peers.iter().any(|it| it.folder_blocked) {
         return None;
     }
-    backlog::amount(&[&now.backlog(|all| Some(&all.unsent))?])
+    backlog::amount(&[&now.backlog(|all| all.unsent.as_ref())?])
 }
 
 /// Returns the section about this device, with the totals of these folders.

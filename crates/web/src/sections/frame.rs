@@ -11,7 +11,7 @@ use super::{attention, manual};
 use crate::auth::{Server, Visitor};
 use crate::http::page_of;
 use crate::paths::{ADD, ADD_DEVICE, DASHBOARD, DEVICE, HEALTH, JOIN, MEMBERS, SETTINGS};
-use crate::state::{List, Site};
+use crate::state::{Folders, List, Site};
 use crate::ui::{self, icon, plain};
 
 /// The navigation of a folder: each view's path, name and icon.
@@ -29,6 +29,7 @@ const BELOW_ACTIVITY: [&str; 2] = ["/log", HEALTH];
 #[derive(Debug)]
 pub(crate) struct Frame<'a> {
     pub(crate) server: &'a Server,
+    pub(crate) folders: &'a Folders,
     pub(crate) list: &'a List,
     /// `None` on the pages about all folders.
     pub(crate) folder: Option<&'a v1::Folder>,
@@ -40,7 +41,7 @@ pub(crate) struct Frame<'a> {
 impl Frame<'_> {
     /// Wraps a view in the layout. `place` is the current navigation entry.
     pub(crate) fn around(&self, title: &str, place: &str, view: &Markup) -> Response<Body> {
-        let site = |folder: &v1::Folder| self.server.folders.site(&folder.name);
+        let site = |folder: &v1::Folder| self.folders.site(&folder.name);
         let any = self.folder.into_iter().chain(&self.list.folders).find_map(site);
         let device = any.map(|site| escape(site.device_name().as_bytes()));
         let owner = device.as_deref().unwrap_or("p2p-sync");
@@ -147,7 +148,7 @@ fn count(count: usize) -> Markup {
 
 /// Returns how many questions the Activity view has. Each conflict is one.
 fn pending_count(site: &Site) -> usize {
-    let status = site.rpcs.last_status();
+    let status = site.status();
     let conflicts = status.folder.map_or(0, |folder| folder.conflicts) as usize;
     let questions = status
         .warnings

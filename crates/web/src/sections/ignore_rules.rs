@@ -7,7 +7,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, escape_line};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::http::Query;
 use crate::state::Site;
@@ -26,7 +26,8 @@ pub(crate) async fn rule_of(site: &Site, path: &[u8], is_dir: bool) -> Option<St
     }];
     let tested = site
         .rpcs
-        .test_ignored(Request::new(v1::TestIgnoredRequest { paths }))
+        .ignore()
+        .test_ignored(v1::TestIgnoredRequest { paths })
         .await;
     let verdict = tested.ok()?.into_inner().verdicts.pop().filter(|it| it.ignored)?;
     Some(escape_line(verdict.pattern?.text.as_bytes()))
@@ -80,13 +81,14 @@ pub(crate) async fn change(
     add: Vec<String>,
     remove: Vec<String>,
 ) -> Result<bool, Status> {
-    let request = Request::new(v1::ChangeIgnorePatternsRequest {
+    let request = v1::ChangeIgnorePatternsRequest {
         of_group: of_group(site, fields)?,
         add,
         remove,
-    });
+    };
     Ok(site
         .rpcs
+        .ignore()
         .change_ignore_patterns(request)
         .await?
         .into_inner()

@@ -5,7 +5,7 @@ mod fields;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, listed, rate_limit};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use self::fields::NONE;
 use super::devices;
@@ -114,7 +114,7 @@ pub(crate) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::
 }
 
 pub(crate) async fn set(site: &Site, request: v1::SetLimitsRequest) -> Result<String, Status> {
-    site.rpcs.set_limits(Request::new(request)).await?;
+    site.rpcs.limit().set_limits(request).await?;
     Ok("Bandwidth limits saved.".to_owned())
 }
 

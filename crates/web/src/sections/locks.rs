@@ -8,7 +8,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::v1::{self, LockPolicy};
 use p2p_sync_proto::words::{device_text, escape};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use crate::http::{Query, link};
 use crate::paths::LOCK_LATER;
@@ -56,7 +56,7 @@ pub(crate) fn wanted(path: v1::LockedPath, form: &Query) -> WantedLock {
 
 /// Returns the dialog that offers to take a refused lock later, if offline devices are the cause.
 pub(crate) async fn offer(site: &Site, wanted: &WantedLock, refusal: &Status) -> Option<String> {
-    let listed = site.rpcs.list_locks(empty()).await.ok()?.into_inner();
+    let listed = site.rpcs.lock().list_locks(empty()).await.ok()?.into_inner();
     let hours = wanted.lasts.unwrap_or_default().as_secs() / 3_600;
     let mut url = link(
         &link(LOCK_LATER, "path", &wanted.path.path),
@@ -74,6 +74,7 @@ pub(crate) async fn offer(site: &Site, wanted: &WantedLock, refusal: &Status) ->
 pub(crate) async fn dependence(site: &Site) -> Markup {
     let listed = site
         .rpcs
+        .lock()
         .list_locks(empty())
         .await
         .map(tonic::Response::into_inner);
@@ -87,7 +88,7 @@ pub(crate) async fn dependence(site: &Site) -> Markup {
 pub(crate) async fn release(site: &Site, path: v1::LockedPath) -> Result<String, Status> {
     let name = escape(&path.path);
     let request = v1::ReleaseLockRequest { path: Some(path) };
-    let released = site.rpcs.release_lock(Request::new(request)).await?.into_inner();
+    let released = site.rpcs.lock().release_lock(request).await?.into_inner();
     let delay = if released.by_majority {
         ""
     } else {
@@ -106,9 +107,9 @@ pub(crate) async fn is_missing(site: &Site, path: &[u8]) -> bool {
         return false;
     };
     // A new file may not be scanned yet.
-    let on_disk = site.rpcs.root().join(OsStr::from_bytes(path.as_bytes()));
+    let on_disk = site.root().join(OsStr::from_bytes(path.as_bytes()));
     let is_on_disk = blocking(move || on_disk.symlink_metadata().is_ok()).await;
-    let why = site.rpcs.path_state(path).await;
+    let why = site.path_state(path).await;
     is_on_disk.is_ok_and(|is_there| !is_there)
         && why.is_ok_and(|why| {
             !why.present && matches!(why.cause(), v1::PathCause::Unknown | v1::PathCause::Deleted)
@@ -137,7 +138,7 @@ pub(crate) fn describe(it: &v1::PathPolicy) -> String {
 
 /// Returns a note if locks are required in a directory.
 pub(crate) async fn requirement(site: &Site, dir: &[u8]) -> Markup {
-    let listed = site.rpcs.list_policies(empty()).await;
+    let listed = site.rpcs.lock().list_policies(empty()).await;
     let policies = listed.into_iter().flat_map(|it| it.into_inner().policies);
     let above = policies
         .filter(|it| it.path.is_empty() || matches!(dir.strip_prefix(&it.path[..]), Some([] | [b'/', ..])));

@@ -15,6 +15,8 @@ use crate::state::{Folders, List};
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) visitor: Visitor,
+    /// With the visitor's permissions.
+    pub(crate) folders: Folders,
     /// Without the folder's prefix.
     pub(crate) path: String,
     pub(crate) query: Query,

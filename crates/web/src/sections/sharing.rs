@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, role};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::http::Query;
 use crate::state::{Folders, List, Site, empty};
@@ -61,7 +61,7 @@ pub(crate) fn whose(default: v1::Role, is_owner: bool) -> Markup {
 }
 
 pub(crate) fn is_owner(site: &Site) -> bool {
-    site.rpcs.last_status().role() == v1::Role::Owner
+    site.role() == v1::Role::Owner
 }
 
 pub(crate) fn role_of(form: &Query) -> i32 {
@@ -70,7 +70,7 @@ pub(crate) fn role_of(form: &Query) -> i32 {
 
 /// Lists the invites that can still be used, including those behind offers.
 pub(crate) async fn open(site: &Site) -> Result<Vec<v1::Invite>, Status> {
-    let listed = site.rpcs.list_invites(empty()).await?;
+    let listed = site.rpcs.invite().list_invites(empty()).await?;
     let mut open = listed.into_inner().invites;
     open.retain(|invite| invite.state() == v1::InviteState::Open);
     Ok(open)
@@ -78,7 +78,8 @@ pub(crate) async fn open(site: &Site) -> Result<Vec<v1::Invite>, Status> {
 
 pub(crate) async fn revoke(site: &Site, invite: String) -> Result<(), Status> {
     site.rpcs
-        .revoke_invite(Request::new(v1::RevokeInviteRequest { invite }))
+        .invite()
+        .revoke_invite(v1::RevokeInviteRequest { invite })
         .await
         .map(drop)
 }

@@ -13,7 +13,7 @@ use crate::paths::{KEEP, RELEASE};
 use crate::state::{Site, empty};
 
 pub(crate) async fn list(site: &Site) -> Result<v1::ListWithheldResponse, Status> {
-    let listed = site.rpcs.list_withheld(empty()).await?;
+    let listed = site.rpcs.ignore().list_withheld(empty()).await?;
     Ok(listed.into_inner())
 }
 

@@ -28,7 +28,7 @@ use crate::auth::tls::{self, Tls};
 use crate::auth::{Fixed, Server};
 use crate::http::config::{Origin, Web};
 use crate::server;
-use crate::state::{FolderSource, Folders, locked};
+use crate::state::{Device, FolderSource, locked};
 
 /// The time between two attempts to start. An interface or a certificate may appear after the daemon has started.
 const RETRY: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ struct Shared {
 struct State {
     web: Web,
     /// `None` until the daemon serves, and after it has stopped.
-    folders: Option<Folders>,
+    device: Option<Device>,
     running: Option<Running>,
     /// The sessions of the daemon's last run and their terms, until the server starts.
     resumable: Option<(String, Sessions)>,
@@ -85,8 +85,8 @@ impl WebAccess {
     }
 
     /// Starts the fixed address, and resumes the sessions that [`Self::stop`] has saved.
-    pub async fn start(&self, web: Web, folders: Arc<dyn FolderSource>, stopping: watch::Receiver<bool>) {
-        let (dir, folders) = (self.0.dir.clone(), Folders(folders));
+    pub async fn start(&self, web: Web, source: Arc<dyn FolderSource>, stopping: watch::Receiver<bool>) {
+        let (dir, device) = (self.0.dir.clone(), Device::new(source));
         let unusable =
             |error: io::Error| tracing::warn!(%error, "Cannot resume the web UI's sessions; sign in again");
         let taken = spawn_blocking(move || Resumable::take(&dir, SystemTime::now())).await;
@@ -94,13 +94,13 @@ impl WebAccess {
         let last = taken.map_err(unusable).unwrap_or_default();
         {
             let mut state = self.0.state.lock().await;
-            (state.folders, state.resumable) = (Some(folders.clone()), Some((last.terms, last.fixed)));
+            (state.device, state.resumable) = (Some(device.clone()), Some((last.terms, last.fixed)));
         }
         self.configure(web).await;
         let resumed = self
             .0
             .web_ui
-            .resume(&folders, last.temporary, &last.ports, stopping);
+            .resume(&device, last.temporary, &last.ports, stopping);
         resumed.unwrap_or_else(unusable);
         tokio::spawn(retry(Arc::downgrade(&self.0), self.problem()));
     }
@@ -148,7 +148,7 @@ impl WebAccess {
     /// Saves the sessions once no connection can end one any more. The device's `stopping` must be set.
     pub async fn stop(&self) {
         let mut state = self.0.state.lock().await;
-        state.folders = None;
+        state.device = None;
         let finish = async |task: JoinHandle<JoinSet<()>>, server: &Server| {
             server::drain(&mut task.await.unwrap_or_default()).await;
             std::mem::take(&mut *server.sessions())
@@ -212,7 +212,7 @@ async fn retry(shared: Weak<Shared>, mut problem: watch::Receiver<Option<String>
 impl Shared {
     /// Starts the server or renews its certificate, and reports the outcome.
     async fn apply(&self, state: &mut State) {
-        let problem = match (state.web.listen, state.folders.clone(), &state.running) {
+        let problem = match (state.web.listen, state.device.clone(), &state.running) {
             (None, ..) | (_, None, _) => None,
             (_, _, Some(running)) => {
                 let renewed = self.load_tls(&state.web).await;
@@ -222,7 +222,7 @@ impl Shared {
                 let kept = |why| format!("The web UI still uses its previous certificate: {why}");
                 renewed.err().map(kept)
             }
-            (Some(address), Some(folders), None) => match self.open(address, state, folders).await {
+            (Some(address), Some(device), None) => match self.open(address, state, device).await {
                 Ok(running) => {
                     state.running = Some(running);
                     None
@@ -248,12 +248,7 @@ impl Shared {
         loaded.transpose()
     }
 
-    async fn open(
-        &self,
-        address: SocketAddr,
-        state: &mut State,
-        folders: Folders,
-    ) -> Result<Running, String> {
+    async fn open(&self, address: SocketAddr, state: &mut State, device: Device) -> Result<Running, String> {
         let (web, password) = (&state.web, Password::load(&self.dir)?);
         if password.is_none() && !web.is_local() {
             return Err("remote access needs a password. Set one: syncctl web password".to_owned());
@@ -282,7 +277,7 @@ impl Shared {
                 login: password.map(Login::new),
                 tls: Mutex::new(tls),
             }),
-            ..Server::new(address, folders, sessions).map_err(|error| error.to_string())?
+            ..Server::new(address, device, sessions).map_err(|error| error.to_string())?
         });
         locked(&self.web_ui.0).fixed = web.is_local().then(|| Arc::clone(&server));
         let (stop, stopping) = watch::channel(false);

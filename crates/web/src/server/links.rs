@@ -14,13 +14,13 @@ use tonic::{Request, Response, Status};
 use super::WebUi;
 use super::temporary::Temporary;
 use crate::auth::sessions::{self, Sessions, TOKEN_LIFE};
-use crate::state::{FolderSource, Folders, locked};
+use crate::state::{Device, FolderSource, locked};
 
 /// Answers `OpenPage` on one control socket.
 #[derive(Debug, Clone)]
 pub struct Pages {
     web_ui: WebUi,
-    folders: Folders,
+    device: Device,
     /// The folder that the socket is named after.
     bound: Option<String>,
     stopping: watch::Receiver<bool>,
@@ -30,13 +30,13 @@ impl Pages {
     /// All sockets of a device pass the same `web_ui`.
     pub fn new(
         web_ui: WebUi,
-        folders: Arc<dyn FolderSource>,
+        source: Arc<dyn FolderSource>,
         bound: Option<String>,
         stopping: watch::Receiver<bool>,
     ) -> Self {
         Self {
             web_ui,
-            folders: Folders(folders),
+            device: Device::new(source),
             bound,
             stopping,
         }
@@ -51,7 +51,7 @@ impl Pages {
             Arc::clone(server)
         } else {
             let stopping = self.stopping.clone();
-            let started = Temporary::start(&self.web_ui, &self.folders, Sessions::default(), &[], stopping)?;
+            let started = Temporary::start(&self.web_ui, &self.device, Sessions::default(), &[], stopping)?;
             Arc::clone(&running.temporary.insert(started).server)
         };
         server.sessions().issue(&secret, uid, Instant::now());
@@ -68,7 +68,7 @@ impl PageService for Pages {
         let caller = request.extensions().get::<Caller>().ok_or_else(not_permitted)?;
         let named = request.metadata().get(FOLDER_METADATA);
         let named = named.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
-        let list = self.folders.list().await?;
+        let list = self.device.folders(caller.uid).list().await?;
         let base = match named.as_ref().or(self.bound.as_ref()) {
             Some(name) => list.base(list.find(name)?),
             None => String::new(),

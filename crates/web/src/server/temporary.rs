@@ -16,7 +16,7 @@ use super::WebUi;
 use crate::auth::Server;
 use crate::auth::sessions::Sessions;
 use crate::server;
-use crate::state::{Folders, locked};
+use crate::state::{Device, locked};
 
 /// A background tab finds the server after this many restarts.
 const MAX_FORMER_PORTS: usize = 4;
@@ -40,7 +40,7 @@ fn listen(port: u16) -> io::Result<TcpListener> {
 impl Temporary {
     pub(crate) fn start(
         web_ui: &WebUi,
-        folders: &Folders,
+        device: &Device,
         sessions: Sessions,
         former_ports: &[u16],
         stopping: watch::Receiver<bool>,
@@ -54,7 +54,7 @@ impl Temporary {
         for listener in former {
             let old = Server {
                 moved_to: Some(address),
-                ..Server::new(listener.local_addr()?, folders.clone(), Sessions::default())?
+                ..Server::new(listener.local_addr()?, device.clone(), Sessions::default())?
             };
             ports.push(old.address.port());
             tokio::spawn(server::run(
@@ -64,7 +64,7 @@ impl Temporary {
                 redirects.subscribe(),
             ));
         }
-        let server = Arc::new(Server::new(address, folders.clone(), sessions)?);
+        let server = Arc::new(Server::new(address, device.clone(), sessions)?);
         tracing::info!(%address, "Web UI started");
         Ok(Self {
             task: tokio::spawn(server::run(
@@ -84,14 +84,14 @@ impl WebUi {
     /// Starts the temporary server with the sessions of the daemon's last run, if any is still valid.
     pub(crate) fn resume(
         &self,
-        folders: &Folders,
+        device: &Device,
         mut sessions: Sessions,
         ports: &[u16],
         stopping: watch::Receiver<bool>,
     ) -> io::Result<()> {
         if !sessions.is_over(Instant::now()) {
             let mut servers = locked(&self.0);
-            servers.temporary = Some(Temporary::start(self, folders, sessions, ports, stopping)?);
+            servers.temporary = Some(Temporary::start(self, device, sessions, ports, stopping)?);
         }
         Ok(())
     }

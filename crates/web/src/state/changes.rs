@@ -1,13 +1,10 @@
 //! Classifies the items of events, and finds the newest changes to a folder's files.
 
-use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
-use tonic::Request;
+use p2p_sync_proto::v1::other_item::Annotation;
 
-const TAG_WITHDRAWAL: u64 = 35;
-const TAG_CANCELLATION: u64 = 36;
-const TAG_LOSS: u64 = 37;
 /// The numbers of events to read in turn. Locks and membership changes may follow the last file change.
 const PAGES: [i32; 2] = [24, 200];
 const MAX_RECENT: usize = 6;
@@ -27,27 +24,29 @@ impl Withdrawn {
         event.items.iter().find_map(Self::of_item)
     }
 
-    pub(crate) const fn of_item(item: &v1::EventItem) -> Option<Self> {
-        match item.what {
-            Some(What::Other(v1::OtherItem {
-                tag: TAG_WITHDRAWAL, ..
-            })) => Some(Self::ByUser),
-            Some(What::Other(v1::OtherItem {
-                tag: TAG_CANCELLATION,
-                ..
-            })) => Some(Self::Undelivered),
-            Some(What::Other(v1::OtherItem { tag: TAG_LOSS, .. })) => Some(Self::Lost),
+    pub(crate) fn of_item(item: &v1::EventItem) -> Option<Self> {
+        let Some(What::Other(v1::OtherItem {
+            annotation: Some(Annotation::Marker(marker)),
+            ..
+        })) = item.what
+        else {
+            return None;
+        };
+        match marker.try_into() {
+            Ok(v1::Marker::Withdrawal) => Some(Self::ByUser),
+            Ok(v1::Marker::Cancellation) => Some(Self::Undelivered),
+            Ok(v1::Marker::Loss) => Some(Self::Lost),
             _ => None,
         }
     }
 
-    pub(crate) async fn of_version(rpcs: &dyn FolderApi, id: &str) -> Option<Self> {
+    pub(crate) async fn of_version(rpcs: &Client, id: &str) -> Option<Self> {
         Self::of(&event_of(rpcs, id).await?)
     }
 }
 
 /// Returns the ids of the versions that a version replaces.
-pub(crate) async fn base_of(rpcs: &dyn FolderApi, id: &str) -> Vec<String> {
+pub(crate) async fn base_of(rpcs: &Client, id: &str) -> Vec<String> {
     match item(rpcs, id).await {
         Some(What::Put(v1::PutItem { base, .. }) | What::Del(v1::DelItem { base, .. })) => base,
         _ => Vec::new(),
@@ -114,18 +113,14 @@ pub(crate) fn kind(item: &v1::EventItem) -> (&'static str, &'static str) {
 }
 
 /// Looks up the event of an item's id, `DEVICE-EVENT-ITEM`.
-async fn event_of(rpcs: &dyn FolderApi, id: &str) -> Option<v1::Event> {
+async fn event_of(rpcs: &Client, id: &str) -> Option<v1::Event> {
     let request = v1::GetEventRequest {
         event: id.rsplit_once('-')?.0.replace('-', ":"),
     };
-    rpcs.get_event(Request::new(request))
-        .await
-        .ok()?
-        .into_inner()
-        .event
+    rpcs.ledger().get_event(request).await.ok()?.into_inner().event
 }
 
-pub(crate) async fn item(rpcs: &dyn FolderApi, id: &str) -> Option<What> {
+pub(crate) async fn item(rpcs: &Client, id: &str) -> Option<What> {
     let index: u32 = id.rsplit_once('-')?.1.parse().ok()?;
     let mut items = event_of(rpcs, id).await?.items.into_iter();
     items.find(|item| item.index == index)?.what
@@ -142,7 +137,7 @@ pub(crate) struct RecentChange {
 
 impl RecentChange {
     /// Returns the newest first.
-    pub(crate) async fn list(rpcs: &dyn FolderApi) -> Vec<Self> {
+    pub(crate) async fn list(rpcs: &Client) -> Vec<Self> {
         let (mut found, mut page_token) = (Vec::new(), String::new());
         for page_size in PAGES {
             let request = v1::ListEventsRequest {
@@ -152,7 +147,7 @@ impl RecentChange {
                 brief: true,
                 ..Default::default()
             };
-            let page = rpcs.list_events(Request::new(request)).await;
+            let page = rpcs.ledger().list_events(request).await;
             let page = page.map(tonic::Response::into_inner).unwrap_or_default();
             found.extend(page.events.into_iter().filter_map(Self::of));
             page_token = page.next_page_token;

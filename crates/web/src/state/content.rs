@@ -55,7 +55,7 @@ impl Content {
         if pick.is_some() {
             return Self::version(site, path, pick, most).await;
         }
-        let (folder, file) = (site.rpcs.root(), path.clone());
+        let (folder, file) = (site.root(), path.clone());
         let opened = blocking(move || -> io::Result<Option<Self>> {
             // Opened before the check, so that a later write fails the read.
             let content = Self::in_folder(&RootDir::open(&folder).map_err(io::Error::other)?, &file)?;
@@ -79,7 +79,7 @@ impl Content {
     }
 
     async fn version(site: &Site, path: RelPath, pick: Option<Pick>, most: u64) -> Result<Self, Status> {
-        let version = site.rpcs.open_version(path, pick, most).await?;
+        let version = site.files.open_version(path, pick, most).await?;
         Ok(Self {
             file: version.file,
             size: version.size,

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::access::Role;
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_daemon_api::folder::LocalSize;
 use p2p_sync_daemon_api::status::with_reason;
-use p2p_sync_proto::v1::device_pause_service_server::DevicePauseService;
-use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};
+use tonic::service::Routes;
 use tonic::{Code, Request, Status};
 
 use super::Site;
+use super::site::FolderUi;
 
 /// The start of the URL paths of one folder; its name follows.
 const PREFIX: &str = "/folder/";
@@ -22,9 +23,12 @@ const PREFIX: &str = "/folder/";
 const PATIENCE: Duration = Duration::from_secs(10);
 pub(crate) const LABEL: &str = "folder.label";
 
-/// A device's `FolderService`, and the way to each folder's own services.
+/// A device's services, its settings, and the way to each folder's own services.
 #[tonic::async_trait]
-pub trait FolderSource: FolderService + DevicePauseService + Debug {
+pub trait FolderSource: Debug + Send + Sync {
+    /// Returns the gRPC services that concern the device as a whole.
+    fn routes(&self) -> Routes;
+
     /// Returns a folder's editable settings by their configuration keys.
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, Status>;
 
@@ -106,7 +110,7 @@ pub trait FolderSource: FolderService + DevicePauseService + Debug {
     fn info(&self) -> Option<DeviceInfo>;
 
     /// Returns `None` while the folder is starting or between two runs. Never waits.
-    fn site(&self, name: &str) -> Option<Arc<Site>>;
+    fn folder_ui(&self, name: &str) -> Option<Arc<FolderUi>>;
 }
 
 /// The settings in effect.
@@ -190,14 +194,51 @@ impl DeviceInfo {
     }
 }
 
+/// The device that a server serves.
 #[derive(Debug, Clone)]
-pub(crate) struct Folders(pub(crate) Arc<dyn FolderSource>);
+pub(crate) struct Device {
+    source: Arc<dyn FolderSource>,
+    routes: Routes,
+}
+
+impl Device {
+    pub(crate) fn new(source: Arc<dyn FolderSource>) -> Self {
+        let routes = source.routes().prepare();
+        Self { source, routes }
+    }
+
+    pub(crate) fn info(&self) -> DeviceInfo {
+        self.source.info().unwrap_or_default()
+    }
+
+    /// Returns the folders, with clients whose calls have this user's permissions.
+    pub(crate) fn folders(&self, uid: u32) -> Folders {
+        Folders {
+            rpcs: Client::new(self.routes.clone(), uid),
+            device: self.clone(),
+            uid,
+        }
+    }
+}
+
+/// One user's access to the device and its folders.
+#[derive(Debug, Clone)]
+pub(crate) struct Folders {
+    pub(crate) rpcs: Client,
+    device: Device,
+    uid: u32,
+}
 
 impl Folders {
-    /// Lists the folders and offers without waiting for any folder.
+    /// Lists the folders and offers, and reloads each folder's snapshot, without waiting for any folder.
     pub(crate) async fn list(&self) -> Result<List, Status> {
-        let request = Request::new(v1::ListFoldersRequest { without_status: true });
-        let listed = self.0.list_folders(request).await?.into_inner();
+        let request = v1::ListFoldersRequest { without_status: true };
+        let listed = self.rpcs.folder().list_folders(request).await?.into_inner();
+        for folder in &listed.folders {
+            if let Some(site) = self.current_run(&folder.name) {
+                site.reload().await?;
+            }
+        }
         Ok(List {
             folders: listed.folders,
             offers: listed.offers,
@@ -206,11 +247,16 @@ impl Folders {
     }
 
     pub(crate) fn info(&self) -> DeviceInfo {
-        self.0.info().unwrap_or_default()
+        self.device.info()
     }
 
+    /// Returns `None` while the folder is starting, or if its run began after the last [`list`](Self::list).
     pub(crate) fn site(&self, name: &str) -> Option<Arc<Site>> {
-        self.0.site(name)
+        self.current_run(name).filter(|site| site.has_snapshot())
+    }
+
+    fn current_run(&self, name: &str) -> Option<Arc<Site>> {
+        Some(Arc::new(Site::new(self.device.source.folder_ui(name)?, self.uid)))
     }
 
     /// Runs `work` on a folder's runtime.
@@ -219,9 +265,10 @@ impl Folders {
         name: &str,
         work: impl FnOnce(Arc<Site>) -> F,
     ) -> Result<T, Status> {
-        let site = self.site(name).ok_or_else(|| {
+        let site = self.current_run(name).ok_or_else(|| {
             Status::unavailable(format!("The folder {name} has not started yet; try again"))
         })?;
+        site.reload().await?;
         site.run(work(Arc::clone(&site))).await?
     }
 
@@ -232,7 +279,7 @@ impl Folders {
     }
 
     pub(crate) fn service(&self) -> &dyn FolderSource {
-        &*self.0
+        &*self.device.source
     }
 }
 

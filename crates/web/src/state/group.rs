@@ -9,7 +9,7 @@ use super::{Folders, Site, empty};
 
 /// Lists current and former members.
 pub(crate) async fn members(site: &Site) -> Result<Vec<v1::Member>, Status> {
-    let listed = site.rpcs.list_members(empty()).await?;
+    let listed = site.rpcs.member().list_members(empty()).await?;
     Ok(listed.into_inner().members)
 }
 
@@ -33,9 +33,7 @@ pub(crate) async fn name_former(site: &Site, mut devices: Vec<&mut v1::Device>) 
 
 /// Returns the other members of a folder by id, without waiting for it.
 pub(crate) fn peers_by_id(folders: &Folders, folder: &v1::Folder) -> BTreeMap<String, v1::Peer> {
-    let peers = folders
-        .site(&folder.name)
-        .map(|site| site.rpcs.last_peers().peers);
+    let peers = folders.site(&folder.name).map(|site| site.peers());
     let peers = peers.into_iter().flatten();
     peers
         .filter(|peer| peer.role() != v1::Role::Unspecified && peer.state() != v1::PeerState::ThisDevice)
@@ -44,7 +42,7 @@ pub(crate) fn peers_by_id(folders: &Folders, folder: &v1::Folder) -> BTreeMap<St
 }
 
 pub(crate) fn other_devices(site: &Site) -> Vec<v1::Device> {
-    let peers = site.rpcs.last_peers().peers.into_iter();
+    let peers = site.peers().into_iter();
     peers
         .filter(|peer| peer.health.is_some())
         .filter_map(|peer| peer.device)

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use p2p_sync_daemon_api::backlog::{BacklogQuery, Backlogs};
-use p2p_sync_daemon_api::folder::{FolderApi, LocalSize};
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_proto::v1;
 use tokio::sync::Mutex;
-use tonic::Request;
 
 use super::changes::RecentChange;
 use super::{empty, locked};
@@ -18,15 +16,15 @@ const PATIENCE: Duration = Duration::from_millis(100);
 const REST: u32 = 20;
 const NAMED_CONFLICTS: i32 = 3;
 /// The changes in a device's row, and on a page of the full list.
-const NAMED_CHANGES: usize = 10;
+const NAMED_CHANGES: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct LedgerFacts {
     pub(crate) files: u64,
     pub(crate) bytes: u64,
-    pub(crate) local: LocalSize,
+    pub(crate) local: v1::GetLocalSizeResponse,
     pub(crate) recent: Vec<RecentChange>,
-    pub(crate) backlogs: Option<Backlogs>,
+    pub(crate) backlogs: Option<v1::ListBacklogsResponse>,
     /// The first few.
     pub(crate) conflicts: v1::ListConflictsResponse,
     /// Without the built-in ones.
@@ -40,7 +38,7 @@ impl LedgerFacts {
     /// Subtracts the files that the group ignores from those that a member leaves out. If the amounts do not fit, the member
     /// overrides the group's rules or does not have them yet.
     pub(crate) fn discount_group_ignored(&self, member: &mut v1::PeerDetails) {
-        let (files, bytes) = self.local.group_ignored;
+        let (files, bytes) = (self.local.group_ignored_files, self.local.group_ignored_bytes);
         if let Some(files) = member.omitted_files.and_then(|all| all.checked_sub(files))
             && let Some(bytes) = member.omitted_bytes.checked_sub(bytes)
             && (files > 0 || bytes == 0)
@@ -86,7 +84,7 @@ pub(crate) struct FactsCache {
 
 impl FactsCache {
     /// The result may have an earlier basis.
-    pub(crate) async fn get(&self, rpcs: &Arc<dyn FolderApi>, basis: Basis) -> Option<Arc<LedgerFacts>> {
+    pub(crate) async fn get(&self, rpcs: &Client, basis: Basis) -> Option<Arc<LedgerFacts>> {
         let is_outdated = locked(&self.facts)
             .as_ref()
             .is_none_or(|facts| facts.basis != basis);
@@ -94,9 +92,9 @@ impl FactsCache {
             && let Ok(mut due) = Arc::clone(&self.due).try_lock_owned()
             && due.is_none_or(|due| Instant::now() >= due)
         {
-            let (rpcs, facts, start) = (Arc::clone(rpcs), Arc::clone(&self.facts), Instant::now());
+            let (rpcs, facts, start) = (rpcs.clone(), Arc::clone(&self.facts), Instant::now());
             let measuring = tokio::spawn(async move {
-                if let Some(measured) = measure(&*rpcs, basis).await {
+                if let Some(measured) = measure(&rpcs, basis).await {
                     *locked(&facts) = Some(Arc::new(measured));
                     *due = Some(Instant::now() + start.elapsed() * REST);
                 }
@@ -107,21 +105,23 @@ impl FactsCache {
     }
 }
 
-async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
-    let listed = rpcs.list_parts(empty());
-    let listed = listed.await.ok()?.into_inner();
+async fn measure(rpcs: &Client, basis: Basis) -> Option<LedgerFacts> {
+    let listed = rpcs.choose().list_parts(empty()).await.ok()?.into_inner();
     let sizes = listed.parts.iter().map(|part| part.bytes);
-    let conflicts = rpcs.list_conflicts(Request::new(v1::ListConflictsRequest {
-        page_size: NAMED_CONFLICTS,
-        ..Default::default()
-    }));
-    let patterns = rpcs.list_ignore_patterns(empty()).await;
+    let conflicts = rpcs
+        .conflict()
+        .list_conflicts(v1::ListConflictsRequest {
+            page_size: NAMED_CONFLICTS,
+            ..Default::default()
+        })
+        .await;
+    let patterns = rpcs.ignore().list_ignore_patterns(empty()).await;
     let patterns = patterns
         .into_iter()
         .flat_map(|listed| listed.into_inner().patterns);
-    let local = rpcs.local_size().await.ok()?;
+    let local = rpcs.choose().get_local_size(empty()).await.ok()?.into_inner();
     let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
-    let invites = rpcs.list_invites(empty()).await;
+    let invites = rpcs.invite().list_invites(empty()).await;
     let invites = invites.into_iter().flat_map(|listed| listed.into_inner().invites);
     Some(LedgerFacts {
         invites: invites.filter(|it| it.state() == v1::InviteState::Open).collect(),
@@ -129,23 +129,22 @@ async fn measure(rpcs: &dyn FolderApi, basis: Basis) -> Option<LedgerFacts> {
             .filter(|it| it.source() != v1::IgnoreSource::BuiltIn)
             .map(|it| it.text)
             .collect(),
-        files: files.saturating_sub(local.group_ignored.0),
+        files: files.saturating_sub(local.group_ignored_files),
         bytes: sizes
             .fold(listed.loose_bytes, u64::saturating_add)
-            .saturating_sub(local.group_ignored.1),
+            .saturating_sub(local.group_ignored_bytes),
         local,
         recent: RecentChange::list(rpcs).await,
         backlogs: rpcs
-            .backlogs(BacklogQuery {
-                member: None,
-                named: NAMED_CHANGES,
+            .progress()
+            .list_backlogs(v1::ListBacklogsRequest {
+                limit: NAMED_CHANGES,
+                ..Default::default()
             })
             .await
-            .ok(),
-        conflicts: conflicts
-            .await
             .map(tonic::Response::into_inner)
-            .unwrap_or_default(),
+            .ok(),
+        conflicts: conflicts.map(tonic::Response::into_inner).unwrap_or_default(),
         basis,
     })
 }

@@ -119,12 +119,12 @@ struct Candidate {
 pub(crate) async fn list(site: &Site, wanted: ListingQuery) -> Result<Listing, Refusal> {
     let (dir, filter) = (wanted.dir.clone(), wanted.filter.clone());
     let known = match wanted.at {
-        Some(time) => site.rpcs.list_before(dir, time).await?,
-        None if !filter.is_empty() => site.rpcs.search(dir, filter).await?,
+        Some(time) => site.files.list_before(dir, time).await?,
+        None if !filter.is_empty() => site.files.search(dir, filter).await?,
         // A folder whose sync has failed can still be browsed.
-        None => site.rpcs.list_missing(dir).await.unwrap_or_default(),
+        None => site.files.list_missing(dir).await.unwrap_or_default(),
     };
-    let folder = site.rpcs.root();
+    let folder = site.root();
     let listed = blocking(move || assemble(&folder, &wanted, known)).await?;
     listed.map_err(|error| {
         let why = format!("Cannot list the directory: {error}");

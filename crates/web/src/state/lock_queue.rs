@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_proto::v1;
-use tonic::{Code, Request};
+use tonic::Code;
 
 use super::locked;
 
@@ -24,13 +24,13 @@ pub(crate) struct WantedLock {
 }
 
 impl WantedLock {
-    pub(crate) fn request(&self) -> Request<v1::AcquireLockRequest> {
-        Request::new(v1::AcquireLockRequest {
+    pub(crate) fn request(&self) -> v1::AcquireLockRequest {
+        v1::AcquireLockRequest {
             path: Some(self.path.clone()),
             until: self.lasts.map(|lasts| (SystemTime::now() + lasts).into()),
             note: self.note.clone(),
             wait: None,
-        })
+        }
     }
 }
 
@@ -43,7 +43,7 @@ impl LockQueue {
     }
 
     /// Must run on the folder's runtime.
-    pub(crate) fn add(&self, rpcs: Arc<dyn FolderApi>, wanted: WantedLock) {
+    pub(crate) fn add(&self, rpcs: Client, wanted: WantedLock) {
         let path = wanted.path.path.clone();
         let replaced = locked(&self.0).insert(path.clone(), wanted);
         if replaced.is_none_or(|it| it.failure.is_some()) {
@@ -55,10 +55,10 @@ impl LockQueue {
         locked(&self.0).remove(path).is_some()
     }
 
-    async fn retry(self, rpcs: Arc<dyn FolderApi>, path: Vec<u8>) {
+    async fn retry(self, rpcs: Client, path: Vec<u8>) {
         let request = || locked(&self.0).get(&path).map(WantedLock::request);
         while let Some(request) = request() {
-            match rpcs.acquire_lock(request).await {
+            match rpcs.lock().acquire_lock(request).await {
                 Ok(_) => {
                     self.remove(&path);
                     return;

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use p2p_sync_daemon_api::backlog::{Backlog, Backlogs};
-use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::findings::{Code, Kind, is_about_absence};
-use p2p_sync_proto::v1::{self, Elsewhere, FolderState};
+use p2p_sync_proto::v1::{self, Backlog, Elsewhere, FailureKind, FolderState};
 use p2p_sync_proto::words::{counted, device_text, listed};
 use tonic::Status;
 
@@ -24,7 +22,7 @@ pub(crate) const HUNG: &str = "The folder is very busy, or its disk hangs.";
 #[derive(Debug, Default)]
 pub(crate) struct Now {
     pub(crate) status: v1::Status,
-    pub(crate) failure: Option<Failure>,
+    pub(crate) failure: FailureKind,
     pub(crate) peers: Vec<v1::Peer>,
     pub(crate) progress: v1::Progress,
     pub(crate) overview: v1::GetOverviewResponse,
@@ -77,25 +75,25 @@ impl Now {
     /// Queries the folder, and samples its traffic.
     pub(crate) async fn of(site: &Site) -> Result<Self, Status> {
         let rpcs = &site.rpcs;
-        let (status, peers, progress) = futures::future::try_join3(
-            rpcs.get_status(empty()),
-            rpcs.list_peers(empty()),
-            rpcs.get_progress(empty()),
-        )
-        .await?;
+        let (mut control, mut progress) = (rpcs.control(), rpcs.progress());
+        let (status, progress) =
+            futures::try_join!(control.get_status(empty()), progress.get_progress(empty()))?;
+        site.reload().await?;
         let status = status.into_inner().status.unwrap_or_default();
-        let (peers, progress) = (
-            peers.into_inner().peers,
-            progress.into_inner().progress.unwrap_or_default(),
-        );
-        let mut overview = rpcs.get_overview(empty()).await?.into_inner();
+        let (peers, progress) = (site.peers(), progress.into_inner().progress.unwrap_or_default());
+        let mut overview = rpcs.overview().get_overview(empty()).await?.into_inner();
         let limits = if status.limits.is_some_and(|it| it.of_devices) {
             current_limits(site).await.unwrap_or_default()
         } else {
             v1::Limits::default()
         };
-        let locks = rpcs.list_locks(empty()).await;
-        let facts = site.facts.get(rpcs, Basis::of(&status, &peers, &overview)).await;
+        let vault = site.vault().await;
+        let locks = rpcs.lock().list_locks(empty()).await;
+        let facts = site
+            .shared
+            .facts
+            .get(rpcs, Basis::of(&status, &peers, &overview))
+            .await;
         let current = facts
             .as_ref()
             .filter(|facts| facts.basis == Basis::of(&status, &peers, &overview));
@@ -114,12 +112,12 @@ impl Now {
             && progress.devices.iter().all(|it| it.holds() != v1::Holds::Lacks);
         let idle = is_idle.then_some((0, 0));
         let peer_rates = overview.peers.iter().filter_map(|peer| {
-            let mut all = locked(&site.peer_samples);
+            let mut all = locked(&site.shared.peer_samples);
             let samples = all.entry(peer.device_id.clone()).or_default();
             samples.take(Instant::now(), peer.bytes_in, peer.bytes_out);
             Some((peer.device_id.clone(), samples.rates().or(idle)?))
         });
-        let mut samples = locked(&site.samples);
+        let mut samples = locked(&site.shared.samples);
         let total = |bytes: fn(&v1::PeerDetails) -> u64| overview.peers.iter().map(bytes).sum();
         samples.take(
             Instant::now(),
@@ -128,17 +126,17 @@ impl Now {
         );
         Ok(Self {
             status,
-            failure: rpcs.failure(),
+            failure: site.snapshot().failure(),
             peers,
             progress,
             has_current_facts: current.is_some(),
             limits,
-            vault: rpcs.vault(),
+            vault,
             locks: locks.map(tonic::Response::into_inner).unwrap_or_default(),
             peer_rates: peer_rates.collect(),
             overview,
             facts,
-            wanted_locks: site.lock_queue.list(),
+            wanted_locks: site.shared.lock_queue.list(),
             sampled: samples.rates(),
         })
     }
@@ -178,7 +176,10 @@ impl Now {
 
     /// Returns one of the backlogs; `None` if it is unknown. **An empty one is never outdated**, and needs a folder that has
     /// recorded its local changes.
-    pub(crate) fn backlog(&self, pick: impl Fn(&Backlogs) -> Option<&Backlog>) -> Option<Backlog> {
+    pub(crate) fn backlog(
+        &self,
+        pick: impl Fn(&v1::ListBacklogsResponse) -> Option<&Backlog>,
+    ) -> Option<Backlog> {
         let backlog = pick(self.facts.as_ref()?.backlogs.as_ref()?)
             .cloned()
             .unwrap_or_default();
@@ -186,7 +187,7 @@ impl Now {
             && self.folder().state() == FolderState::Syncing
             && self.folder().files_needed > 0
             && self.progress.unpublished == 0;
-        (backlog.paths() > 0 || self.is_settled() || only_downloads).then_some(backlog)
+        (backlog.paths > 0 || self.is_settled() || only_downloads).then_some(backlog)
     }
 
     /// Returns the devices that have not accepted their offers of this folder, each with the reason.
@@ -414,6 +415,6 @@ pub(crate) fn headline(problems: u64) -> String {
 }
 
 pub(crate) async fn current_limits(site: &Site) -> Result<v1::Limits, Status> {
-    let listed = site.rpcs.get_limits(empty()).await?;
+    let listed = site.rpcs.limit().get_limits(empty()).await?;
     Ok(listed.into_inner().limits.unwrap_or_default())
 }

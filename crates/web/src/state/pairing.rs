@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use futures::StreamExt as _;
-use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::join_by_name_response::Step;
 use tokio::task::AbortHandle;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::locked;
 
@@ -30,12 +30,12 @@ impl Pairing {
     }
 
     /// Returns once there is a code to show. Must run on the folder's runtime.
-    pub(crate) async fn start(&self, rpcs: &dyn FolderApi, name: String) -> Result<(), Status> {
-        let request = Request::new(v1::JoinByNameRequest {
+    pub(crate) async fn start(&self, rpcs: &Client, name: String) -> Result<(), Status> {
+        let request = v1::JoinByNameRequest {
             name,
             ..Default::default()
-        });
-        let mut steps = rpcs.join_by_name(request).await?.into_inner();
+        };
+        let mut steps = rpcs.control().join_by_name(request).await?.into_inner();
         let ended = || Status::aborted("The request ended without an answer.");
         let Some(Step::Code(code)) = steps.next().await.ok_or_else(ended)??.step else {
             return Err(ended());

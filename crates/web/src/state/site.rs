@@ -3,32 +3,52 @@
 //! All work for a folder runs on that folder's runtime, so a folder that hangs blocks neither the server nor other folders.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use p2p_sync_daemon_api::folder::{FolderApi, run_on};
+use futures::TryFutureExt as _;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::client::Client;
+use p2p_sync_daemon_api::files::Files;
+use p2p_sync_daemon_api::folder::run_on;
+use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::findings::Code;
-use p2p_sync_proto::v1::FolderState;
+use p2p_sync_proto::v1::{self, FolderMode, FolderState};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
+use tonic::service::Routes;
 
-use super::Now;
 use super::ledger_facts::FactsCache;
 use super::lock_queue::LockQueue;
 use super::pairing::Pairing;
 use super::samples::Samples;
 use super::thumbnails::Thumbnails;
+use super::{Now, empty, locked};
 
 /// How long a status query may stay unanswered before the folder is reported as not responding.
 pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(4);
 /// How long an answer stands in for a newer query that is still unanswered.
 const FRESH_FOR: Duration = Duration::from_secs(10);
 
+/// One user's access to the folder.
 #[derive(Debug)]
-pub struct Site {
-    pub(crate) rpcs: Arc<dyn FolderApi>,
+pub(crate) struct Site {
+    pub(crate) rpcs: Client,
+    pub(crate) files: Arc<dyn Files>,
+    pub(crate) shared: Arc<FolderUi>,
+}
+
+/// The folder's services, and the state that all sessions share.
+#[derive(Debug)]
+pub struct FolderUi {
+    routes: Routes,
+    files: Arc<dyn Files>,
+    /// The last snapshot, and when it was requested.
+    snapshot: Mutex<Option<(Instant, Arc<v1::GetSnapshotResponse>)>>,
     pub(crate) samples: Mutex<Samples>,
     /// By device id.
     pub(crate) peer_samples: Mutex<BTreeMap<String, Samples>>,
@@ -75,10 +95,12 @@ impl StatusQuery {
     }
 }
 
-impl Site {
-    pub fn new(rpcs: Arc<dyn FolderApi>, runtime: Handle) -> Self {
+impl FolderUi {
+    pub fn new(routes: Routes, files: Arc<dyn Files>, runtime: Handle) -> Self {
         Self {
-            rpcs,
+            routes,
+            files,
+            snapshot: Mutex::default(),
             samples: Mutex::default(),
             peer_samples: Mutex::default(),
             facts: FactsCache::default(),
@@ -89,20 +111,110 @@ impl Site {
             query: watch::Sender::default(),
         }
     }
+}
+
+impl Site {
+    pub(super) fn new(shared: Arc<FolderUi>, uid: u32) -> Self {
+        Self {
+            rpcs: Client::new(shared.routes.clone(), uid),
+            files: Arc::clone(&shared.files),
+            shared,
+        }
+    }
+
+    /// Fetches the folder's last published state, without waiting for the folder. Every request begins with this.
+    pub(crate) async fn reload(&self) -> Result<(), Status> {
+        let requested = Instant::now();
+        let snapshot = self.rpcs.control().get_snapshot(empty()).await?.into_inner();
+        let mut last = locked(&self.shared.snapshot);
+        if last.as_ref().is_none_or(|(other, _)| *other <= requested) {
+            *last = Some((requested, Arc::new(snapshot)));
+        }
+        Ok(())
+    }
+
+    /// Waits, without a time limit, until the folder has published a new state or has stopped, and fetches that.
+    pub(crate) async fn refresh(&self) -> Result<(), Status> {
+        self.rpcs
+            .control()
+            .get_snapshot(v1::GetSnapshotRequest { wait: true })
+            .await?;
+        self.reload().await
+    }
+
+    pub(super) fn has_snapshot(&self) -> bool {
+        locked(&self.shared.snapshot).is_some()
+    }
+
+    /// Returns the state as of the last [`reload`](Self::reload), as do the following methods.
+    pub(crate) fn snapshot(&self) -> Arc<v1::GetSnapshotResponse> {
+        let last = locked(&self.shared.snapshot).clone();
+        last.map(|(_, snapshot)| snapshot).unwrap_or_default()
+    }
+
+    pub(crate) fn status(&self) -> v1::Status {
+        self.snapshot().status.clone().unwrap_or_default()
+    }
+
+    pub(crate) fn peers(&self) -> Vec<v1::Peer> {
+        self.snapshot().peers.clone()
+    }
+
+    pub(crate) fn role(&self) -> v1::Role {
+        self.snapshot()
+            .status
+            .as_ref()
+            .map(v1::Status::role)
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn root(&self) -> PathBuf {
+        OsStr::from_bytes(&self.status().folder.unwrap_or_default().path).into()
+    }
+
+    pub(crate) fn device_name(&self) -> String {
+        self.status().device.unwrap_or_default().name
+    }
 
     pub(crate) fn is_running(&self) -> bool {
-        let status = self.rpcs.last_status();
+        let status = self.status();
         !status.has_warning(Code::FOLDER_EJECTED)
             && status.folder.is_some_and(|it| it.state() != FolderState::Failed)
     }
 
-    /// Returns whether this device's role allows any change, which decides whether buttons are shown.
-    pub(crate) fn may_write(&self) -> bool {
-        self.rpcs.role().is_some_and(|role| role.may_write()) && !self.rpcs.is_receive_only()
+    /// Returns whether the run has yet to publish its first state.
+    pub(crate) fn is_loading(&self) -> bool {
+        self.status().device.is_none_or(|it| it.id.is_empty()) && self.is_running()
     }
 
-    pub(crate) fn device_name(&self) -> String {
-        self.rpcs.device_name()
+    pub(crate) fn is_send_only(&self) -> bool {
+        self.snapshot().mode() == FolderMode::SendOnly
+    }
+
+    /// Returns whether this device's role and mode allow any change, which decides whether buttons are shown.
+    pub(crate) fn may_write(&self) -> bool {
+        self.role() >= v1::Role::Editor && self.snapshot().mode() != FolderMode::ReceiveOnly
+    }
+
+    pub(crate) async fn path_state(&self, path: RelPath) -> Result<v1::WhyResponse, Status> {
+        let path = path.as_bytes().to_vec();
+        let found = self
+            .rpcs
+            .control()
+            .get_path_state(v1::GetPathStateRequest { path })
+            .await?;
+        Ok(found.into_inner().state.unwrap_or_default())
+    }
+
+    /// Returns `None` if the folder has no vault, or does not run.
+    pub(crate) async fn vault(&self) -> Option<v1::Vault> {
+        self.rpcs
+            .vault()
+            .get_vault(empty())
+            .await
+            .ok()?
+            .into_inner()
+            .vault
     }
 
     /// Runs `work` on the folder's runtime, so that it ends with the run. Dropping the future cancels it.
@@ -110,20 +222,19 @@ impl Site {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Status> {
-        run_on(&self.runtime, work).await
+        run_on(&self.shared.runtime, work).await
     }
 
     /// Queries the status, and waits until the query is `patience` old. A hung folder therefore delays only the first caller.
     pub(crate) async fn report(self: &Arc<Self>, patience: Duration) -> Report {
-        let start = || drop(self.runtime.spawn(Arc::clone(self).answer_query()));
-        wait_for_report(&self.query, patience, start).await
+        let start = || drop(self.shared.runtime.spawn(Arc::clone(self).answer_query()));
+        wait_for_report(&self.shared.query, patience, start).await
     }
 
     async fn answer_query(self: Arc<Self>) {
         // `GetStatus` falls back to the last snapshot, which would show a hung folder as in sync.
-        self.rpcs.wait_for_status().await;
-        let now = Now::of(&self).await.ok();
-        self.query.send_replace(StatusQuery::answered(now));
+        let now = self.refresh().and_then(|()| Now::of(&self)).await.ok();
+        self.shared.query.send_replace(StatusQuery::answered(now));
     }
 }
 

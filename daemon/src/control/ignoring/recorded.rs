@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use p2p_sync_core::engine::CopyState;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_daemon_api::folder::Queries as _;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
 use p2p_sync_proto::words::{counted, device_text, escape, listed};

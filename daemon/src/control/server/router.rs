@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use p2p_sync_daemon_api::folder::run_on;
-use p2p_sync_daemon_web::Site;
+use p2p_sync_daemon_web::FolderUi;
 use p2p_sync_proto::FOLDER_METADATA;
 use tokio::runtime::Handle;
 use tonic::Status;
@@ -52,7 +52,7 @@ pub(crate) struct Served {
     /// The runtime on which all calls run.
     pub(super) runtime: Handle,
     /// The same services, for the web UI.
-    pub(crate) site: Arc<Site>,
+    pub(crate) ui: Arc<FolderUi>,
     pub(crate) health: crate::sync::health::Health,
 }
 

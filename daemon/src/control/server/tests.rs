@@ -3,6 +3,7 @@
 mod callers;
 mod clients;
 mod conflicts;
+mod hanging;
 mod ledger;
 mod members;
 mod quarantine;

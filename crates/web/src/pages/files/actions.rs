@@ -37,7 +37,7 @@ pub(crate) async fn rename(site: &Site, query: &Query, form: &Query) -> (String,
     };
     let renamed = async {
         let to = child(from.parent().as_ref(), form.text("name").as_bytes())?;
-        site.rpcs
+        site.files
             .rename(vec![(from.clone(), to.clone())])
             .await
             .map_err(failure)?;
@@ -78,7 +78,7 @@ pub(crate) async fn relocate(site: &Site, query: &Query, form: &Query) -> (Strin
             .0
             .iter()
             .map(|from| Ok((from.clone(), child(dir.as_ref(), from.file_name())?)));
-        site.rpcs
+        site.files
             .rename(moves.collect::<Result<_, Status>>()?)
             .await
             .map_err(failure)?;
@@ -97,7 +97,7 @@ pub(crate) async fn relocate(site: &Site, query: &Query, form: &Query) -> (Strin
 pub(super) async fn delete_form(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     let selected = Selection::of(query)?;
     let (title, back) = (format!("Delete {selected}"), visitor.at(&back(query)));
-    let preview = match site.rpcs.preview_delete(selected.0.clone()).await {
+    let preview = match site.files.preview_delete(selected.0.clone()).await {
         Ok(preview) => preview,
         Err(error) => {
             let button = html! { a.button.quiet href=(back) { "Back to files" } };
@@ -119,7 +119,7 @@ pub(super) async fn delete_form(site: &Site, visitor: &Visitor, query: &Query) -
 
 pub(crate) async fn delete(site: &Site, query: &Query, form: &Query) -> Result<String, Status> {
     let selected = Selection::of(query)?;
-    site.rpcs
+    site.files
         .delete(selected.0.clone(), form.text("state"))
         .await
         .map_err(failure)?;

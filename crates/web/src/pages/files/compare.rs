@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use tokio::time::Instant;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, Refusal, link};
@@ -21,7 +21,8 @@ async fn find(site: &Site, path: &[u8], id: &str) -> Result<v1::PathVersion, Sta
     loop {
         let page = site
             .rpcs
-            .get_history(Request::new(request.clone()))
+            .control()
+            .get_history(request.clone())
             .await?
             .into_inner();
         request.skip += u32::try_from(page.versions.len()).unwrap_or_default();

@@ -22,12 +22,12 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
     let (dir, words) = (dir_of(query)?, query.text("q"));
     let skip = usize::try_from(query.number("skip")).unwrap_or_default();
     let found = site
-        .rpcs
+        .files
         .list_deleted(dir.clone(), NameFilter::new(&words), skip, PAGE + 1)
         .await?;
     let contents = found
         .iter()
-        .filter_map(|deleted| content(&deleted.entry.node))
+        .filter_map(|(deleted, _)| content(&deleted.entry.node))
         .collect();
     let locations = Locations::find(site, v1::LocateContentsRequest { contents }).await;
     let dir = bytes(dir.as_ref());
@@ -40,7 +40,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 form.acts.grow role="search" method="get" action=(visitor.at("/deleted")) {
                     (path_field(dir)) (search_field(query, "Search deleted files"))
                 }
-                @if let Some(last) = found.first().filter(|_| found.len() > 1 && words.is_empty() && skip == 0 && site.may_write()) {
+                @if let Some((last, _)) = found.first().filter(|_| found.len() > 1 && words.is_empty() && skip == 0 && site.may_write()) {
                     a.button.quiet href=(link(&link(&link(&visitor.at(REWIND), "only", b"delete"), "path", dir), "event", format!("{}:{}", last.by.to_hex(), last.seq).as_bytes())) {
                         (icon("restore")) "Undo the last deletions\u{2026}"
                     }
@@ -49,7 +49,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
             @if found.is_empty() {
                 (ui::empty("trash", "No deleted files found", "Files that any device deletes from this directory appear here."))
             } @else {
-                ul.rows { @for deleted in found.iter().take(PAGE) { (row(site, visitor, dir, deleted, &locations)) } }
+                ul.rows { @for (deleted, by) in found.iter().take(PAGE) { (row(site, visitor, dir, deleted, by, &locations)) } }
                 (pager(&here, skip, found.len() > PAGE, "Newest first."))
             }
         }
@@ -63,12 +63,18 @@ fn content(node: &Node) -> Option<v1::ContentRef> {
     })
 }
 
-fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted, locations: &Locations) -> Markup {
+fn row(
+    site: &Site,
+    visitor: &Visitor,
+    dir: &[u8],
+    deleted: &Deleted,
+    by: &v1::Device,
+    locations: &Locations,
+) -> Markup {
     let hash = content(&deleted.entry.node).unwrap_or_default().hash;
     let is_gone = locations.is_gone(&hash);
     let (path, node) = (deleted.path.as_bytes(), &deleted.entry.node);
     let name = escape(path) + if node.is_dir() { "/" } else { "" };
-    let by = site.rpcs.author(deleted.by);
     let moment = |ms| Timestamp::from_millisecond(i64::try_from(ms).unwrap_or_default()).unwrap_or_default();
     let before = |view: &str| {
         let at = moment(deleted.began_ms).to_string();
@@ -84,7 +90,7 @@ fn row(site: &Site, visitor: &Visitor, dir: &[u8], deleted: &Deleted, locations:
             @if let Node::File { size: bytes, .. } = node { span.faint { (size(*bytes)) } }
         }
         p {
-            "Deleted by " (by.as_ref().map(device_text).unwrap_or_default()) ", "
+            "Deleted by " (device_text(by)) ", "
             span.nowrap { (time::shown(moment(deleted.time_ms).as_second())) }
         }
         (locations.sentence(&hash))

@@ -86,12 +86,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         wanted,
         at,
         locks,
-        has_downloads: at.is_none()
-            && site
-                .rpcs
-                .last_status()
-                .folder
-                .is_some_and(|it| it.bytes_needed > 0),
+        has_downloads: at.is_none() && site.status().folder.is_some_and(|it| it.bytes_needed > 0),
         may_change: at.is_none() && site.may_write(),
     };
     let may_add = place.may_change && place.wanted.filter.is_empty();
@@ -126,7 +121,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
 
 async fn rows(site: &Site, wanted: &ListingQuery, listing: &Listing, locks: &Locks) -> Vec<Row> {
     let is_now = wanted.at.is_none();
-    let is_small = site.rpcs.last_status().folder.unwrap_or_default().files_total <= MAX_FILES_FOR_SIZES;
+    let is_small = site.status().folder.unwrap_or_default().files_total <= MAX_FILES_FOR_SIZES;
     let mut sizes = BTreeMap::new();
     if is_now && is_small && listing.rows.iter().any(|(_, it)| it.kind == Kind::Directory) {
         let parts = parts::list(site, bytes(wanted.dir.as_ref())).await.parts;

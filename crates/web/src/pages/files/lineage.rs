@@ -58,7 +58,7 @@ pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<
         let mut withdrawal = replaced
             .remove(&version.id)
             .filter(|(it, _)| is_file && it.content != version.content && it.author == version.author);
-        if may_withdraw && let Some(how) = Withdrawn::of_version(&*site.rpcs, &version.id).await {
+        if may_withdraw && let Some(how) = Withdrawn::of_version(&site.rpcs, &version.id).await {
             if let Some((next @ Mark::None, later)) = marks.last_mut().zip(history.versions[..index].last())
                 && how != Withdrawn::Lost
                 && later.author == version.author
@@ -81,7 +81,7 @@ pub(super) async fn marks(site: &Site, history: &v1::GetHistoryResponse) -> Vec<
         }
         if let Some(withdrawal) = withdrawal {
             replaced.extend(
-                base_of(&*site.rpcs, &version.id)
+                base_of(&site.rpcs, &version.id)
                     .await
                     .into_iter()
                     .map(|id| (id, withdrawal)),

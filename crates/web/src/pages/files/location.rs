@@ -2,7 +2,6 @@
 
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
-use tonic::Request;
 
 use crate::state::Site;
 
@@ -12,7 +11,7 @@ pub(super) struct Locations(v1::LocateContentsResponse);
 impl Locations {
     /// After a failure, nothing is known and nothing is shown.
     pub(super) async fn find(site: &Site, request: v1::LocateContentsRequest) -> Self {
-        let found = site.rpcs.locate_contents(Request::new(request)).await;
+        let found = site.rpcs.availability().locate_contents(request).await;
         Self(found.map(tonic::Response::into_inner).unwrap_or_default())
     }
 

@@ -20,7 +20,7 @@ pub(crate) struct Locks(Vec<v1::Lock>);
 impl Locks {
     /// Asks for them; a device without a group knows of none.
     pub(crate) async fn held(site: &Site) -> Self {
-        let listed = site.rpcs.list_locks(empty()).await;
+        let listed = site.rpcs.lock().list_locks(empty()).await;
         Self(listed.map(|listed| listed.into_inner().locks).unwrap_or_default())
     }
 
@@ -143,7 +143,7 @@ pub(crate) async fn lock(site: &Site, query: &Query, form: &Query) -> (String, R
         return (back(query), Err(Status::failed_precondition(why)));
     }
     let wanted = locks::wanted(target(query), form);
-    let granted = site.rpcs.acquire_lock(wanted.request()).await;
+    let granted = site.rpcs.lock().acquire_lock(wanted.request()).await;
     let back = match &granted {
         Ok(_) if form.get("download").is_some() => link(&back(query), "download", path),
         Ok(_) => back(query),
@@ -156,7 +156,7 @@ async fn is_left_out(site: &Site, path: &[u8]) -> bool {
     let Ok(path) = RelPath::parse(path) else {
         return false;
     };
-    let why = site.rpcs.path_state(path).await;
+    let why = site.path_state(path).await;
     why.is_ok_and(|why| why.cause() == v1::PathCause::Ignored)
 }
 

@@ -4,7 +4,7 @@ use futures::StreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, listed, size};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -19,7 +19,7 @@ const MAX_NAMED: usize = 5;
 /// Returns the directories that lie in one, with what is in them; none if it is not the group's.
 pub(super) async fn list(site: &Site, path: &[u8]) -> v1::ListPartsResponse {
     let request = v1::ListPartsRequest { path: path.to_vec() };
-    let listed = site.rpcs.list_parts(Request::new(request)).await;
+    let listed = site.rpcs.choose().list_parts(request).await;
     listed.map(tonic::Response::into_inner).unwrap_or_default()
 }
 
@@ -87,7 +87,7 @@ fn row(visitor: &Visitor, part: &v1::FolderPart, rule: Option<&str>) -> Markup {
 pub(crate) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     let path = query.get("path").unwrap_or_default();
     let request = v1::ListPartsRequest { path: path.to_vec() };
-    let listed = site.rpcs.list_parts(Request::new(request)).await?.into_inner();
+    let listed = site.rpcs.choose().list_parts(request).await?.into_inner();
     let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
     let bytes = listed.loose_bytes + listed.parts.iter().map(|part| part.bytes).sum::<u64>();
     let fields = html! {
@@ -117,7 +117,7 @@ pub(crate) async fn take_in(site: &Site, query: &Query) -> Result<String, Status
     let request = v1::TakeInRequest {
         paths: vec![path.clone()],
     };
-    let taken = site.rpcs.take_in(Request::new(request)).await?.into_inner();
+    let taken = site.rpcs.choose().take_in(request).await?.into_inner();
     let is_ignored = taken.still_out.contains(&path);
     Ok(match rule_of(site, &path, true).await.filter(|_| is_ignored) {
         Some(rule) => ui::warning(&format!(
@@ -137,7 +137,7 @@ pub(crate) async fn leave_out(site: &Site, query: &Query) -> Result<String, Stat
     let path = query.get("path").unwrap_or_default().to_vec();
     let name = escape(&path);
     let request = v1::LeaveOutRequest { paths: vec![path] };
-    let mut steps = site.rpcs.leave_out(Request::new(request)).await?.into_inner();
+    let mut steps = site.rpcs.choose().leave_out(request).await?.into_inner();
     let mut last = v1::LeaveOutResponse::default();
     while let Some(step) = steps.next().await.transpose()? {
         last = step;

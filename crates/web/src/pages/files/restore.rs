@@ -9,7 +9,7 @@ use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::restore_request::Pick;
 use p2p_sync_proto::words::{counted, escape, number};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::{bytes, path_of};
 use crate::auth::Visitor;
@@ -28,11 +28,11 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
     let dir = path_of(query)?;
     let at =
         time::parse(&query.text("at"))?.ok_or_else(|| Status::invalid_argument("Choose a date first."))?;
-    let preview = site.rpcs.preview_restore(dir.clone(), time::system(at)).await?;
+    let preview = site.files.preview_restore(dir.clone(), time::system(at)).await?;
     let path = bytes(dir.as_ref());
     let url = |view: &str| link(&link(view, "path", path), "at", at.to_string().as_bytes());
     let more = preview.recreated + preview.reverted - preview.examples.len() as u64;
-    let status = site.rpcs.get_status(empty()).await?;
+    let status = site.rpcs.control().get_status(empty()).await?;
     let warnings = status.into_inner().status.unwrap_or_default().warnings;
     let held: Vec<_> = warnings
         .iter()
@@ -122,7 +122,7 @@ pub(crate) async fn apply(site: &Site, query: &Query) -> (String, Result<String,
 async fn check_preview(site: &Site, query: &Query) -> Result<(), Status> {
     if let Some((plan, at)) = query.get("plan").zip(time::parse(&query.text("at"))?)
         && site
-            .rpcs
+            .files
             .preview_restore(path_of(query)?, time::system(at))
             .await?
             .plan
@@ -139,7 +139,7 @@ async fn check_preview(site: &Site, query: &Query) -> Result<(), Status> {
 /// Waits briefly until the ledger no longer has a restored path as deleted, since the next page is read from it.
 async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
     for _ in 0..SCAN_POLLS {
-        match site.rpcs.path_state(path.clone()).await {
+        match site.path_state(path.clone()).await {
             Ok(why) if why.cause() != v1::PathCause::InSync && !why.paused => {
                 tokio::time::sleep(SCAN_POLL).await;
             }
@@ -151,7 +151,7 @@ async fn await_scan(site: &Site, path: p2p_sync_core::rel_path::RelPath) {
 async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> {
     // A new file may not be in the ledger yet.
     if let Some(file) = path_of(query)?.filter(|_| query.get("deleted").is_some())
-        && let on_disk = site.rpcs.root().join(OsStr::from_bytes(file.as_bytes()))
+        && let on_disk = site.root().join(OsStr::from_bytes(file.as_bytes()))
         && blocking(move || on_disk.symlink_metadata().is_ok())
             .await
             .unwrap_or(true)
@@ -169,7 +169,7 @@ async fn run(site: &Site, path: &[u8], query: &Query) -> Result<String, Status> 
             None => Pick::Version(query.text("version")),
         }),
     };
-    let mut steps = site.rpcs.restore(Request::new(request)).await?.into_inner();
+    let mut steps = site.rpcs.control().restore(request).await?.into_inner();
     let mut problems = Vec::new();
     let mut last = v1::RestoreResponse::default();
     while let Some(mut step) = steps.next().await.transpose()? {
@@ -205,6 +205,6 @@ pub(crate) async fn undo_merge(site: &Site, query: &Query) -> (String, Result<St
         path,
         version: query.text("version"),
     };
-    let undone = site.rpcs.undo_merge(Request::new(request)).await;
+    let undone = site.rpcs.merge().undo_merge(request).await;
     (back, undone.map(|undone| undone.get_ref().summary()))
 }

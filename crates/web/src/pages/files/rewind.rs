@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, RewindAction};
 use p2p_sync_proto::words::{device_text, escape, number};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::{dir_of, path_field};
 use crate::auth::Visitor;
@@ -126,7 +126,7 @@ async fn call(
         dry_run: expected_plan.is_none(),
         expected_plan: expected_plan.unwrap_or_default(),
     };
-    let mut parts = site.rpcs.rewind(Request::new(request)).await?.into_inner();
+    let mut parts = site.rpcs.rewind().rewind(request).await?.into_inner();
     let mut result = v1::RewindResponse::default();
     while let Some(part) = parts.next().await.transpose()? {
         result.append(part);

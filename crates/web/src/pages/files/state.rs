@@ -41,7 +41,7 @@ impl State {
 
 /// Returns `None` if the state is unknown. A directory that is in sync has none either, because its contents may not be.
 pub(super) async fn of(site: &Site, path: &RelPath, is_dir: bool) -> Option<State> {
-    let why = site.rpcs.path_state(path.clone());
+    let why = site.path_state(path.clone());
     let why = tokio::time::timeout(PATIENCE, why).await.ok()?.ok()?;
     if why.cause() == PathCause::Ignored
         && why.failure.is_empty()
@@ -77,19 +77,19 @@ async fn versions(site: &Site, path: &RelPath) -> Vec<v1::PathVersion> {
         path: path.as_bytes().to_vec(),
         ..Default::default()
     };
-    let history = site.rpcs.get_history(tonic::Request::new(request)).await;
+    let history = site.rpcs.control().get_history(request).await;
     history.map(|it| it.into_inner().versions).unwrap_or_default()
 }
 
 async fn withdrawal(site: &Site, path: &RelPath) -> Option<Withdrawn> {
     let versions = versions(site, path).await;
-    Withdrawn::of_version(&*site.rpcs, &versions.first()?.id).await
+    Withdrawn::of_version(&site.rpcs, &versions.first()?.id).await
 }
 
 /// Returns the label of an ignored path, and what other devices have of it.
 async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
     let versions = versions(site, path).await;
-    let (status, mut authors) = (site.rpcs.last_status(), versions.iter().flat_map(|it| &it.author));
+    let (status, mut authors) = (site.status(), versions.iter().flat_map(|it| &it.author));
     if !versions
         .iter()
         .any(|it| it.current && it.kind() != v1::VersionKind::Deleted)
@@ -112,9 +112,9 @@ async fn exposure(site: &Site, path: &RelPath) -> (&'static str, &'static str) {
 
 /// Asks the connected members to verify their copies of a file.
 pub(super) async fn copies(site: &Site, path: &[u8]) -> Result<Markup, tonic::Status> {
-    let request = tonic::Request::new(v1::WhyRequest { path: path.to_vec() });
-    let holders = site.rpcs.why(request).await?.into_inner().holders;
-    let peers = site.rpcs.last_peers().peers.into_iter();
+    let request = v1::WhyRequest { path: path.to_vec() };
+    let holders = site.rpcs.control().why(request).await?.into_inner().holders;
+    let peers = site.peers().into_iter();
     let offline = peers.filter(|it| {
         it.role() != v1::Role::Unspecified
             && !matches!(it.state(), v1::PeerState::Connected | v1::PeerState::ThisDevice)

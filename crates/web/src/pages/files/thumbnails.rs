@@ -45,12 +45,12 @@ pub(super) async fn serve(site: &Site, query: &Query) -> Result<Response<Body>, 
         _ => SMALL,
     };
     let key = (content.tag.clone(), side);
-    let cached = locked(&site.thumbnails.cache).get(&key);
+    let cached = locked(&site.shared.thumbnails.cache).get(&key);
     let thumbnail = match cached {
         Some(thumbnail) => thumbnail,
         None => {
             // The file is read outside the turn, so that a hanging disk blocks no other folder's thumbnails.
-            let _reading = site.thumbnails.reading.acquire().await;
+            let _reading = site.shared.thumbnails.reading.acquire().await;
             let bytes = content.start(MAX_FILE).await?;
             let turn = DECODING.acquire().await;
             let made = tokio::task::spawn_blocking(move || {
@@ -59,7 +59,7 @@ pub(super) async fn serve(site: &Site, query: &Query) -> Result<Response<Body>, 
                 make(&bytes, side)
             });
             let thumbnail = made.await.map_err(|_| unreadable())??;
-            locked(&site.thumbnails.cache).insert(key, thumbnail.clone());
+            locked(&site.shared.thumbnails.cache).insert(key, thumbnail.clone());
             thumbnail
         }
     };

@@ -125,7 +125,7 @@ async fn unlock(site: &Site, path: RelPath, node: Node, uploaded: Uploaded) -> R
             "{path} changed meanwhile and stays locked. The upload is stored as {other}."
         )));
     }
-    if !site.rpcs.wait_until_published(path.clone(), node).await? {
+    if !site.files.wait_until_published(path.clone(), node).await? {
         return Err(Status::aborted(format!(
             "The upload is stored but not synced yet, so {path} stays locked. If sync is paused, resume it, then unlock."
         )));
@@ -159,7 +159,7 @@ async fn store(site: &Site, query: &Query, body: Body) -> Result<String, Refusal
     };
     let wanted = request.path.clone();
     check_lock(site, query, &wanted).await?;
-    let mut upload = site.rpcs.begin_upload(request).await.map_err(explain)?;
+    let mut upload = site.files.begin_upload(request).await.map_err(explain)?;
     if query.get("check").is_some() {
         blocking(move || drop(upload)).await?;
         return Ok("Ready".to_owned());
@@ -170,7 +170,7 @@ async fn store(site: &Site, query: &Query, body: Body) -> Result<String, Refusal
         content: upload.incoming.content(),
         size: upload.request.size,
     };
-    let uploaded = site.rpcs.finish_upload(upload).await.map_err(explain)?;
+    let uploaded = site.files.finish_upload(upload).await.map_err(explain)?;
     Ok(match uploaded {
         _ if query.get("unlock").is_some() => unlock(site, wanted, node, uploaded).await?,
         Uploaded::Created(path) if path == wanted => "Uploaded".to_owned(),
@@ -215,7 +215,7 @@ pub(crate) async fn make_directory(
 ) -> (String, Result<String, Status>) {
     let made = async {
         let path = child(path_of(query)?.as_ref(), form.text("name").as_bytes())?;
-        let made = site.rpcs.make_directory(path.clone()).await;
+        let made = site.files.make_directory(path.clone()).await;
         made.map_err(failure)?;
         Ok::<_, Status>(path)
     };

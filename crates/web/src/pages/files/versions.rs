@@ -8,7 +8,7 @@ use p2p_sync_daemon_api::argument;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape, escape_line, role, size};
 use p2p_sync_texts::is_text;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use super::content::is_pdf;
 use super::lineage::{self, Mark, number};
@@ -149,7 +149,7 @@ async fn versions(site: &Site, path: &RelPath, skip: u32) -> Result<v1::GetHisto
         // Versions are numbered from the oldest.
         limit: u32::MAX,
     };
-    let mut history = site.rpcs.get_history(Request::new(request)).await?.into_inner();
+    let mut history = site.rpcs.control().get_history(request).await?.into_inner();
     group::name_former(
         site,
         history

@@ -9,7 +9,7 @@ use p2p_sync_daemon_api::caller::require_own_user;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::words::{escape, listed};
 use p2p_sync_proto::{phrase, v1};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::directory::{folder_path, path_field};
 use super::{bundle, existing, initial_rules, missing, nearby};
@@ -453,7 +453,7 @@ async fn add_and_join(
     };
     if let Err(error) = finish.await {
         let request = v1::RemoveFolderRequest { name: folder.name };
-        service.remove_folder(Request::new(request)).await?;
+        folders.rpcs.folder().remove_folder(request).await?;
         return Err(error);
     }
     Ok((folder, also_opens))
@@ -484,22 +484,21 @@ async fn join(
     if let Some(device) = nearby::chosen(form) {
         return folders
             .call(name, |site| async move {
-                site.pairing.start(&*site.rpcs, device).await
+                site.shared.pairing.start(&site.rpcs, device).await
             })
             .await;
     }
     if folders.service().defer_join(name, &ticket)? {
         return Ok(());
     }
-    let request = Request::new(v1::JoinRequest {
+    let request = v1::JoinRequest {
         ticket,
         ..v1::JoinRequest::default()
-    });
+    };
     folders
-        .call(
-            name,
-            |site| async move { site.rpcs.join(request).await.map(drop) },
-        )
+        .call(name, |site| async move {
+            site.rpcs.control().join(request).await.map(drop)
+        })
         .await
 }
 
@@ -507,13 +506,13 @@ async fn add_rules(folders: &Folders, name: &str, add: Vec<String>) -> Result<()
     if add.is_empty() {
         return Ok(());
     }
-    let request = Request::new(v1::ChangeIgnorePatternsRequest {
+    let request = v1::ChangeIgnorePatternsRequest {
         add,
         ..Default::default()
-    });
+    };
     folders
         .call(name, |site| async move {
-            site.rpcs.change_ignore_patterns(request).await.map(drop)
+            site.rpcs.ignore().change_ignore_patterns(request).await.map(drop)
         })
         .await
 }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{device_text, escape, number, role, short};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -16,7 +16,7 @@ use crate::ui;
 const NAMED: usize = 10;
 
 pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let status = site.rpcs.last_status();
+    let status = site.status();
     let mut others = group::members(site).await?;
     others.retain(|member| !member.this_device && member.role() != v1::Role::Unspecified);
     let is_only_owner =
@@ -60,7 +60,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
 
 /// Returns a list item about the deleted files that only this device can restore, if there are any.
 pub(super) async fn last_copies(site: &Site, visitor: &Visitor) -> Markup {
-    let found = site.rpcs.list_last_copies(empty()).await;
+    let found = site.rpcs.availability().list_last_copies(empty()).await;
     let found = found.map(tonic::Response::into_inner).unwrap_or_default();
     let more = found.total.saturating_sub(NAMED as u64);
     html! {
@@ -84,7 +84,7 @@ pub(crate) async fn leave(site: &Site, form: &Query) -> Result<String, Status> {
         force: false,
         successor: form.text("successor"),
     };
-    let left = site.rpcs.leave(Request::new(request)).await?.into_inner();
+    let left = site.rpcs.control().leave(request).await?.into_inner();
     let mut lines = vec!["This device left the folder. Its files were kept.".to_owned()];
     if !left.new_owner.is_empty() {
         lines.push(format!("{} is now an owner.", escape(left.new_owner.as_bytes())));

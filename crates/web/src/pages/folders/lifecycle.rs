@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_daemon_api::status::Cause;
-use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::{self, FailureKind};
 use p2p_sync_proto::words::{escape, short};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::{adding, bundle, leaving, missing};
 use crate::auth::as_user;
@@ -52,7 +51,10 @@ impl Subject<'_> {
         }
         let (verb, place, fields) = match path {
             SHARE => ("Share", MEMBERS, self.share_fields()),
-            MOVE if self.site().and_then(|it| it.rpcs.failure()) == Some(Failure::Restored) => {
+            MOVE if self
+                .site()
+                .is_some_and(|it| it.snapshot().failure() == FailureKind::Restored) =>
+            {
                 ("Finish restoring", SETTINGS, self.restore_fields())
             }
             MOVE => (
@@ -107,7 +109,7 @@ impl Subject<'_> {
     }
 
     fn has_failed(&self) -> bool {
-        let status = self.site().and_then(|site| site.rpcs.last_status().folder);
+        let status = self.site().and_then(|site| site.status().folder);
         status.is_some_and(|it| it.state() == v1::FolderState::Failed)
     }
 
@@ -160,11 +162,16 @@ impl Subject<'_> {
             path: super::directory::folder_path(form)?,
         };
         let (service, to) = (self.folders.service(), request.path.clone());
-        let request = as_user(self.visitor, request);
         let path = if form.get(missing::ANYWAY).is_some() {
-            service.adopt(request).await.map(|()| to)?
+            service.adopt(as_user(self.visitor, request)).await.map(|()| to)?
         } else {
-            let moved = service.move_folder(request).await?.into_inner();
+            let moved = self
+                .folders
+                .rpcs
+                .folder()
+                .move_folder(request)
+                .await?
+                .into_inner();
             moved.folder.unwrap_or_default().path
         };
         // A label that came from the directory's name stays.
@@ -195,10 +202,7 @@ impl Subject<'_> {
     }
 
     fn is_only_owner(&self) -> bool {
-        let peers = self
-            .folders
-            .site(&self.folder.name)
-            .map(|site| site.rpcs.last_peers().peers);
+        let peers = self.folders.site(&self.folder.name).map(|site| site.peers());
         let owners: Vec<_> = peers
             .iter()
             .flatten()
@@ -275,8 +279,8 @@ impl Subject<'_> {
             "Its files were kept"
         };
         let notice = format!("Stopped syncing {}. {kept}.", self.list.label(self.folder));
-        let request = Request::new(v1::RemoveFolderRequest { name });
-        self.folders.service().remove_folder(request).await?;
+        let request = v1::RemoveFolderRequest { name };
+        self.folders.rpcs.folder().remove_folder(request).await?;
         let back = DASHBOARD.to_owned();
         Ok(Reply::Done { back, notice })
     }

@@ -38,10 +38,9 @@ pub(super) fn search_form(visitor: &Visitor, action: &str) -> Markup {
 pub(super) async fn search(folders: &Folders, folder: Option<&v1::Folder>) -> Result<Vec<String>, Status> {
     let folder = folder
         .ok_or_else(|| Status::unavailable("Searching needs a running folder. Use an invite instead."))?;
-    let found = folders.call(
-        &folder.name,
-        |site| async move { site.rpcs.list_lan(empty()).await },
-    );
+    let found = folders.call(&folder.name, |site| async move {
+        site.rpcs.control().list_lan(empty()).await
+    });
     let devices = found
         .await?
         .into_inner()
@@ -86,7 +85,7 @@ pub(crate) fn view(site: &Site, visitor: &Visitor) -> Markup {
 pub(crate) fn stage(site: &Site, visitor: &Visitor) -> Markup {
     let again = html! { div.acts { a.button href=(visitor.at(JOIN_HERE)) { "Try again" } a.button.quiet href=(visitor.at("/")) { "Back" } } };
     html! {
-        @match site.pairing.stage() {
+        @match site.shared.pairing.stage() {
             Some(Stage::Waiting(step)) => {
                 @let step = *step;
                 @let asked = step.asked.and_then(|it| it.device).unwrap_or_default();
@@ -106,7 +105,7 @@ pub(crate) fn stage(site: &Site, visitor: &Visitor) -> Markup {
 }
 
 pub(crate) fn cancel(site: &Site) -> String {
-    match site.pairing.cancel() {
+    match site.shared.pairing.cancel() {
         true => "Cancelled the request.".to_owned(),
         false => ui::warning("The request had already ended."),
     }

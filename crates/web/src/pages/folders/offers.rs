@@ -5,7 +5,7 @@ use maud::html;
 use p2p_sync_daemon_api::status::Cause;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::{adding, existing};
 use crate::auth::Visitor;
@@ -100,10 +100,18 @@ pub(crate) async fn accept(
         return Ok(form_view(list, offer, visitor, form, Some(&error)));
     }
     let current = async || {
-        let request = Request::new(v1::GetOfferRequest {
+        let request = v1::GetOfferRequest {
             name: offer.name.clone(),
-        });
-        Ok::<_, Status>(folders.service().get_offer(request).await?.into_inner().ticket)
+        };
+        Ok::<_, Status>(
+            folders
+                .rpcs
+                .folder()
+                .get_offer(request)
+                .await?
+                .into_inner()
+                .ticket,
+        )
     };
     let ticket = current().await?;
     let added = adding::add(folders, list, visitor, form, Some(ticket.clone())).await;
@@ -136,8 +144,8 @@ pub(crate) async fn decline(folders: &Folders, list: &List, query: &Query) -> Re
         offer.name.clone(),
         format!("Declined {}.", escape(offers::label(list, offer).as_bytes())),
     );
-    let request = Request::new(v1::DeclineOfferRequest { name });
-    folders.service().decline_offer(request).await?;
+    let request = v1::DeclineOfferRequest { name };
+    folders.rpcs.folder().decline_offer(request).await?;
     let back = DASHBOARD.to_owned();
     Ok(Reply::Done { back, notice })
 }

@@ -1,8 +1,7 @@
 //! The placeholder that a failed folder shows instead of its files, members and other views.
 
 use maud::html;
-use p2p_sync_daemon_api::folder::Failure;
-use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::{self, FailureKind};
 
 use crate::auth::Visitor;
 use crate::http::Reply;
@@ -13,10 +12,7 @@ use crate::ui;
 
 /// Returns `None` unless the folder has failed and the path is in the navigation.
 pub(crate) fn view(site: &Site, folder: &v1::Folder, visitor: &Visitor, path: &str) -> Option<Reply> {
-    site.rpcs
-        .last_status()
-        .folder
-        .filter(|it| !it.failure.is_empty())?;
+    site.status().folder.filter(|it| !it.failure.is_empty())?;
     let &(place, title, icon) = VIEWS.iter().find(|(place, ..)| *place == path)?;
     let known = visitor.device.last_known.get(&folder.name);
     let members = known
@@ -27,7 +23,7 @@ pub(crate) fn view(site: &Site, folder: &v1::Folder, visitor: &Visitor, path: &s
         section {
             (ui::empty(icon, "Sync stopped", "This page is available again when sync resumes."))
             div.acts {
-                @if matches!(site.rpcs.failure(), Some(Failure::Gone | Failure::Replaced)) { a.button href=(visitor.at(MOVE)) { "Locate folder" } }
+                @if matches!(site.snapshot().failure(), FailureKind::Gone | FailureKind::Replaced) { a.button href=(visitor.at(MOVE)) { "Locate folder" } }
                 a.button.quiet href=(visitor.at("/")) { "See why" }
             }
         }

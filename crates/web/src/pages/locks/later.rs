@@ -1,7 +1,5 @@
 //! Offers to take a lock once the devices that grant it are back, and lists such requests.
 
-use std::sync::Arc;
-
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, escape_line};
@@ -37,13 +35,18 @@ pub(crate) fn add(site: &Site, query: &Query, form: &Query) -> String {
         directory: !form.text("directory").is_empty(),
     };
     let notice = ui::warning(&format!("{} is not locked yet.", escape(&path.path)));
-    site.lock_queue
-        .add(Arc::clone(&site.rpcs), locks::wanted(path, form));
+    site.shared
+        .lock_queue
+        .add(site.rpcs.clone(), locks::wanted(path, form));
     notice
 }
 
 pub(crate) fn cancel(site: &Site, query: &Query) -> String {
-    match site.lock_queue.remove(query.get("path").unwrap_or_default()) {
+    match site
+        .shared
+        .lock_queue
+        .remove(query.get("path").unwrap_or_default())
+    {
         true => "Removed the request.".to_owned(),
         false => ui::warning("This request has already ended. If it took the lock, that is listed below."),
     }

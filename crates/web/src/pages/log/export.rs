@@ -23,19 +23,16 @@ const HEADER: &str =
     "\u{feff}time,device,person,role,action,path,other_path,size,description,rejected,device_id,event_id\r\n";
 
 pub(crate) async fn csv(site: &Site, query: &Query) -> Result<Response<Body>, Status> {
-    let (filter, rpcs) = (Filter::of(&*site.rpcs, query).await?, site.rpcs.clone());
+    let (filter, rpcs) = (Filter::of(&site.rpcs, query).await?, site.rpcs.clone());
     // A bad filter must fail before the download begins. A later failure aborts it, so that it cannot pass as complete.
-    let (first, token) = filter.page(&*rpcs, String::new(), false).await?;
+    let (first, token) = filter.page(&rpcs, String::new(), false).await?;
     let rest = stream::try_unfold(token, move |token| {
         let (filter, rpcs) = (filter.clone(), rpcs.clone());
         async move {
             if token.is_empty() {
                 return Ok(None);
             }
-            let (found, token) = filter
-                .page(&*rpcs, token, false)
-                .await
-                .map_err(io::Error::other)?;
+            let (found, token) = filter.page(&rpcs, token, false).await.map_err(io::Error::other)?;
             Ok::<_, io::Error>(Some((rows(&found)?, token)))
         }
     });

@@ -5,11 +5,11 @@ use jiff::Timestamp;
 use p2p_sync_core::ledger::MAX_ITEMS;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_daemon_api::files::NameFilter;
-use p2p_sync_daemon_api::folder::FolderApi;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::http::Query;
 use crate::state::changes::{self, Change};
@@ -56,7 +56,7 @@ pub(super) struct Scope {
 }
 
 /// Returns whether an item changes only a directory's date, which follows its entries.
-async fn is_dir_date(rpcs: &dyn FolderApi, item: &v1::EventItem) -> bool {
+async fn is_dir_date(rpcs: &Client, item: &v1::EventItem) -> bool {
     if let Some(What::Put(put)) = &item.what
         && put.is_metadata
         && put.kind() == v1::VersionKind::Directory
@@ -77,7 +77,7 @@ impl Filter {
         })
     }
 
-    pub(super) async fn of(rpcs: &dyn FolderApi, query: &Query) -> Result<Self, Status> {
+    pub(super) async fn of(rpcs: &Client, query: &Query) -> Result<Self, Status> {
         let typed = query.get("path").unwrap_or_default();
         let typed = typed.strip_prefix(b"/").unwrap_or(typed);
         let path = typed.strip_suffix(b"/").unwrap_or(typed).to_vec();
@@ -111,7 +111,7 @@ impl Filter {
     /// unless the filter asks for it.
     pub(super) async fn page(
         &self,
-        rpcs: &dyn FolderApi,
+        rpcs: &Client,
         token: String,
         is_brief: bool,
     ) -> Result<(Found, String), Status> {
@@ -130,7 +130,7 @@ impl Filter {
             brief: is_brief && self.kind != "all",
             ..Default::default()
         };
-        let page = rpcs.list_events(Request::new(request)).await?.into_inner();
+        let page = rpcs.ledger().list_events(request).await?.into_inner();
         let mut found = Vec::new();
         for mut event in page.events {
             let time_ms = i64::try_from(Hlc::from_bits(event.hlc).wall_ms()).unwrap_or(i64::MAX);
@@ -182,19 +182,19 @@ impl Filter {
 }
 
 /// Returns `None` for a path without a history.
-async fn is_file(rpcs: &dyn FolderApi, path: &[u8]) -> Option<bool> {
+async fn is_file(rpcs: &Client, path: &[u8]) -> Option<bool> {
     let request = v1::GetHistoryRequest {
         path: path.to_vec(),
         ..Default::default()
     };
-    let history = rpcs.get_history(Request::new(request)).await;
+    let history = rpcs.control().get_history(request).await;
     history.ok().map(|history| {
         let mut kinds = history.get_ref().versions.iter().map(v1::PathVersion::kind);
         kinds.all(|kind| kind != v1::VersionKind::Directory)
     })
 }
 
-async fn paths(rpcs: &dyn FolderApi, item: &v1::EventItem) -> Vec<Vec<u8>> {
+async fn paths(rpcs: &Client, item: &v1::EventItem) -> Vec<Vec<u8>> {
     let mut paths = match &item.what {
         Some(What::Put(put)) => vec![put.path.clone(), put.moved_from.clone()],
         Some(What::Del(del)) => vec![del.path.clone(), del.moved_to.clone()],
@@ -210,7 +210,7 @@ async fn paths(rpcs: &dyn FolderApi, item: &v1::EventItem) -> Vec<Vec<u8>> {
     paths
 }
 
-async fn locked_paths(rpcs: &dyn FolderApi, grant: &str) -> Option<Vec<Vec<u8>>> {
+async fn locked_paths(rpcs: &Client, grant: &str) -> Option<Vec<Vec<u8>>> {
     match changes::item(rpcs, grant).await? {
         What::LockGrant(lock) => Some(lock.resources),
         _ => None,

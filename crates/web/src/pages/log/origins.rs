@@ -1,6 +1,6 @@
 //! Tells restores, choices in conflicts and dropped withdrawals from other changes, by the versions that they replace.
 
-use p2p_sync_daemon_api::folder::FolderApi;
+use p2p_sync_daemon_api::client::Client;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 
@@ -9,7 +9,7 @@ use super::{ENOUGH, FEW};
 use crate::state::changes::{self, Origin, Withdrawn};
 
 /// Each check reads an event or a history, so large changes are not checked.
-pub(super) async fn mark(rpcs: &dyn FolderApi, found: &mut Found) {
+pub(super) async fn mark(rpcs: &Client, found: &mut Found) {
     let small = found.iter_mut().filter(|(_, changes)| changes.len() <= FEW);
     for change in small.flat_map(|(_, changes)| changes).take(ENOUGH * FEW) {
         match &mut change.item.what {
@@ -28,7 +28,7 @@ pub(super) async fn mark(rpcs: &dyn FolderApi, found: &mut Found) {
 }
 
 /// Also clears the base of a file that replaces only its own deletion, so that it is shown as added.
-async fn origin(rpcs: &dyn FolderApi, put: &mut v1::PutItem) -> Option<Origin> {
+async fn origin(rpcs: &Client, put: &mut v1::PutItem) -> Option<Origin> {
     let [base] = &put.base[..] else {
         return None;
     };
@@ -43,12 +43,18 @@ async fn origin(rpcs: &dyn FolderApi, put: &mut v1::PutItem) -> Option<Origin> {
             matches!(last, Some(What::Put(last)) if (&last.content, last.mtime_ns) == (&put.content, put.mtime_ns)).then_some(Origin::Restore)
         }
         What::Put(replaced) if put.size > 0 && replaced.content != put.content => {
-            let request = tonic::Request::new(v1::GetHistoryRequest {
+            let request = v1::GetHistoryRequest {
                 path: put.path.clone(),
                 ..Default::default()
-            });
+            };
             // The newest version comes first.
-            let versions = rpcs.get_history(request).await.ok()?.into_inner().versions;
+            let versions = rpcs
+                .control()
+                .get_history(request)
+                .await
+                .ok()?
+                .into_inner()
+                .versions;
             let is_alike =
                 |it: &&v1::PathVersion| it.content == put.content && it.author.is_some() && !it.void;
             for alike in versions.iter().filter(is_alike).take(FEW) {

@@ -87,10 +87,9 @@ fn states(folders: &Folders, list: &List, chosen: &[v1::Folder]) -> Markup {
 }
 
 fn state(site: &Site, public: &[String]) -> Markup {
-    let relays = site.rpcs.last_peers().relays;
+    let relays = site.snapshot().relays.clone();
     let is_relayed = site
-        .rpcs
-        .last_status()
+        .status()
         .listen_addresses
         .iter()
         .any(|it| it.contains("/p2p-circuit"));

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, device_text, role, short};
 use qrcode::{Color, EcLevel, QrCode};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::new_device::arrival;
 use crate::auth::Visitor;
@@ -40,12 +40,14 @@ pub(super) fn options(visitor: &Visitor, entered: &Query) -> Markup {
 /// Returns the form for a new invite, and the open ones.
 pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
     let open = sharing::open(site).await?;
-    let default = site.rpcs.default_role().await;
-    let default = v1::Role::try_from(default)
-        .ok()
-        .filter(|role| *role != v1::Role::Unspecified);
+    let default = if site.is_send_only() {
+        v1::Role::Viewer
+    } else {
+        v1::Role::Editor
+    };
+    let has_vault = site.vault().await.is_some();
     let fields = html! {
-        (sharing::whose(default.unwrap_or(v1::Role::Editor), sharing::is_owner(site)))
+        (sharing::whose(default, sharing::is_owner(site)))
         (options(visitor, &Query::default()))
         div.acts {
             button { (icon("plus")) "Create invite" }
@@ -58,7 +60,7 @@ pub(super) async fn sections(site: &Site, visitor: &Visitor) -> Result<Markup, S
         section {
             h2 { "Invite a device" }
             p.faint { "An invite lets one device join this folder." }
-            @if site.rpcs.vault().is_some() { p.faint { (p2p_sync_proto::vault::HISTORY_NOTICE) } }
+            @if has_vault { p.faint { (p2p_sync_proto::vault::HISTORY_NOTICE) } }
             (visitor.form("/invite", &fields))
         }
         @if !open.is_empty() {
@@ -97,10 +99,10 @@ fn row(visitor: &Visitor, invite: &v1::Invite) -> Markup {
 }
 
 /// Reads a form with [`sharing::whose`] and [`options`].
-pub(super) fn request(form: &Query) -> Request<v1::CreateInviteRequest> {
+pub(super) fn request(form: &Query) -> v1::CreateInviteRequest {
     let chosen = LIFETIMES.iter().find(|(hours, _)| *hours == form.number("hours"));
     let (hours, _) = chosen.unwrap_or(&LIFETIMES[0]);
-    Request::new(v1::CreateInviteRequest {
+    v1::CreateInviteRequest {
         role: sharing::role_of(form),
         valid_for: Some(prost_types::Duration {
             seconds: i64::from(*hours) * 3_600,
@@ -113,12 +115,17 @@ pub(super) fn request(form: &Query) -> Request<v1::CreateInviteRequest> {
             .map(str::to_owned)
             .collect(),
         ..Default::default()
-    })
+    }
 }
 
 /// Creates an invite, and shows its ticket this once.
 pub(crate) async fn create(site: &Site, visitor: &Visitor, form: &Query) -> Result<Markup, Status> {
-    let invite = site.rpcs.create_invite(request(form)).await?.into_inner();
+    let invite = site
+        .rpcs
+        .control()
+        .create_invite(request(form))
+        .await?
+        .into_inner();
     let dependence = locks::dependence(site).await;
     let back = html! {
         @if invite.role() != v1::Role::Viewer { (dependence) }

@@ -59,7 +59,7 @@ pub(crate) async fn answer(folders: &Folders, list: &List, visitor: &Visitor, fo
 fn may_invite(folders: &Folders, folder: &v1::Folder) -> bool {
     folders
         .site(&folder.name)
-        .is_some_and(|site| site.rpcs.last_status().role() >= v1::Role::Admin)
+        .is_some_and(|site| site.role() >= v1::Role::Admin)
 }
 
 pub(crate) fn is_ticked(form: &Query, folder: &v1::Folder) -> bool {
@@ -156,7 +156,7 @@ async fn create(
 ) -> Result<v1::CreateInviteResponse, Status> {
     let request = invites::request(form);
     let created = folders.call(&folder.name, |site| async move {
-        site.rpcs.create_invite(request).await
+        site.rpcs.control().create_invite(request).await
     });
     Ok(created.await?.into_inner())
 }

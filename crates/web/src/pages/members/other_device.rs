@@ -83,7 +83,7 @@ impl<'a> Page<'a> {
                     && it.role() != v1::Role::Unspecified
                     && it.device.iter().any(|device| device.id == id)
             });
-            let own_role = site.rpcs.last_status().role();
+            let own_role = site.role();
             let mut invites = if own_role >= v1::Role::Admin {
                 ask(Some(sharing::open(&site))).await.ok()?
             } else {

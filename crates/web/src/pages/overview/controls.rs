@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::escape;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -48,7 +48,7 @@ pub(super) fn buttons(visitor: &Visitor, state: FolderState, listed: Option<&str
 }
 
 pub(crate) async fn rescan(site: &Site) -> Result<String, Status> {
-    site.rpcs.rescan(empty()).await?;
+    site.rpcs.control().rescan(empty()).await?;
     Ok("Rescan started.".to_owned())
 }
 
@@ -57,7 +57,8 @@ pub(crate) async fn fetch(site: &Site, query: &Query) -> Result<String, Status> 
     let name = escape(&path);
     let fetched = site
         .rpcs
-        .fetch(Request::new(v1::FetchRequest { path }))
+        .transfer()
+        .fetch(v1::FetchRequest { path })
         .await?
         .into_inner();
     match &fetched.stuck {

@@ -137,7 +137,7 @@ fn rates((down, up): (u64, u64), limits: Option<v1::LimitsNow>) -> Markup {
 
 impl Row<'_> {
     fn finding(&self, finding: &v1::Finding) -> Markup {
-        let failure = self.now().and_then(|now| now.failure);
+        let failure = self.now().map(|now| now.failure).unwrap_or_default();
         attention::finding(&self.visitor, Some(&self.label), finding, failure)
     }
 

@@ -20,7 +20,7 @@ const SECTIONS: [(Kind, &str); 3] = [
 ];
 
 pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let checked = site.rpcs.run_checks(empty()).await?;
+    let checked = site.rpcs.doctor().run_checks(empty()).await?;
     let mut findings = checked.into_inner().findings;
     sort(&mut findings);
     let about = match Kind::Problem.count(&findings) {
@@ -47,7 +47,7 @@ pub(crate) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
 
 /// Lists the files of the finding `EDIT_REVERTED`.
 pub(crate) async fn reverted_edits(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let overview = site.rpcs.get_overview(empty()).await?;
+    let overview = site.rpcs.overview().get_overview(empty()).await?;
     let content = html! {
         p { "Each edit was kept as an old version. Open a file, and download the version that was replaced before it was synced." }
         ul.effects {
@@ -72,5 +72,5 @@ fn row(site: &Site, visitor: &Visitor, finding: &v1::Finding) -> Markup {
         "vault" => "Vault",
         _ => "Folder",
     };
-    attention::finding(visitor, Some(title), finding, site.rpcs.failure())
+    attention::finding(visitor, Some(title), finding, site.snapshot().failure())
 }

@@ -4,7 +4,7 @@ use futures::TryStreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, OverrideOutcome};
 use p2p_sync_proto::words::{counted, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -18,7 +18,8 @@ const MAX_NAMED: usize = 200;
 async fn run(site: &Site, dry_run: bool) -> Result<Vec<v1::OverriddenPath>, Status> {
     let parts = site
         .rpcs
-        .override_changes(Request::new(v1::OverrideChangesRequest { dry_run }))
+        .guard()
+        .override_changes(v1::OverrideChangesRequest { dry_run })
         .await?;
     parts.into_inner().map_ok(|part| part.paths).try_concat().await
 }

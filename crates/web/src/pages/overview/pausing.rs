@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::{counted, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::http::{Query, Reply, response};
 use crate::paths::DASHBOARD;
@@ -33,10 +33,11 @@ fn length(form: &Query) -> String {
 
 pub(crate) async fn pause(site: &Site, form: &Query) -> Result<String, Status> {
     match duration(form) {
-        None => drop(site.rpcs.pause(empty()).await?),
+        None => drop(site.rpcs.control().pause(empty()).await?),
         duration => drop(
             site.rpcs
-                .pause_for(Request::new(v1::PauseForRequest { duration }))
+                .transfer()
+                .pause_for(v1::PauseForRequest { duration })
                 .await?,
         ),
     }
@@ -44,14 +45,14 @@ pub(crate) async fn pause(site: &Site, form: &Query) -> Result<String, Status> {
 }
 
 pub(crate) async fn resume(site: &Site) -> Result<String, Status> {
-    site.rpcs.resume(empty()).await?;
+    site.rpcs.control().resume(empty()).await?;
     Ok("Sync resumed.".to_owned())
 }
 
 /// Returns whether a folder's own pause outlasts the requested one.
 async fn is_paused_longer(site: &Site, form: &Query) -> bool {
-    site.rpcs.wait_for_status().await;
-    let folder = site.rpcs.last_status().folder.unwrap_or_default();
+    let _stopped = site.refresh().await;
+    let folder = site.status().folder.unwrap_or_default();
     let now = prost_types::Timestamp::from(SystemTime::now()).seconds;
     let outlasts = |wanted: prost_types::Duration| {
         folder
@@ -68,7 +69,7 @@ pub(crate) async fn set_all(folders: &Folders, list: &List, paused: bool, form: 
             let site = folders.site(&folder.name)?;
             Some(match paused {
                 true => is_paused_longer(&site, form).await || pause(&site, form).await.is_ok(),
-                false => resume(&site).await.is_ok(),
+                false => resume(&site).await.is_ok() && site.reload().await.is_ok(),
             })
         };
         (tokio::time::timeout(PATIENCE, call).await != Ok(Some(true))).then_some(folder.name.as_str())
@@ -82,7 +83,7 @@ pub(crate) async fn set_all(folders: &Folders, list: &List, paused: bool, form: 
     let mut warnings = folders
         .running(list)
         .into_iter()
-        .flat_map(|site| site.rpcs.last_status().warnings);
+        .flat_map(|site| site.status().warnings);
     let notice = match failed.join(", ") {
         names if names.is_empty() && !paused && warnings.any(|it| it.code == Code::DEVICE_PAUSED) => {
             ui::warning("All folders resumed, but a device is still paused.")
@@ -99,7 +100,7 @@ pub(crate) async fn set_device(folders: &Folders, paused: bool, form: &Query) ->
         paused,
         duration: duration(form),
     };
-    let set = folders.service().set_device_pause(Request::new(request)).await;
+    let set = folders.rpcs.device_pause().set_device_pause(request).await;
     let notice = match set.map(|set| escape(set.get_ref().name.as_bytes())) {
         Ok(name) if paused => format!(
             "Paused {name} in all folders{}. Changes can still travel through other members.",

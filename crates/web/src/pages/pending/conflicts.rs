@@ -6,7 +6,7 @@ use p2p_sync_proto::conflict::own_file;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::settle_conflict_request::File;
 use p2p_sync_proto::words::{device_text, escape, size};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -28,11 +28,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
         page_size: SHOWN,
         ..Default::default()
     };
-    let mut page = site
-        .rpcs
-        .list_conflicts(Request::new(request))
-        .await?
-        .into_inner();
+    let mut page = site.rpcs.conflict().list_conflicts(request).await?.into_inner();
     let versions = page
         .conflicts
         .iter_mut()
@@ -129,11 +125,7 @@ pub(crate) async fn settle(site: &Site, form: &Query) -> Result<String, Status> 
         path: path.clone(),
         ..Default::default()
     };
-    let page = site
-        .rpcs
-        .list_conflicts(Request::new(request))
-        .await?
-        .into_inner();
+    let page = site.rpcs.conflict().list_conflicts(request).await?.into_inner();
     let conflict = page
         .conflicts
         .into_iter()
@@ -149,7 +141,8 @@ pub(crate) async fn settle(site: &Site, form: &Query) -> Result<String, Status> 
         merge(site, conflict, seen).await?;
     } else if keep == ALL || seen.contains(&keep) {
         site.rpcs
-            .settle_conflict(Request::new(choice(conflict, seen, &keep)))
+            .conflict()
+            .settle_conflict(choice(conflict, seen, &keep))
             .await?;
     } else {
         return Err(Status::invalid_argument("No version was selected."));
@@ -162,8 +155,10 @@ async fn merge(site: &Site, conflict: v1::Conflict, seen: Vec<String>) -> Result
     let path = conflict.path.clone();
     let by_program = site
         .rpcs
-        .merge_conflict(Request::new(v1::MergeConflictRequest { path }));
-    if !by_program.await?.get_ref().program.is_empty() {
+        .conflict()
+        .merge_conflict(v1::MergeConflictRequest { path })
+        .await?;
+    if !by_program.get_ref().program.is_empty() {
         return Ok(());
     }
     let text = Texts::of(site, &conflict).await.merged(&conflict).await;
@@ -173,7 +168,7 @@ async fn merge(site: &Site, conflict: v1::Conflict, seen: Vec<String>) -> Result
         file: Some(File::Content(text)),
         ..choice(conflict, seen, MERGE)
     };
-    site.rpcs.settle_conflict(Request::new(request)).await.map(drop)
+    site.rpcs.conflict().settle_conflict(request).await.map(drop)
 }
 
 /// Returns the request that keeps one version, or all.

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, leftovers_answered};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -12,12 +12,12 @@ use crate::state::Site;
 const MAX_NAMED: usize = 20;
 
 pub(super) async fn question(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let request = Request::new(v1::ResolveLeftoversRequest {
+    let request = v1::ResolveLeftoversRequest {
         keep: false,
         dry_run: true,
-    });
+    };
     let v1::ResolveLeftoversResponse { paths, total, .. } =
-        site.rpcs.resolve_leftovers(request).await?.into_inner();
+        site.rpcs.guard().resolve_leftovers(request).await?.into_inner();
     let more = total.saturating_sub(MAX_NAMED as u64);
     Ok(html! {
         section {
@@ -37,7 +37,7 @@ pub(super) async fn question(site: &Site, visitor: &Visitor) -> Result<Markup, S
 
 pub(crate) async fn answer(site: &Site, form: &Query) -> Result<String, Status> {
     let keep = super::restores(form)?;
-    let request = Request::new(v1::ResolveLeftoversRequest { keep, dry_run: false });
-    let done = site.rpcs.resolve_leftovers(request).await?.into_inner();
+    let request = v1::ResolveLeftoversRequest { keep, dry_run: false };
+    let done = site.rpcs.guard().resolve_leftovers(request).await?.into_inner();
     Ok(leftovers_answered(keep, done.resolved, done.total))
 }

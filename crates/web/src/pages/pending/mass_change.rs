@@ -6,7 +6,7 @@ use futures::TryStreamExt as _;
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, UndoOutcome};
 use p2p_sync_proto::words::{counted, escape, files_by_directory, held_changes, mass_change};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -37,7 +37,7 @@ pub(super) fn question(site: &Site, visitor: &Visitor, change: &v1::MassChange) 
                 input type="hidden" name="count" value=(change.count);
                 @if site.may_write() { button name="answer" value="restore" { "Restore the files" } }
                 @else { p { "This device sends no changes. To restore the files, open Activity on a device that does." } }
-                @if site.rpcs.role().is_some_and(|role| role.may_write()) {
+                @if site.role() >= v1::Role::Editor {
                     button.quiet.danger name="answer" value="delete" {
                         @if change.rewrites == 0 { "Delete on all devices" } @else { "Apply the changes everywhere" }
                     }
@@ -98,10 +98,13 @@ pub(crate) async fn files(site: &Site, query: &Query) -> Result<Markup, Status> 
 }
 
 pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<String, Status> {
-    let (rpcs, name) = (&*site.rpcs, form.text("device"));
-    let counts = rpcs.held_counts(&name).await?;
-    let shown = form.text("count");
-    if !shown.is_empty() && !counts.iter().any(|count| count.to_string() == shown) {
+    let (name, shown) = (form.text("device"), form.text("count"));
+    site.refresh().await?;
+    let held = site.status().folder.unwrap_or_default().mass_changes;
+    let is_shown = |it: &v1::MassChange| {
+        it.device.iter().any(|it| it.id == name || it.name == name) && it.count.to_string() == shown
+    };
+    if !shown.is_empty() && !held.iter().any(is_shown) {
         return Err(Status::failed_precondition(
             "The changes differ from those that this page showed. Review them and answer again.",
         ));
@@ -121,11 +124,13 @@ pub(super) async fn answer(site: &Site, form: &Query, restore: bool) -> Result<S
             )),
         });
     }
-    rpcs.confirm_deletes(Request::new(v1::ConfirmDeletesRequest {
-        restore: false,
-        device: name,
-    }))
-    .await?;
+    site.rpcs
+        .control()
+        .confirm_deletes(v1::ConfirmDeletesRequest {
+            restore: false,
+            device: name,
+        })
+        .await?;
     Ok("The changes are being applied on all devices.".to_owned())
 }
 
@@ -136,7 +141,7 @@ async fn applied_paths(site: &Site, form: &Query) -> BTreeSet<Vec<u8>> {
         return BTreeSet::new();
     }
     let (device, mut paths) = (form.text("device"), BTreeSet::new());
-    let status = site.rpcs.get_status(empty()).await.ok();
+    let status = site.rpcs.control().get_status(empty()).await.ok();
     let folder = status.and_then(|it| it.into_inner().status?.folder);
     for change in folder.unwrap_or_default().applied_mass_changes {
         if change.device.iter().any(|it| it.id == device) {
@@ -161,8 +166,8 @@ fn target(form: &Query) -> String {
 
 /// Previews or runs the restore of a device's changes. Without a device, these are the deletions held here.
 async fn undo(site: &Site, device: String, dry_run: bool) -> Result<Vec<v1::RestoredFile>, Status> {
-    let request = Request::new(v1::RestoreChangesRequest { device, dry_run });
-    let parts = site.rpcs.restore_changes(request).await?.into_inner();
+    let request = v1::RestoreChangesRequest { device, dry_run };
+    let parts = site.rpcs.guard().restore_changes(request).await?.into_inner();
     parts.map_ok(|part| part.files).try_concat().await
 }
 

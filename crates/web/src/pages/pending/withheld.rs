@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::escape;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -46,7 +46,8 @@ pub(crate) async fn release(site: &Site, query: &Query) -> Result<String, Status
     let name = named(&paths);
     let released = site
         .rpcs
-        .release_withheld(Request::new(v1::ReleaseWithheldRequest { paths }))
+        .ignore()
+        .release_withheld(v1::ReleaseWithheldRequest { paths })
         .await?;
     Ok(match released.get_ref().total {
         0 => format!("{name} no longer needs a decision."),

@@ -20,34 +20,39 @@ use crate::auth::{Server, Visitor, as_user};
 use crate::http::{Query, Refusal, Reply};
 use crate::paths::DEVICE;
 use crate::sections::{Call, limits, manual};
-use crate::state::{DeviceInfo, List, Site, ask, group};
+use crate::state::{DeviceInfo, Folders, List, Site, ask, group};
 use crate::ui::forms::{self, beside, both, invalid, is_edited, remembered};
 use crate::{time, ui};
 
 const NAME: &str = "daemon.name";
 
 pub(crate) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
-    let (visitor, sites) = (&call.visitor, server.folders.running(list));
+    let (visitor, sites) = (&call.visitor, call.folders.running(list));
     let refused = match (&*call.path, &call.form) {
         (DEVICE, None) => None,
-        (DEVICE, Some(form)) => match save(server, list, visitor, form).await {
+        (DEVICE, Some(form)) => match save(server, &call.folders, list, visitor, form).await {
             Ok(reply) => return Ok(reply),
             Err(error) => Some(forms::attach(form, &error)),
         },
         (sync_settings::DEFAULTS, form) => {
-            return Ok(sync_settings::defaults(server.folders.service(), visitor, form.as_ref()).await?);
+            return Ok(sync_settings::defaults(call.folders.service(), visitor, form.as_ref()).await?);
         }
         _ => return service::answer(server, list, call).await,
     };
     let (entered, notice) = refused.unzip();
-    let page =
-        html! { (notice.unwrap_or_default()) (view(server, list, &sites, visitor, entered.as_ref()).await) };
+    let page = html! { (notice.unwrap_or_default()) (view(&call.folders, list, &sites, visitor, entered.as_ref()).await) };
     Ok(Reply::view("Device settings", DEVICE, page))
 }
 
 /// Saves only the edited fields, so that an outdated page does not undo a later change. **An invalid one changes nothing.**
-async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> Result<Reply, Status> {
-    let (device, sites) = (server.folders.service(), server.folders.running(list));
+async fn save(
+    server: &Server,
+    folders: &Folders,
+    list: &List,
+    visitor: &Visitor,
+    form: &Query,
+) -> Result<Reply, Status> {
+    let (device, sites) = (folders.service(), folders.running(list));
     let (limits, (listen, password)) = both(limits::edited(device, form), remote::edited(form))?;
     let proxy_keys = remote::PROXY.into_iter().map(|(key, ..)| key);
     let proxy_keys: Vec<_> = proxy_keys.filter(|key| is_edited(form, key)).collect();
@@ -82,7 +87,7 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
     }
     results.extend(limited);
     if is_edited(form, NAME) || form.get(naming::EVERYWHERE).is_some() {
-        results.push(naming::rename(&server.folders, list, &form.text(NAME)).await);
+        results.push(naming::rename(folders, list, &form.text(NAME)).await);
     }
     let notice = ui::summary(results);
     if replaces_server && server.fixed.is_some() {
@@ -93,7 +98,7 @@ async fn save(server: &Server, list: &List, visitor: &Visitor, form: &Query) -> 
 
 /// A refused form is shown again with what was entered, except passwords.
 async fn view(
-    server: &Server,
+    folders: &Folders,
     list: &List,
     sites: &[Arc<Site>],
     visitor: &Visitor,
@@ -102,31 +107,27 @@ async fn view(
     let mut others: Vec<_> = sites.iter().flat_map(|site| group::other_devices(site)).collect();
     others.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
     others.dedup_by(|a, b| a.id == b.id);
-    let request = || tonic::Request::new(v1::GetStatusRequest {});
     let (bandwidth, status) = futures::join!(
         ask(sites
             .first()
             .map(|site| limits::section(site, &others, visitor, entered))),
-        ask(sites.first().map(|site| site.rpcs.get_status(request()))),
+        ask(sites
+            .first()
+            .map(async |site| site.rpcs.control().get_status(v1::GetStatusRequest {}).await)),
     );
     let status = status.map(|it| it.into_inner().status.unwrap_or_default());
-    let current = server.folders.service().device_settings().await;
+    let current = folders.service().device_settings().await;
     let network = current
         .clone()
         .map(|(values, _)| network::section(&values, status.as_ref().ok(), entered));
     let program = current
         .clone()
         .map(|(values, _)| service::section(&values, entered));
-    let info = server.folders.info();
+    let info = folders.info();
     let own = match status {
         Ok(status) => {
             let name = status.device.as_ref().map_or("", |it| &it.name);
-            about(
-                &status,
-                &info,
-                &naming::remainder(&server.folders, list, name),
-                entered,
-            )
+            about(&status, &info, &naming::remainder(folders, list, name), entered)
         }
         Err(error) => html! {
             dl.facts { dt { "ID" } dd { code { (info.id) } } }

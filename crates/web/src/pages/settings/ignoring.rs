@@ -26,11 +26,11 @@ use crate::{sections, ui};
 const PAGE_SEARCH: Duration = Duration::from_millis(300);
 
 pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> Result<Markup, Status> {
-    let listed = site.rpcs.list_ignore_patterns(empty()).await?;
+    let listed = site.rpcs.ignore().list_ignore_patterns(empty()).await?;
     let is_built_in = |pattern: &v1::IgnorePattern| pattern.source() == IgnoreSource::BuiltIn;
     let (built_in, own): (Vec<_>, Vec<_>) = listed.into_inner().patterns.into_iter().partition(is_built_in);
     let texts = own.iter().map(|it| it.text.clone()).collect();
-    let counts = matches::count(site.rpcs.root(), texts, PAGE_SEARCH).await;
+    let counts = matches::count(site.root(), texts, PAGE_SEARCH).await;
     let fields = html! {
         label for="pattern" { "New rule" }
         div.acts {
@@ -46,7 +46,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
     Ok(html! {
         p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " (NOT_WITHDRAWN) }
         (recorded::notice(site, visitor).await)
-        @for warning in site.rpcs.last_status().warnings.iter().filter(|it| it.code == Code::BAD_PATTERN) {
+        @for warning in site.status().warnings.iter().filter(|it| it.code == Code::BAD_PATTERN) {
             p.notice.look { span { (ui::message(&escape_line(warning.message.as_bytes()))) } }
         }
         @if !own.is_empty() {
@@ -97,7 +97,7 @@ fn row(visitor: &Visitor, pattern: &v1::IgnorePattern, found: Matches, may_write
 pub(crate) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
     let pattern = form.text("pattern");
     let text = escape_line(pattern.as_bytes());
-    let doubt = sections::ignore_rules::doubt(&pattern, &site.rpcs.root());
+    let doubt = sections::ignore_rules::doubt(&pattern, &site.root());
     let is_new = sections::ignore_rules::change(site, form, vec![pattern.clone()], Vec::new()).await?;
     let found = matches_of(site, pattern).await;
     let notice = match is_new {
@@ -107,12 +107,12 @@ pub(crate) async fn add(site: &Site, form: &Query) -> Result<String, Status> {
         )),
         true if found.is_empty() && found.is_complete => ui::warning(&format!(
             "Added the rule {text}, but it matches nothing here yet ({}).",
-            sections::ignore_rules::advice(&text, &site.rpcs.root())
+            sections::ignore_rules::advice(&text, &site.root())
         )),
         true => format!("Added the rule {text}, which matches {} here.", found.text()),
         false => format!("The rule {text} already exists."),
     };
-    let has_members = site.rpcs.last_status().peers.is_some_and(|peers| peers.total > 0);
+    let has_members = site.status().peers.is_some_and(|peers| peers.total > 0);
     let notice = match is_new && has_members && !found.is_empty() && !text.starts_with('!') {
         true => {
             format!("{notice} Members may still see the names of these files in the log.")
@@ -144,11 +144,10 @@ pub(crate) async fn add_path(site: &Site, query: &Query) -> Result<String, Statu
 /// Adds a warning about the members that do not get a change of the group's rules now.
 fn with_unaware(site: &Site, notice: String) -> String {
     let is_paused = site
-        .rpcs
-        .last_status()
+        .status()
         .folder
         .is_some_and(|it| it.state() == v1::FolderState::Paused);
-    let unaware = site.rpcs.last_peers().peers.into_iter().filter(|it| {
+    let unaware = site.peers().into_iter().filter(|it| {
         it.health.is_some()
             && it.role() > v1::Role::Viewer
             && (is_paused || it.state() != v1::PeerState::Connected)
@@ -166,7 +165,7 @@ fn with_unaware(site: &Site, notice: String) -> String {
 }
 
 async fn matches_of(site: &Site, pattern: String) -> Matches {
-    matches::count(site.rpcs.root(), vec![pattern], FORM_SEARCH)
+    matches::count(site.root(), vec![pattern], FORM_SEARCH)
         .await
         .pop()
         .unwrap_or_default()

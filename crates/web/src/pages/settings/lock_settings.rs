@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, LockPolicy};
 use p2p_sync_proto::words::{device_text, listed};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::{Query, link};
@@ -27,9 +27,15 @@ fn names(voters: &v1::ListVotersResponse) -> String {
 }
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let policies = site.rpcs.list_policies(empty()).await?.into_inner().policies;
-    let voters = site.rpcs.list_voters(empty()).await?.into_inner();
-    let is_owner = site.rpcs.last_status().role() == v1::Role::Owner;
+    let policies = site
+        .rpcs
+        .lock()
+        .list_policies(empty())
+        .await?
+        .into_inner()
+        .policies;
+    let voters = site.rpcs.lock().list_voters(empty()).await?.into_inner();
+    let is_owner = site.role() == v1::Role::Owner;
     let reset = html! { button.quiet name="policy" value=(i32::from(LockPolicy::Auto)) { "Make optional" } };
     Ok(html! {
         p.faint { "These apply to all devices." @if !is_owner { " Only an owner can change them." } }
@@ -78,7 +84,7 @@ fn voter_fields(site: &Site, current: &v1::ListVotersResponse) -> Markup {
     };
     html! {
         p.hint { "Tick one, three or five devices that are usually on. Locking needs more than half of them online." }
-        @for member in site.rpcs.last_status().device.into_iter().chain(group::other_devices(site)) {
+        @for member in site.status().device.into_iter().chain(group::other_devices(site)) {
             label.check { input type="checkbox" name="device" value=(member.id) checked[votes(&member.id)]; (device_text(&member)) }
         }
         div.acts {
@@ -90,7 +96,7 @@ fn voter_fields(site: &Site, current: &v1::ListVotersResponse) -> Markup {
 
 /// Refuses a directory that does not exist: a policy for a mistyped name would protect nothing.
 async fn typed_directory(site: &Site, form: &Query) -> Result<Vec<u8>, Status> {
-    let (typed, root) = (form.text("directory"), site.rpcs.root().join(""));
+    let (typed, root) = (form.text("directory"), site.root().join(""));
     if typed.is_empty() {
         return Err(Status::invalid_argument(
             "Enter a directory, or / for the whole folder.",
@@ -103,7 +109,8 @@ async fn typed_directory(site: &Site, form: &Query) -> Result<Vec<u8>, Status> {
             .trim_matches('/'),
     );
     site.rpcs
-        .list_parts(Request::new(v1::ListPartsRequest { path: path.clone() }))
+        .choose()
+        .list_parts(v1::ListPartsRequest { path: path.clone() })
         .await?;
     Ok(path)
 }
@@ -119,7 +126,8 @@ pub(crate) async fn set_policy(site: &Site, query: &Query, form: &Query) -> Resu
     };
     let notice = format!("Locks are now {}.", locks::describe(&wanted));
     site.rpcs
-        .set_policy(Request::new(v1::SetPolicyRequest { policy: Some(wanted) }))
+        .lock()
+        .set_policy(v1::SetPolicyRequest { policy: Some(wanted) })
         .await?;
     Ok(notice)
 }
@@ -139,7 +147,7 @@ pub(crate) async fn set_voters(site: &Site, form: &Query) -> Result<String, Stat
         force: false,
         automatic,
     };
-    match site.rpcs.set_voters(Request::new(request)).await {
+    match site.rpcs.lock().set_voters(request).await {
         Ok(set) => Ok(format!(
             "Locks are now granted by {}.",
             names(&set.into_inner().voters.unwrap_or_default())

@@ -17,7 +17,7 @@ use crate::ui;
 const ASKED: [usize; 3] = [4, 13, 24];
 
 async fn words(site: &Site) -> Result<Vec<&'static str>, Status> {
-    let shown = site.rpcs.show_recovery(empty()).await?;
+    let shown = site.rpcs.recovery().show_recovery(empty()).await?;
     let phrase = Mnemonic::from_entropy_in(Language::English, &shown.into_inner().secret);
     let phrase = phrase.map_err(|_| Status::internal("The stored recovery key is invalid."))?;
     Ok(phrase.words().collect())
@@ -47,7 +47,7 @@ pub(crate) fn renewal(visitor: &Visitor) -> Markup {
 }
 
 pub(crate) async fn renew(site: &Site) -> Result<String, Status> {
-    site.rpcs.renew_recovery(empty()).await?;
+    site.rpcs.recovery_renewal().renew_recovery(empty()).await?;
     Ok("Created a recovery phrase.".to_owned())
 }
 
@@ -64,7 +64,7 @@ pub(crate) async fn show(site: &Site, visitor: &Visitor) -> Result<Markup, Statu
     let content = html! {
         p { "Write down these words in order, and keep them in a safe place." }
         ol.phrase { @for word in words(site).await? { li { (word) } } }
-        p { "Also note the group: " code { (format!("{:.GROUP_DIGITS$}", site.rpcs.last_status().group_id)) } }
+        p { "Also note the group: " code { (format!("{:.GROUP_DIGITS$}", site.status().group_id)) } }
         (visitor.form("/recovery/confirm", &fields))
     };
     Ok(ui::dialog("Recovery phrase", None, &content))
@@ -79,6 +79,6 @@ pub(crate) async fn confirm(site: &Site, form: &Query) -> Result<String, Status>
             return Err(Status::invalid_argument(why));
         }
     }
-    site.rpcs.forget_recovery(empty()).await?;
+    site.rpcs.recovery().forget_recovery(empty()).await?;
     Ok("Erased the recovery phrase from this device. Keep your copy in a safe place.".to_owned())
 }

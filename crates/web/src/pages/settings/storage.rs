@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, number, size};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::auth::Visitor;
 use crate::http::Query;
@@ -13,9 +13,9 @@ use crate::state::{Site, empty};
 use crate::ui;
 
 pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, Status> {
-    let usage = site.rpcs.get_version_usage(empty()).await?.into_inner();
-    let own = Request::new(v1::GetOwnSaveUsageRequest {});
-    let own = site.rpcs.get_own_save_usage(own).await?.into_inner();
+    let usage = site.rpcs.version().get_version_usage(empty()).await?.into_inner();
+    let own = v1::GetOwnSaveUsageRequest {};
+    let own = site.rpcs.own_save().get_own_save_usage(own).await?.into_inner();
     let kept = facts::period(usage.keep_seconds);
     let kinds = [
         ("Intermediate saves", usage.intermediate),
@@ -25,7 +25,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor) -> Result<Markup, St
     ];
     Ok(html! {
         p.faint {
-            @if site.rpcs.keeps_deleted() { "Files that other devices delete are kept forever. Other old versions" }
+            @if usage.keeps_deleted { "Files that other devices delete are kept forever. Other old versions" }
             @else { "Replaced and deleted files" }
             " are kept for " (kept)
             ", in up to " (size(usage.max_bytes)) "."
@@ -64,7 +64,7 @@ async fn run(site: &Site, query: &Query, dry_run: bool) -> Result<v1::VersionAmo
         all: query.number("all") == 1,
         dry_run,
     };
-    let pruned = site.rpcs.prune_versions(Request::new(request)).await?;
+    let pruned = site.rpcs.version().prune_versions(request).await?;
     Ok(pruned.into_inner().removed.unwrap_or_default())
 }
 

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use tonic::Status;
 
-use crate::auth::{Visitor, as_user};
+use crate::auth::Visitor;
 use crate::http::{Query, Reply};
 use crate::paths::SETTINGS;
 use crate::state::{Site, empty};
@@ -15,10 +15,10 @@ pub(crate) const REMOVE: &str = "/vault/remove";
 pub(crate) const TAB: &str = "/settings#tab-vault";
 pub(crate) const TITLE: &str = "Add a vault";
 
-pub(super) fn section(site: &Site, visitor: &Visitor) -> Markup {
+pub(super) async fn section(site: &Site, visitor: &Visitor) -> Markup {
     html! {
         p.faint { "An encrypted backup with history. Devices that use the same vault also sync through it." }
-        @if let Some(vault) = site.rpcs.vault() {
+        @if let Some(vault) = site.vault().await {
             (crate::sections::vault::facts(&vault))
             p { "If you stop, the vault\u{2019}s files stay there." }
             (visitor.form(REMOVE, &html! { div.acts { button.quiet { "Stop using the vault" } } }))
@@ -61,7 +61,7 @@ pub(crate) async fn add(site: &Site, visitor: &Visitor, form: &Query) -> Reply {
             session_token: String::new(),
         }),
     };
-    let added = site.rpcs.vaults().add_vault(as_user(visitor, request)).await;
+    let added = site.rpcs.vault().add_vault(request).await;
     let notice = match added.map(tonic::Response::into_inner) {
         Ok(it) if it.same_disk => ui::warning(
             "Added the vault, but it is on the same disk as the folder. If that disk fails, both are lost.",
@@ -76,6 +76,6 @@ pub(crate) async fn add(site: &Site, visitor: &Visitor, form: &Query) -> Reply {
 }
 
 pub(crate) async fn remove(site: &Site) -> Result<String, Status> {
-    site.rpcs.vaults().remove_vault(empty()).await?;
+    site.rpcs.vault().remove_vault(empty()).await?;
     Ok("Stopped using the vault.".to_owned())
 }

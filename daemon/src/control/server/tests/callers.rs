@@ -6,7 +6,7 @@ use p2p_sync_proto::v1;
 use tonic::Code;
 use tonic_types::StatusExt as _;
 
-use super::{Reach, channel, client, members, start};
+use super::{Caller, Reach, channel, client, members, start};
 
 #[tokio::test]
 async fn refusals_carry_a_code_and_a_reason() {
@@ -143,4 +143,16 @@ async fn a_caller_that_may_only_read_gets_no_link_to_the_web_ui() {
     let mut client = v1::page_service_client::PageServiceClient::new(channel(&running.path).await);
     let refused = client.open_page(v1::OpenPageRequest {}).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
+}
+
+#[tokio::test]
+async fn a_client_of_the_socket_cannot_pass_for_a_web_session() {
+    let running = start(|_, _| Reach::Reads);
+    let mut request = tonic::Request::new(v1::PauseRequest {});
+    request.extensions_mut().insert(Caller::of_session(0));
+    let refused = client(&running).await.pause(request).await.unwrap_err();
+    assert_eq!(
+        refused.get_details_error_info().unwrap().reason,
+        "CALLER_READS_ONLY"
+    );
 }

@@ -19,7 +19,7 @@ pub(crate) fn watch<'a>(keys: impl Iterator<Item = &'a str>) -> Markup {
 pub(crate) async fn update(folders: &Folders, list: &List, query: &Query) -> Reply {
     let rows = list.folders.iter().map(|folder| async move {
         let site = folders.site(&folder.name)?;
-        let listed = ask(Some(site.rpcs.list_invites(empty()))).await.ok()?;
+        let listed = ask(Some(site.rpcs.invite().list_invites(empty()))).await.ok()?;
         let invite = listed
             .get_ref()
             .invites
@@ -30,7 +30,7 @@ pub(crate) async fn update(folders: &Folders, list: &List, query: &Query) -> Rep
             InviteState::UsedUp => (Mood::Well, "A device has joined"),
             _ => (Mood::Idle, "Expired or revoked"),
         };
-        let lacks_vault = invite.state() == InviteState::UsedUp && site.rpcs.vault().is_none();
+        let lacks_vault = invite.state() == InviteState::UsedUp && site.vault().await.is_none();
         Some(html! {
             dt { (list.label(folder)) }
             dd {

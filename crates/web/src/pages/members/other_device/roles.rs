@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1::{self, Role};
 use p2p_sync_proto::words::{self, device_text, listed, short};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::{Page, REMOVE, Share};
 use crate::http::{Query, Reply, link};
@@ -122,7 +122,7 @@ async fn set_role(page: &Page<'_>, folder: &v1::Folder, choice: &Query) -> Resul
         scopes: share.member.clone().unwrap_or_default().scopes,
         now: false,
     };
-    let changed = ask(Some(share.site.rpcs.change_role(Request::new(request))))
+    let changed = ask(Some(share.site.rpcs.member().change_role(request)))
         .await
         .map_err(|error| share.failure(&error))?;
     Ok(format!(

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, listed};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use crate::state::group::other_devices;
 use crate::state::{Folders, List, ask};
@@ -16,7 +16,7 @@ pub(super) const EVERYWHERE: &str = "name-everywhere";
 pub(super) fn remainder(folders: &Folders, list: &List, name: &str) -> Markup {
     let differs = |folder: &&v1::Folder| {
         let site = folders.site(&folder.name).filter(|site| site.is_running());
-        site.and_then(|site| site.rpcs.last_status().device)
+        site.and_then(|site| site.status().device)
             .is_some_and(|device| device.name != name)
     };
     let labels = list.folders.iter().filter(differs).map(|it| list.label(it));
@@ -31,10 +31,13 @@ pub(super) fn remainder(folders: &Folders, list: &List, name: &str) -> Markup {
 pub(super) async fn rename(folders: &Folders, list: &List, name: &str) -> Result<String, Status> {
     let calls = list.folders.iter().map(|folder| async move {
         let site = folders.site(&folder.name).filter(|site| site.is_running());
-        let request = Request::new(v1::RenameDeviceRequest {
+        let request = v1::RenameDeviceRequest {
             name: name.to_owned(),
-        });
-        let result = ask(site.as_ref().map(|site| site.rpcs.rename_device(request))).await;
+        };
+        let result = ask(site
+            .as_ref()
+            .map(async |site| site.rpcs.member().rename_device(request).await))
+        .await;
         result.err().map(|error| (list.label(folder), error))
     });
     let failed = futures::future::join_all(calls).await.into_iter().flatten();

@@ -13,7 +13,7 @@ use crate::pages::settings::sync_settings::Values;
 use crate::paths::DEVICE;
 use crate::sections::Call;
 use crate::state::folders::Ending;
-use crate::state::{List, Site};
+use crate::state::{Folders, List, Site};
 use crate::ui::{self, beside, plain, remembered};
 
 pub(crate) const RESTART: &str = "/this-device/restart";
@@ -50,11 +50,11 @@ pub(super) fn section(values: &Values, entered: Option<&Query>) -> Markup {
 }
 
 pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<Reply, Refusal> {
-    let (device, visitor) = (server.folders.service(), &call.visitor);
+    let (device, visitor) = (call.folders.service(), &call.visitor);
     let ending = match (&*call.path, &call.form) {
         (RESTART, _) => Ending::Restart,
         (STOP, _) => Ending::Stop,
-        (RESTARTED, None) => return Ok(restarted(server, list)),
+        (RESTARTED, None) => return Ok(restarted(&call.folders, list)),
         (CONFIGURATION, None) => {
             let values = device.configuration(as_user(visitor, ()))?;
             return Ok(configuration::view(visitor, &values, &call.query));
@@ -72,12 +72,12 @@ pub(super) async fn answer(server: &Server, list: &List, call: &Call) -> Result<
     })
 }
 
-fn restarted(server: &Server, list: &List) -> Reply {
+fn restarted(folders: &Folders, list: &List) -> Reply {
     let is_failed = |site: Arc<Site>| {
-        let folder = site.rpcs.last_status().folder;
+        let folder = site.status().folder;
         folder.is_some_and(|folder| !folder.failure.is_empty())
     };
-    let mut sites = list.folders.iter().filter_map(|it| server.folders.site(&it.name));
+    let mut sites = list.folders.iter().filter_map(|it| folders.site(&it.name));
     let (back, notice) = if sites.any(is_failed) {
         (
             "/",

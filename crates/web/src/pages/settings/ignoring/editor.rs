@@ -73,13 +73,13 @@ async fn save(site: &Site, edit: &RuleEdit, shared: u64) -> Result<(), Status> {
             "Not saved yet: more files would be shared now, so check the new preview.",
         ));
     }
-    site.rpcs.save_rules(edit.clone()).await
+    site.files.save_rules(edit.clone()).await
 }
 
 /// Returns an edit that changes nothing yet.
 async fn begin(site: &Site, fields: &Query) -> Result<RuleEdit, Status> {
     let of_group = of_group(site, fields)?;
-    let old = site.rpcs.rule_text(of_group).await?;
+    let old = site.files.rule_text(of_group).await?;
     Ok(RuleEdit {
         of_group,
         new: old.clone(),

@@ -90,10 +90,10 @@ impl Preview {
 }
 
 pub(super) async fn view(site: &Site, edit: &RuleEdit) -> Result<Preview, Status> {
-    let (old, new) = site.rpcs.preview_rules(edit.clone()).await?;
+    let (old, new) = site.files.preview_rules(edit.clone()).await?;
     let problems = new.problems().to_vec();
-    let withheld = site.rpcs.list_withheld(empty()).await?.into_inner();
-    let (folder, added) = (site.rpcs.root(), edit.added());
+    let withheld = site.rpcs.ignore().list_withheld(empty()).await?.into_inner();
+    let (folder, added) = (site.root(), edit.added());
     let (effect, counts) = futures::join!(
         walk::within(folder.clone(), FORM_SEARCH, move |walk| Effect::of(
             walk, &old, &new

@@ -23,8 +23,8 @@ pub(crate) const TITLE: &str = "Keep ignored files private";
 type Recorded = v1::ListRecordedFilesResponse;
 
 async fn list(site: &Site) -> Result<Recorded, Status> {
-    let listed = site.rpcs.list_recorded_files(empty());
-    Ok(listed.await?.into_inner())
+    let listed = site.rpcs.recorded_file().list_recorded_files(empty()).await?;
+    Ok(listed.into_inner())
 }
 
 /// Runs an edit of the rules. If it ignores files that are already recorded, the reply says so, and leads to the remedy if there is one.
@@ -74,7 +74,7 @@ pub(crate) async fn watch(
 
 /// Returns `None` if there are no such files, or other members have them already.
 async fn at_risk(site: &Site) -> Result<Option<Recorded>, Status> {
-    if site.rpcs.last_status().peers.is_some_and(|peers| peers.total > 0) {
+    if site.status().peers.is_some_and(|peers| peers.total > 0) {
         return Ok(None);
     }
 
@@ -139,7 +139,7 @@ pub(crate) async fn preview(site: &Site, visitor: &Visitor) -> Result<Markup, St
 /// Fails if a member has joined and can read the files. Sending the form twice resets the ledger once.
 pub(crate) async fn forget(site: &Site) -> Result<String, Status> {
     if list(site).await?.total > 0 {
-        site.rpcs.reset_ledger(empty()).await?;
+        site.rpcs.recorded_file().reset_ledger(empty()).await?;
     }
     Ok("The ignored files stay private.".to_owned())
 }

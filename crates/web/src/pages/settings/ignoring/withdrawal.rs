@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::PAGE_SEARCH;
 use crate::auth::Visitor;
@@ -29,13 +29,15 @@ pub(crate) async fn list(site: &Site, only_unsent: bool) -> Result<Files, Status
     let scope = Some(whole_folder(only_unsent));
     let listed = site
         .rpcs
-        .preview_withdrawal(Request::new(v1::PreviewWithdrawalRequest { scope }));
-    Ok(listed.await?.into_inner())
+        .recorded_file()
+        .preview_withdrawal(v1::PreviewWithdrawalRequest { scope })
+        .await?;
+    Ok(listed.into_inner())
 }
 
 /// Returns the line for the Settings view. A folder that is too large to search gets it without a count.
 pub(super) async fn notice(site: &Site, visitor: &Visitor) -> Markup {
-    if !site.may_write() || site.rpcs.last_status().peers.is_none_or(|peers| peers.total == 0) {
+    if !site.may_write() || site.status().peers.is_none_or(|peers| peers.total == 0) {
         return Markup::default();
     }
     let subject = match tokio::time::timeout(PAGE_SEARCH, list(site, false)).await {
@@ -126,8 +128,13 @@ pub(crate) async fn submit(site: &Site, form: &Query) -> Result<String, Status> 
     if selected == 0 {
         return Err(Status::invalid_argument("Select the files to withdraw."));
     }
-    let request = Request::new(v1::WithdrawFilesRequest { scope: Some(scope) });
-    let done = site.rpcs.withdraw_files(request).await?.into_inner();
+    let request = v1::WithdrawFilesRequest { scope: Some(scope) };
+    let done = site
+        .rpcs
+        .recorded_file()
+        .withdraw_files(request)
+        .await?
+        .into_inner();
     let text = format!("Withdrew {}.", counted(done.withdrawn, "file", "files"));
     if done.skipped > 0 || !done.kept.is_empty() {
         let why = [done.reasons.join(" "), done.kept].join(" ");
