@@ -15,7 +15,7 @@ declare -A SOURCES=(
   [releases]="tests/system/suite-releases tests/system/build-release tests/system/programs_sqlite.py $PYTHON_LAB
     tests/releases.txt proto/p2psync/peer crates/core/src crates/network crates/store crates/transfer"
   [roles]="crates/core/tests/roles* crates/core/src/access*"
-  [samba]="tests/system/suite-samba tests/system/samba_* $PYTHON_LAB $PACKAGE cli/src/samba* cli/src/cmds/samba*
+  [samba]="tests/system/suite-samba tests/system/samba_* $PYTHON_LAB $PACKAGE crates/samba cli/src/commands/*samba*
     daemon/src/control/samba* daemon/src/sync/samba* daemon/src/sync/documents*"
   [systemd]="tests/system/suite-systemd tests/system/hook_receiver.py $PACKAGE crates/support/src/systemd*"
   [transfer]="tests/transfer crates/transfer crates/core/src/delta*"

@@ -7,14 +7,18 @@ mod folder;
 mod groups;
 mod help;
 mod ignore;
+mod join;
 mod ledger;
 mod leftovers;
 mod limit;
+mod locks;
 mod members;
 mod on_demand;
+mod pause;
 mod peers;
 mod policy;
 mod quarantine;
+mod restore;
 mod rewind;
 mod samba;
 mod scrub;
@@ -27,7 +31,7 @@ mod web;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueHint};
 use p2p_sync_manual::Shell;
@@ -37,26 +41,30 @@ pub(crate) use self::conflict::{ConflictCommand, KeepArgs, MergeArgs};
 pub(crate) use self::edit::EditArgs;
 pub(crate) use self::folder::{AllFolders, FolderCommand, Mode, NewFolder};
 pub(crate) use self::ignore::{IgnoreCommand, Patterns};
+pub(crate) use self::join::{ApproveArgs, JoinArgs};
 use self::ledger::LOG_HELP;
 pub(crate) use self::ledger::{LedgerCommand, LogArgs};
 pub(crate) use self::leftovers::{Answer, LeftoversArgs};
 pub(crate) use self::limit::LimitArgs;
+pub(crate) use self::locks::{LockArgs, UnlockArgs};
 pub(crate) use self::members::{
     DeviceCommand, InviteCommand, InviteRole, InviteWanted, MemberCommand, PersonWanted, RecoveryCommand,
     RemovalWanted, RoleName, RoleWanted,
 };
 pub(crate) use self::on_demand::CatArgs;
+pub(crate) use self::pause::{PauseArgs, ResumeArgs};
 pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
 pub(crate) use self::quarantine::QuarantineCommand;
+pub(crate) use self::restore::{ConfirmDeletesArgs, RestoreArgs};
 pub(crate) use self::rewind::{CommonArgs, RewindArgs, UndoArgs};
 pub(crate) use self::samba::SambaCommand;
 pub(crate) use self::scrub::ScrubArgs;
-use self::value::{duration, past};
+use self::value::duration;
 pub(crate) use self::vault::{RecoverArgs, VaultCommand, VaultPlace};
 pub(crate) use self::versions::{PruneArgs, PurgeArgs, VersionsCommand};
 pub(crate) use self::voters::VotersCommand;
-pub(crate) use self::wait::Awaited;
+pub(crate) use self::wait::{Awaited, WaitArgs};
 pub(crate) use self::web::WebCommand;
 
 /// Help for a path argument; `place` resolves it.
@@ -103,9 +111,6 @@ fn accepting_yes(command: clap::Command) -> clap::Command {
 /// Options that every command accepts.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Global {
-    /// Whether the command has `--yes`, which each one declares itself.
-    #[arg(skip)]
-    pub(crate) has_yes: bool,
     /// Use the daemon at this control socket
     #[arg(
         long,
@@ -206,16 +211,7 @@ Examples:
     Watch,
     /// Wait for a condition, such as being in sync
     #[command(after_help = help::WAIT)]
-    Wait {
-        /// Condition to wait for
-        #[arg(long = "for", value_name = "STATE")]
-        condition: Awaited,
-        /// With --for others: do not make the other devices read their copies
-        #[arg(long)]
-        quick: bool,
-        #[command(flatten)]
-        scope: AllFolders,
-    },
+    Wait(WaitArgs),
     /// Create, list or revoke invites
     Invite {
         #[command(subcommand)]
@@ -237,48 +233,10 @@ Examples:
     },
     /// Join a group with a ticket or over the local network
     #[command(after_help = help::JOIN)]
-    Join {
-        /// Ticket from `syncctl invite create` (whitespace is ignored), or lan:NAME
-        #[arg(value_name = "TICKET|lan:NAME", required_unless_present_any = ["keep_both", "prefer_group", "dry_run"])]
-        ticket: Vec<OsString>,
-        /// Sync the group to this directory, as a further folder
-        #[arg(long = "path", value_name = "DIR", value_parser = value::path(), value_hint = ValueHint::DirPath)]
-        #[arg(requires = "ticket", conflicts_with_all = ["dry_run", "folder", "sync_dir"])]
-        directory: Option<PathBuf>,
-        #[command(flatten)]
-        new: NewFolder,
-        /// Keep differing local files as conflict copies
-        #[arg(long, conflicts_with = "prefer_group")]
-        keep_both: bool,
-        /// Replace differing local files with the group's
-        #[arg(long)]
-        prefer_group: bool,
-        /// Download nothing until directories are included
-        #[arg(long, requires = "ticket", conflicts_with = "dry_run")]
-        exclude_all: bool,
-        /// Describe the ticket without joining; without a ticket, count differing files
-        #[arg(long)]
-        dry_run: bool,
-    },
+    Join(JoinArgs),
     /// List or approve join requests from the local network
     #[command(after_help = help::APPROVE)]
-    Approve {
-        /// Name, ID or ID prefix of the joining device
-        #[arg(requires = "answer")]
-        device: Option<String>,
-        /// Six-digit code shown on that device
-        #[arg(group = "answer")]
-        code: Option<String>,
-        /// Reject the request
-        #[arg(long, group = "answer", requires = "device")]
-        refuse: bool,
-        /// Role of the new device (default: editor; viewer in a send-only folder)
-        #[arg(long)]
-        role: Option<InviteRole>,
-        /// Person who uses the device
-        #[arg(long, value_name = "NAME")]
-        person: Option<String>,
-    },
+    Approve(ApproveArgs),
     /// Show this device's ID, or rename it
     Device {
         #[command(subcommand)]
@@ -323,19 +281,7 @@ Examples:
     Rewind(RewindArgs),
     /// Restore an old version of a file or directory
     #[command(after_help = help::RESTORE)]
-    Restore {
-        #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
-        path: OsString,
-        /// Version ID or prefix, from `syncctl history`
-        #[arg(long, value_name = "V", conflicts_with = "before")]
-        version: Option<String>,
-        /// Restore the state before this time
-        #[arg(long, value_name = "TIME", value_parser = past)]
-        before: Option<SystemTime>,
-        /// Write to a new file instead of changing the folder
-        #[arg(short, long, value_name = "FILE", value_parser = value::path())]
-        output: Option<PathBuf>,
-    },
+    Restore(RestoreArgs),
     /// Mount a read-only view of all files and their history
     #[command(after_help = on_demand::MOUNT_HELP)]
     Mount {
@@ -381,34 +327,10 @@ Examples:
     Journal,
     /// Lock a file or directory for exclusive editing
     #[command(after_help = help::LOCK)]
-    Lock {
-        #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
-        path: OsString,
-        /// Unlock automatically after this long
-        #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
-        lasts: Option<Duration>,
-        /// Note shown to other members
-        #[arg(long, default_value = "", hide_default_value = true)]
-        note: String,
-        /// Wait this long if the path is locked or the voters are offline
-        #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "0")]
-        wait: Duration,
-    },
+    Lock(LockArgs),
     /// Sync your changes and release a lock
     #[command(after_help = help::UNLOCK)]
-    Unlock {
-        #[arg(help = PATH, value_hint = ValueHint::AnyPath)]
-        path: OsString,
-        /// Break another device's lock
-        #[arg(long, requires = "reason")]
-        force: bool,
-        /// Reason to record in the ledger
-        #[arg(long, requires = "force")]
-        reason: Option<String>,
-        /// Make files writable that wait for a newer version
-        #[arg(long, conflicts_with = "force")]
-        outdated: bool,
-    },
+    Unlock(UnlockArgs),
     /// Lock a file, run a program on it, and unlock it
     #[command(after_help = edit::HELP)]
     Edit(EditArgs),
@@ -472,19 +394,7 @@ Examples:
     },
     /// Confirm or undo a blocked mass deletion or rewrite
     #[command(after_help = help::CONFIRM_DELETES)]
-    ConfirmDeletes {
-        /// Device that deleted or rewrote the files
-        device: Option<String>,
-        /// Restore the files instead
-        #[arg(long)]
-        restore: bool,
-        /// List the files that would be restored, and change nothing
-        #[arg(long, requires = "restore")]
-        dry_run: bool,
-        /// Restore only the files in this directory
-        #[arg(long, value_name = "DIR", requires = "restore")]
-        only: Option<OsString>,
-    },
+    ConfirmDeletes(ConfirmDeletesArgs),
     /// Keep or discard deleted files that were found here
     Leftovers(LeftoversArgs),
     /// Make the group match this send-only folder
@@ -507,16 +417,7 @@ Examples:
     },
     /// Pause syncing
     #[command(after_help = help::PAUSE)]
-    Pause {
-        /// Resume automatically after this time, e.g. 30m or 2h
-        #[arg(long = "for", value_name = "DURATION", value_parser = value::duration)]
-        duration: Option<Duration>,
-        /// Only disconnect from this member, in all folders
-        #[arg(long, conflicts_with = "all")]
-        device: Option<String>,
-        #[command(flatten)]
-        scope: AllFolders,
-    },
+    Pause(PauseArgs),
     /// Download a file or directory before all others
     #[command(after_help = help::FETCH)]
     Fetch {
@@ -529,13 +430,7 @@ Examples:
     /// Resume syncing
     #[command(after_help = "Example:
   syncctl resume && syncctl wait --for in-sync")]
-    Resume {
-        /// Reconnect to this paused member
-        #[arg(long, conflicts_with = "all")]
-        device: Option<String>,
-        #[command(flatten)]
-        scope: AllFolders,
-    },
+    Resume(ResumeArgs),
     /// Leave the group and keep the local files
     #[command(after_help = help::LEAVE)]
     Leave {

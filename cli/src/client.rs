@@ -1,7 +1,11 @@
-//! Finding the daemon's socket and connecting to it.
+//! Finds the daemon and calls it. Nothing here prints or asks.
 
+mod daemon;
 mod discovery;
+pub(crate) mod place;
+pub(crate) mod queries;
 mod selection;
+pub(crate) mod tree;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,7 +27,8 @@ use tokio::net::UnixStream;
 use tonic::transport::{self, Endpoint};
 use tower::service_fn;
 
-pub(crate) use self::discovery::{MARKER, Purpose, all_folders, folder_of, reach};
+pub(crate) use self::daemon::{CALL_TIMEOUT, Daemon, time_is_up, within};
+pub(crate) use self::discovery::{MARKER, Purpose, folder_of, folder_paths};
 pub(crate) use self::selection::{Ambiguity, Channel};
 use crate::exit::{Exit, Failure, SEE_LOG};
 

@@ -5,6 +5,8 @@ use serde::Serialize;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use crate::text::to_json;
+
 /// Exit codes, after sysexits.h.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
@@ -81,7 +83,7 @@ impl Failure {
     /// Returns the error as one line of JSON.
     pub(crate) fn to_json(&self) -> String {
         #[derive(Serialize)]
-        struct Json<'a> {
+        struct FailureJson<'a> {
             schema: &'static str,
             reason: &'a str,
             grpc: Option<String>,
@@ -89,7 +91,7 @@ impl Failure {
             message: &'a str,
             hint: Option<&'a str>,
         }
-        let json = Json {
+        let json = FailureJson {
             schema: "p2psync.error/1",
             reason: &self.reason,
             grpc: self.grpc.map(grpc_name),
@@ -97,7 +99,7 @@ impl Failure {
             message: &self.message,
             hint: self.hint.as_deref(),
         };
-        crate::output::to_json(&json).unwrap_or_else(|_| self.message.clone())
+        to_json(&json).unwrap_or_else(|_| self.message.clone())
     }
 }
 
@@ -134,6 +136,26 @@ impl From<Status> for Failure {
             hint: hint.map(str::to_owned),
             grpc: Some(status.code()),
         }
+    }
+}
+
+/// Why a command ended early.
+#[derive(Debug)]
+pub(crate) enum Stop {
+    /// The reader has seen enough; that is success.
+    ReaderGone,
+    Failed(Failure),
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<Status> for Stop {
+    fn from(status: Status) -> Self {
+        Self::Failed(status.into())
     }
 }
 

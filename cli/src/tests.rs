@@ -28,12 +28,12 @@ pub(crate) use self::fake::{sample_lan_device, sample_peers, sample_status, samp
 use crate::client::Environment;
 use crate::exit::Exit;
 
-struct Daemon {
+struct FakeDaemon {
     _dir: TempDir,
     socket: PathBuf,
 }
 
-fn start() -> Daemon {
+fn start() -> FakeDaemon {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("s");
     let incoming = UnixListenerStream::new(UnixListener::bind(&socket).unwrap());
@@ -44,7 +44,7 @@ fn start() -> Daemon {
         .add_service(LimitServiceServer::new(Fake));
     let server = members::serve(server);
     tokio::spawn(server.serve_with_incoming(incoming));
-    Daemon { _dir: dir, socket }
+    FakeDaemon { _dir: dir, socket }
 }
 
 async fn run_at(socket: &Path, line: &str, out: &mut dyn Write) -> (Exit, String) {
@@ -69,12 +69,12 @@ async fn run_typing(socket: &Path, line: &str, typed: Option<&str>, out: &mut dy
     let mut err = Vec::new();
     let is_terminal = typed.is_some();
     let mut typed = typed.unwrap_or_default().as_bytes();
-    let input = crate::Keyboard {
+    let input = crate::ui::Keyboard {
         reader: &mut typed,
         is_terminal,
     };
     // Each copy of this large future would take a part of the test thread's stack.
-    let exit = Box::pin(crate::run(args, &environment, input, out, None, &mut err)).await;
+    let exit = Box::pin(crate::run(args, environment, input, out, None, &mut err)).await;
     (exit, String::from_utf8(err).unwrap())
 }
 

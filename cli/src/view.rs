@@ -5,6 +5,7 @@ pub(crate) mod join;
 pub(crate) mod lock;
 pub(crate) mod member;
 pub(crate) mod policy;
+pub(crate) mod progress;
 pub(crate) mod reach;
 pub(crate) mod vault;
 pub(crate) mod version;
@@ -14,7 +15,7 @@ use p2p_sync_proto::v1;
 pub(crate) use p2p_sync_proto::words::{device_text, folder_state, listed, role};
 use serde::Serialize;
 
-use crate::output::{JsonPath, or_null};
+use crate::text::{JsonPath, or_null};
 use crate::view::version::MergeJson;
 
 /// `p2psync.status/1`.
@@ -27,7 +28,7 @@ pub(crate) struct StatusJson {
     group: String,
     role: Option<&'static str>,
     started_at: Option<String>,
-    folder: FolderJson,
+    folder: FolderStatusJson,
     peers: PeerCountsJson,
     listen_addresses: Vec<String>,
     events: u64,
@@ -61,7 +62,7 @@ pub(crate) struct DeviceJson {
 }
 
 #[derive(Debug, Serialize)]
-struct FolderJson {
+struct FolderStatusJson {
     #[serde(flatten)]
     path: JsonPath,
     state: &'static str,
@@ -211,7 +212,7 @@ impl From<v1::JoinCounts> for JoinCountsJson {
     }
 }
 
-impl From<v1::FolderStatus> for FolderJson {
+impl From<v1::FolderStatus> for FolderStatusJson {
     fn from(folder: v1::FolderStatus) -> Self {
         Self {
             state: folder_state(folder.state()),

@@ -1,15 +1,18 @@
 //! Checks the dependency rules between crates and between modules.
 
+mod imports;
+
 use std::collections::BTreeSet;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use self::imports::{Edge, edges, imported, modules, relative_exits};
 use crate::source::{self, none};
 
 /// The crates of the project and which of them each may depend on.
-const CRATE_ARROWS: [(&str, &[&str]); 20] = [
+const CRATE_ARROWS: [(&str, &[&str]); 22] = [
     ("p2p_sync_core", &["p2p_sync_texts"]),
     (
         "p2p_sync_folder",
@@ -21,6 +24,8 @@ const CRATE_ARROWS: [(&str, &[&str]); 20] = [
     ("p2p_sync_texts", &[]),
     ("p2p_sync_units", &[]),
     ("p2p_sync_proto", &[]),
+    ("p2p_sync_mount", &["p2p_sync_platform", "p2p_sync_proto"]),
+    ("p2p_sync_samba", &["p2p_sync_platform", "p2p_sync_proto"]),
     ("p2p_sync_item_messages", &["p2p_sync_core", "p2p_sync_proto"]),
     (
         "p2p_sync_daemon_support",
@@ -96,8 +101,10 @@ const CRATE_ARROWS: [(&str, &[&str]); 20] = [
             "p2p_sync_core",
             "p2p_sync_item_messages",
             "p2p_sync_manual",
+            "p2p_sync_mount",
             "p2p_sync_platform",
             "p2p_sync_proto",
+            "p2p_sync_samba",
             "p2p_sync_texts",
             "p2p_sync_units",
         ],
@@ -227,6 +234,17 @@ const WEB_LAYERS: Layers = &[
     &["lib"],
 ];
 
+/// The top-level modules of `syncctl`.
+const CLI_LAYERS: Layers = &[
+    &["text"],
+    &["args", "exit"],
+    &["ui"],
+    &["client", "view"],
+    &["workflows"],
+    &["commands"],
+    &["main", "tests"],
+];
+
 /// The daemon's modules that may name gRPC types.
 const GRPC_USERS: [&str; 2] = ["daemon/src/control", "daemon/src/device"];
 
@@ -260,7 +278,7 @@ fn crates_depend_only_along_the_arrows() -> Result<()> {
 }
 
 /// Where the CLI uses the core: a proof must be checked without any daemon.
-const CLI_MAY_USE_CORE: &str = "cli/src/cmds/ledger/check_proof.rs";
+const CLI_MAY_USE_CORE: &str = "cli/src/commands/ledger/check_proof.rs";
 
 #[test]
 fn the_cli_uses_the_core_to_check_proofs_only() -> Result<()> {
@@ -359,27 +377,33 @@ fn web_modules_use_only_lower_layers() -> Result<()> {
 
 #[test]
 fn no_page_imports_another() -> Result<()> {
-    const PAGES: &str = "crates/web/src/pages";
-    let mut findings = relative_exits(PAGES)?;
-    let foreign = edges(PAGES, "crate::pages::")?
-        .into_iter()
-        .filter(|it| it.from != it.to);
-    findings.extend(foreign.map(|Edge { from, to, place }| format!("{place}: {from} uses {to}")));
+    let findings = sibling_imports("crates/web/src/pages", "crate::pages::")?;
     none("Move what pages share to `sections` or `state`", &findings)
 }
 
-/// Returns the `super::` paths that leave a top-level module of `src`, which [`edges`] would miss.
-fn relative_exits(src: &str) -> Result<Vec<String>> {
-    let mut findings = Vec::new();
-    for path in source::rust_files(src)? {
-        let exit = "super::".repeat(path.strip_prefix(src)?.iter().count());
-        let text = source::read(&path)?;
-        let lines = source::without_tests(&text)
-            .into_iter()
-            .filter(|(_, line)| source::code(line).contains(&exit));
-        findings
-            .extend(lines.map(|(number, _)| format!("{}:{number}: write it with crate::", path.display())));
-    }
+#[test]
+fn cli_modules_use_only_lower_layers() -> Result<()> {
+    let mut findings = layer_violations("cli/src", "crate::", CLI_LAYERS)?;
+    findings.extend(relative_exits("cli/src")?);
+    // Unit tests share the fake daemon's samples, and `tests` runs the whole program.
+    findings.retain(|it| !it.ends_with(" uses tests") && !it.starts_with("cli/src/tests"));
+    none("Violations of CLI_LAYERS", &findings)
+}
+
+#[test]
+fn no_command_imports_another() -> Result<()> {
+    let findings = sibling_imports("cli/src/commands", "crate::commands::")?;
+    none(
+        "Move what commands share to `workflows`, `client` or `view`",
+        &findings,
+    )
+}
+
+/// Returns the imports between the modules in `src`.
+fn sibling_imports(src: &str, prefix: &str) -> Result<Vec<String>> {
+    let mut findings = relative_exits(src)?;
+    let foreign = edges(src, prefix)?.into_iter().filter(|it| it.from != it.to);
+    findings.extend(foreign.map(|Edge { from, to, place }| format!("{place}: {from} uses {to}")));
     Ok(findings)
 }
 
@@ -436,128 +460,6 @@ fn layer_violations(src: &str, prefix: &str, layers: Layers) -> Result<Vec<Strin
         }
     }
     Ok(findings)
-}
-
-#[test]
-fn imports_are_found_in_all_their_forms() {
-    let check = |text: &str, expected: &[&str]| {
-        let found: Vec<String> = imported(text, "crate::")
-            .into_iter()
-            .map(|(_, name)| name)
-            .collect();
-        assert_eq!(found, expected, "{text}");
-    };
-    check("use crate::store::Store;", &["store"]);
-    check("use crate::store;", &["store"]);
-    check("let x = crate::paths::socket();", &["paths"]);
-    check(
-        "use crate::{store, paths::{self, Paths}, network as n};",
-        &["store", "paths", "network"],
-    );
-    check(
-        "use crate::{\n    store::{\n        Store,\n    },\n    journal::Journal,\n};",
-        &["store", "journal"],
-    );
-    check("// use crate::store;\nuse other_crate::store;", &[]);
-}
-
-/// One use of a module by another.
-struct Edge {
-    from: String,
-    to: String,
-    place: String,
-}
-
-/// Returns the names that follow `prefix` in the files below `src`, with the modules that use them.
-fn edges(src: &str, prefix: &str) -> Result<Vec<Edge>> {
-    let mut edges = Vec::new();
-    for path in source::rust_files(src)? {
-        let below = path
-            .strip_prefix(src)
-            .context("The file lies below the directory listed")?;
-        let first = below
-            .iter()
-            .next()
-            .context("A file has a name")?
-            .to_string_lossy();
-        let from = first.trim_end_matches(".rs").to_owned();
-        let text = source::read(&path)?;
-        edges.extend(imported(&text, prefix).into_iter().map(|(line, to)| Edge {
-            from: from.clone(),
-            to,
-            place: format!("{}:{line}", path.display()),
-        }));
-    }
-    Ok(edges)
-}
-
-/// Returns the names of a crate's top-level modules.
-fn modules(src: &str) -> Result<BTreeSet<String>> {
-    let files = source::rust_files(src)?;
-    let tops = files
-        .iter()
-        .filter_map(|path| path.strip_prefix(src).ok())
-        .filter(|below| below.iter().count() == 1);
-    Ok(tops
-        .map(|below| below.to_string_lossy().trim_end_matches(".rs").to_owned())
-        .collect())
-}
-
-/// Returns the names that follow `prefix`, groups in braces taken apart, with their lines.
-fn imported(text: &str, prefix: &str) -> Vec<(usize, String)> {
-    let code: String = text
-        .lines()
-        .map(|line| format!("{}\n", source::code(line)))
-        .collect();
-    let mut found = Vec::new();
-    for (at, _) in code.match_indices(prefix) {
-        let before = code[..at].chars().next_back();
-        if before.is_some_and(|c| c.is_alphanumeric() || c == '_' || c == '$') {
-            continue;
-        }
-        let line = code[..at].matches('\n').count() + 1;
-        let rest = &code[at + prefix.len()..];
-        let names = if let Some(group) = rest.strip_prefix('{') {
-            group_heads(group)
-        } else {
-            vec![head(rest)]
-        };
-        found.extend(
-            names
-                .into_iter()
-                .filter(|name| !name.is_empty())
-                .map(|name| (line, name)),
-        );
-    }
-    found
-}
-
-/// Returns the first names of the parts of a group, given what follows its opening brace.
-fn group_heads(group: &str) -> Vec<String> {
-    let mut heads = Vec::new();
-    let (mut depth, mut start) = (0_usize, 0);
-    for (at, c) in group.char_indices() {
-        match c {
-            '{' => depth += 1,
-            '}' if depth > 0 => depth -= 1,
-            ',' if depth > 0 => {}
-            '}' | ',' => {
-                heads.push(head(group[start..at].trim_start()));
-                start = at + 1;
-                if c == '}' {
-                    break;
-                }
-            }
-            _ => {}
-        }
-    }
-    heads
-}
-
-fn head(text: &str) -> String {
-    text.chars()
-        .take_while(|c| c.is_alphanumeric() || *c == '_')
-        .collect()
 }
 
 fn dependencies<'a>(packages: &'a [Value], name: &str) -> BTreeSet<&'a str> {

@@ -1,7 +1,6 @@
 //! Project rules that the compiler cannot check: dependencies, the core's isolation, size limits and forbidden
 //! text.
 
-mod commands;
 mod engine;
 mod growth;
 mod layering;

@@ -39,7 +39,8 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("cli/src/client.rs", &["UnixStream"]),
     ("daemon/src/program/signals.rs", &["signal::unix"]),
     ("crates/support/src/systemd.rs", &["sd_notify"]),
-    ("cli/src/cmds/mount", &["fuser::", "signal::unix"]),
+    ("cli/src/commands/mount.rs", &["signal::unix"]),
+    ("crates/mount", &["fuser::"]),
 ];
 
 /// Returns each use of a specific interface as path, line and term.

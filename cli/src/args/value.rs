@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use p2p_sync_proto::home_path;
 
-use crate::when;
+use crate::text::when;
 
 /// Reads the path of an option: the `~` of `--socket=~/x` is one that no shell has seen.
 pub(super) fn path() -> impl TypedValueParser<Value = PathBuf> {

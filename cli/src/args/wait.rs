@@ -1,6 +1,8 @@
 //! The arguments of `syncctl wait`.
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
+
+use super::AllFolders;
 
 /// What `wait` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -24,4 +26,16 @@ impl Awaited {
             Self::Vault => "vault",
         }
     }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct WaitArgs {
+    /// Condition to wait for
+    #[arg(long = "for", value_name = "STATE")]
+    pub(crate) condition: Awaited,
+    /// With --for others: do not make the other devices read their copies
+    #[arg(long)]
+    pub(crate) quick: bool,
+    #[command(flatten)]
+    pub(crate) scope: AllFolders,
 }

@@ -11,21 +11,21 @@ use std::time::Duration;
 use p2p_sync_platform::ext::{MetadataExt as _, OsStringExt as _};
 use p2p_sync_proto::socket_path::{COMMON_NAME, SOCKET_RECORD, failure_name, folder_socket_name, real_path};
 use p2p_sync_proto::v1;
-use tokio::time::Instant;
 use tonic::transport;
 
 use super::selection::{self, path_of};
-use super::{Ambiguity, CONNECT_PAUSE, Channel, Client, Environment, Folders, HOW_TO_START, connect};
+use super::{
+    Ambiguity, CALL_TIMEOUT, Channel, Client, Environment, Folders, HOW_TO_START, connect, time_is_up,
+};
 use crate::args::Global;
 use crate::exit::{Exit, Failure};
-use crate::output::shell;
-use crate::{CALL_TIMEOUT, time_is_up};
+use crate::text::shell;
 
 /// The folder of a daemon that was started without one.
 const DEFAULT_FOLDER: &str = "sync_folder";
 /// The directory that marks the top of a synced folder.
 pub(crate) const MARKER: &str = ".p2p-sync";
-const NOT_RUNNING: &str = "NOT_RUNNING";
+pub(super) const NOT_RUNNING: &str = "NOT_RUNNING";
 
 /// What a command needs a connection for.
 #[derive(Debug, Clone)]
@@ -47,24 +47,6 @@ impl Purpose {
     };
 }
 
-/// Connects to the right daemon, and retries for `patience` while it is not running.
-pub(crate) async fn reach(
-    global: &Global,
-    wanted: &Purpose,
-    environment: &Environment,
-    patience: Duration,
-) -> Result<Channel, Failure> {
-    let deadline = Instant::now() + patience;
-    loop {
-        match reach_once(global, wanted, environment).await {
-            Err(failure) if failure.reason == NOT_RUNNING && Instant::now() + CONNECT_PAUSE <= deadline => {
-                tokio::time::sleep(CONNECT_PAUSE).await;
-            }
-            result => return result,
-        }
-    }
-}
-
 /// Asks a daemon which folder it syncs.
 pub(crate) async fn folder_of(channel: Channel, timeout: Duration) -> Result<PathBuf, Failure> {
     let mut client = Client::new(channel);
@@ -75,7 +57,7 @@ pub(crate) async fn folder_of(channel: Channel, timeout: Duration) -> Result<Pat
 }
 
 /// Asks a daemon for the paths of all its folders.
-pub(crate) async fn all_folders(channel: Channel, timeout: Duration) -> Result<Vec<PathBuf>, Failure> {
+pub(crate) async fn folder_paths(channel: Channel, timeout: Duration) -> Result<Vec<PathBuf>, Failure> {
     let mut client = Folders::new(channel);
     let call = client.list_folders(v1::ListFoldersRequest { without_status: true });
     let list = tokio::time::timeout(timeout, call)
@@ -89,7 +71,7 @@ pub(crate) async fn all_folders(channel: Channel, timeout: Duration) -> Result<V
         .collect())
 }
 
-async fn reach_once(
+pub(super) async fn reach_once(
     global: &Global,
     wanted: &Purpose,
     environment: &Environment,

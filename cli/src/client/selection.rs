@@ -11,10 +11,9 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status, transport};
 
-use super::Folders;
+use super::{Folders, time_is_up};
 use crate::exit::{Exit, Failure};
-use crate::output::escape;
-use crate::time_is_up;
+use crate::text::escape;
 
 /// A connection to the daemon on which calls go to the selected folder.
 pub(crate) type Channel = InterceptedService<transport::Channel, Selection>;

@@ -7,7 +7,7 @@ use p2p_sync_proto::socket_path::folder_socket_name;
 
 use super::*;
 use crate::args::Global;
-use crate::client::reach;
+use crate::client::{Ambiguity, Daemon, Purpose};
 
 /// Returns whether a command typed in `here` reaches a daemon whose only socket is `socket`. `Work` is a synced folder.
 async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> String) -> bool {
@@ -31,20 +31,19 @@ async fn reaches(here: &str, sync_dir: Option<&str>, socket: impl Fn(&Path) -> S
         run_dir: top.join("run"),
     };
     let global = Global {
-        has_yes: false,
         socket: None,
         folder: None,
         sync_dir: sync_dir.map(Into::into),
         json: false,
         timeout: None,
     };
-    let reached = reach(
-        &global,
-        &crate::client::Purpose::ONE_FOLDER,
-        &environment,
-        Duration::ZERO,
-    )
-    .await;
+    let client = Daemon {
+        global,
+        environment,
+        path: None,
+        ambiguity: Ambiguity::Fail,
+    };
+    let reached = client.reach(&Purpose::ONE_FOLDER, Duration::ZERO).await;
     reached
         .inspect_err(|failure| assert_eq!(failure.reason, "NOT_RUNNING"))
         .is_ok()

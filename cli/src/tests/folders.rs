@@ -6,11 +6,11 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{Fake, refusal};
 
-type Answer<T> = Result<Response<T>, Status>;
+type Reply<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl FolderService for Fake {
-    async fn list_folders(&self, _: Request<v1::ListFoldersRequest>) -> Answer<v1::ListFoldersResponse> {
+    async fn list_folders(&self, _: Request<v1::ListFoldersRequest>) -> Reply<v1::ListFoldersResponse> {
         let folder = v1::Folder {
             name: "sync".to_owned(),
             path: b"/srv/sync".to_vec(),
@@ -23,27 +23,27 @@ impl FolderService for Fake {
         }))
     }
 
-    async fn add_folder(&self, _: Request<v1::AddFolderRequest>) -> Answer<v1::AddFolderResponse> {
+    async fn add_folder(&self, _: Request<v1::AddFolderRequest>) -> Reply<v1::AddFolderResponse> {
         Err(refusal(Code::FailedPrecondition, "REFUSED"))
     }
 
-    async fn remove_folder(&self, _: Request<v1::RemoveFolderRequest>) -> Answer<v1::RemoveFolderResponse> {
+    async fn remove_folder(&self, _: Request<v1::RemoveFolderRequest>) -> Reply<v1::RemoveFolderResponse> {
         Err(refusal(Code::FailedPrecondition, "REFUSED"))
     }
 
-    async fn move_folder(&self, _: Request<v1::MoveFolderRequest>) -> Answer<v1::MoveFolderResponse> {
+    async fn move_folder(&self, _: Request<v1::MoveFolderRequest>) -> Reply<v1::MoveFolderResponse> {
         Err(refusal(Code::FailedPrecondition, "REFUSED"))
     }
 
-    async fn share_folder(&self, _: Request<v1::ShareFolderRequest>) -> Answer<v1::ShareFolderResponse> {
+    async fn share_folder(&self, _: Request<v1::ShareFolderRequest>) -> Reply<v1::ShareFolderResponse> {
         Err(refusal(Code::FailedPrecondition, "REFUSED"))
     }
 
-    async fn get_offer(&self, _: Request<v1::GetOfferRequest>) -> Answer<v1::GetOfferResponse> {
+    async fn get_offer(&self, _: Request<v1::GetOfferRequest>) -> Reply<v1::GetOfferResponse> {
         Err(refusal(Code::FailedPrecondition, "REFUSED"))
     }
 
-    async fn decline_offer(&self, _: Request<v1::DeclineOfferRequest>) -> Answer<v1::DeclineOfferResponse> {
+    async fn decline_offer(&self, _: Request<v1::DeclineOfferRequest>) -> Reply<v1::DeclineOfferResponse> {
         Err(refusal(Code::FailedPrecondition, "REFUSED"))
     }
 }

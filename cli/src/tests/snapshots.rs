@@ -9,7 +9,7 @@ use textwrap::core::display_width;
 use super::run;
 use crate::args::Cli;
 use crate::exit::Exit;
-use crate::layout::{WIDTH, wrap};
+use crate::text::layout::{WIDTH, wrap};
 
 const REFERENCE_INTRO: &str = "\
 # Command reference

@@ -4,9 +4,10 @@ use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::Session;
-use crate::layout::{WIDTH, table};
-use crate::output::{JsonPath, Stop, counted, escape, prose, short};
+use crate::exit::Stop;
+use crate::text::layout::{WIDTH, table};
+use crate::text::{JsonPath, counted, escape, prose, short};
+use crate::ui::Ui;
 use crate::view::{StatusJson, folder_state};
 
 #[derive(Debug, Serialize)]
@@ -40,13 +41,13 @@ pub(crate) const fn mode_name(mode: v1::FolderMode) -> &'static str {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct ListJson {
+pub(crate) struct FoldersJson {
     schema: &'static str,
     folders: Vec<FolderJson>,
     offers: Vec<serde_json::Value>,
 }
 
-impl From<&v1::ListFoldersResponse> for ListJson {
+impl From<&v1::ListFoldersResponse> for FoldersJson {
     fn from(list: &v1::ListFoldersResponse) -> Self {
         let offers = list.offers.iter().map(|offer| {
             let device = offer.device.clone().unwrap_or_default();
@@ -62,24 +63,24 @@ impl From<&v1::ListFoldersResponse> for ListJson {
 
 /// Shows `syncctl status` for all folders. Its JSON extends that of the default folder, which scripts may expect.
 pub(crate) fn show_status(
-    session: &mut Session<'_>,
+    ui: &mut Ui<'_>,
     list: &v1::ListFoldersResponse,
     problems: &[u64],
 ) -> Result<(), Stop> {
     #[derive(Serialize)]
-    struct Json {
+    struct AllStatusJson {
         #[serde(flatten)]
         default: StatusJson,
         folders: Vec<FolderJson>,
     }
-    let (all, text) = (ListJson::from(list), || render(list, problems));
+    let (all, text) = (FoldersJson::from(list), || render(list, problems));
     let default = list.folders.iter().find(|folder| folder.is_default);
     match default.and_then(|folder| folder.status.clone()) {
         Some(status) => {
             let (default, folders) = (status.into(), all.folders);
-            session.out.answer(&Json { default, folders }, text)
+            ui.answer(&AllStatusJson { default, folders }, text)
         }
-        None => session.out.answer(&all, text),
+        None => ui.answer(&all, text),
     }
 }
 

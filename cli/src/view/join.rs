@@ -3,13 +3,14 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::Session;
-use crate::output::{Stop, escape, number, or_null, short};
+use crate::exit::Stop;
+use crate::text::{escape, number, or_null, short};
+use crate::ui::Ui;
 use crate::view::reach::host_port;
 use crate::view::{JoinCountsJson, role};
 
 #[derive(Debug, Serialize)]
-struct Json<'a> {
+struct JoinJson<'a> {
     schema: &'static str,
     #[serde(serialize_with = "or_null")]
     group: &'a str,
@@ -20,8 +21,8 @@ struct Json<'a> {
 }
 
 /// Shows what came of a join.
-pub(crate) fn show(session: &mut Session<'_>, joined: &v1::JoinResponse, dry_run: bool) -> Result<(), Stop> {
-    let json = Json {
+pub(crate) fn show(ui: &mut Ui<'_>, joined: &v1::JoinResponse, dry_run: bool) -> Result<(), Stop> {
+    let json = JoinJson {
         schema: "p2psync.join/1",
         group: &joined.group_id,
         role: role(joined.role()),
@@ -29,7 +30,7 @@ pub(crate) fn show(session: &mut Session<'_>, joined: &v1::JoinResponse, dry_run
         addresses: &joined.addresses,
         counts: joined.counts.map(JoinCountsJson::from),
     };
-    session.out.answer(&json, || render(joined, dry_run))
+    ui.answer(&json, || render(joined, dry_run))
 }
 
 fn render(joined: &v1::JoinResponse, dry_run: bool) -> String {

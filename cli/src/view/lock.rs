@@ -3,13 +3,12 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::output::{JsonPath, escape};
+use crate::text::{JsonPath, escape, when};
 use crate::view::{DeviceJson, device_text};
-use crate::when;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct OneJson {
-    paths: Vec<PathJson>,
+    paths: Vec<LockedPathJson>,
     holder: Option<DeviceJson>,
     token: String,
     since: String,
@@ -21,7 +20,7 @@ pub(crate) struct OneJson {
 }
 
 #[derive(Debug, Serialize)]
-struct PathJson {
+struct LockedPathJson {
     #[serde(flatten)]
     path: JsonPath,
     directory: bool,
@@ -61,7 +60,7 @@ fn seconds(time: Option<prost_types::Timestamp>) -> String {
 }
 
 pub(crate) fn one(lock: v1::Lock) -> OneJson {
-    let path = |path: &v1::LockedPath| PathJson {
+    let path = |path: &v1::LockedPath| LockedPathJson {
         path: JsonPath::new(&path.path),
         directory: path.directory,
     };

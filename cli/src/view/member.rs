@@ -3,7 +3,7 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::output::{escape, or_null, short};
+use crate::text::{escape, or_null, short};
 
 /// A device, as it is named beside others.
 #[derive(Debug, Serialize)]

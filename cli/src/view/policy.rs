@@ -3,7 +3,7 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::output::{JsonPath, escape};
+use crate::text::{JsonPath, escape};
 
 #[derive(Debug, Serialize)]
 pub(crate) struct PolicyJson {

@@ -4,8 +4,7 @@ use p2p_sync_proto::v1::{Vault, VaultState, VaultWriter};
 use serde_json::{Value, json};
 
 use crate::exit::{Exit, Failure};
-use crate::output::{JsonPath, counted, escape, number, prose, size};
-use crate::when;
+use crate::text::{JsonPath, counted, escape, number, prose, size, when};
 
 /// The missing files that an error names.
 const MAX_NAMED: usize = 5;

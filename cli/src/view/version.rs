@@ -3,9 +3,8 @@
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
-use crate::output::{JsonPath, hex, or_null, size};
+use crate::text::{JsonPath, hex, or_null, size, when};
 use crate::view::{DeviceJson, device_text, role};
-use crate::when;
 
 /// One version as JSON.
 #[derive(Debug, Serialize)]
