@@ -28,7 +28,7 @@ use crate::sync::documents::Documents;
 use crate::sync::event_loop::changing::Changing;
 use crate::sync::event_loop::{Activity, LockFiles, Monitor, SaveChecks, Services, Transfers};
 use crate::sync::history::git::committed::Committed;
-use crate::sync::history::{AncestorCache, Ask, ContentRequests, History, Mergers, ancestors};
+use crate::sync::history::{AncestorCache, Ask, ContentRequests, History, Mergers, Source, ancestors};
 use crate::sync::ledger::{Judge, Ledger};
 use crate::sync::samba::Samba;
 use crate::sync::tasks::install::{self, DiskCommand, DiskEvent};
@@ -267,11 +267,14 @@ impl<'a> Wiring<'a> {
         let stamp = Renewal::new(opened.stamp.clone());
         let (disk, install) = install::spawn(installer.clone(), stamp, disk_sender, versions.waker())
             .map_err(DaemonError::Thread)?;
-        let history = History::new(view, writer, installer, texts, mergers.clone(), ask_sender);
-        let history = Arc::new(history);
+        let source = Source::new(view, installer, texts, ask_sender);
+        let history = Arc::new(History::new(source, writer, mergers.clone()));
         if !mergers.rules.is_empty() && !is_read_only {
             let notifications = self.device.notifications.subscribe();
-            tokio::spawn(ancestors::keep_ancestors(Arc::downgrade(&history), notifications));
+            tokio::spawn(ancestors::keep_ancestors(
+                Arc::downgrade(&history.ancestors),
+                notifications,
+            ));
         }
         let storage = Storage {
             history,

@@ -24,7 +24,7 @@ pub(crate) use self::command::{
     LedgerCommand, MAX_INVITE_USES, Obstacle, PairingCommand, QuarantineCommand, WhyAnswer,
 };
 pub(crate) use self::error::ControlError;
-pub(crate) use self::error::{error_text, own_reply};
+pub(crate) use self::error::{blocking, error_text, own_reply};
 pub(crate) use self::request::{
     DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
     UndoCommand, UndoTarget, VaultCommand,

@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use crate::sync::api::ledger::{
     EventRef, FollowPart, JudgedEvent, LedgerEvent, LedgerPage, ProveTarget, Proven, VerifyStep,
 };
-use crate::sync::api::{ControlError, LedgerCommand, ReplyTo};
+use crate::sync::api::{ControlError, LedgerCommand, ReplyTo, blocking};
 use p2p_sync_daemon_store::{AuditEnd, LedgerFile, LedgerReader, StoreError};
 
 /// Pages, events and proofs that are read at once; more wait.
@@ -252,13 +252,6 @@ impl Ledger {
         }
         Ok(())
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ControlError> + Send + 'static,
-) -> Result<T, ControlError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or(Err(ControlError::Stopping))
 }
 
 fn find(reader: &LedgerReader, event: &EventRef) -> Result<LedgerEvent, ControlError> {

@@ -201,3 +201,11 @@ pub(crate) fn own_reply<R, T>(reply: R, answer: impl FnOnce(R) -> Option<T>) -> 
     debug_assert!(answer.is_some(), "the engine replied to another command");
     answer.ok_or(ControlError::Internal("the engine replied to another command"))
 }
+
+/// Runs work that blocks on a thread of its own.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ControlError> + Send + 'static,
+) -> Result<T, ControlError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or(Err(ControlError::Stopping))
+}

@@ -63,7 +63,7 @@ impl IgnoreState {
 impl EventLoop {
     /// Starts the task for a `syncctl choose` command. A caller that has gone needs no answer.
     pub(super) fn choose(&self, command: ChoiceCommand) {
-        let history = &self.services.history;
+        let history = &self.services.history.selection;
         let selection = self.ignore.rules.clone().map(|rules| Selection {
             dirs: self.ignore.omitted_dirs(&self.engine),
             included: self.engine.included_dirs().cloned(),

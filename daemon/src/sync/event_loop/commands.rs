@@ -144,18 +144,18 @@ impl EventLoop {
                 skip,
                 limit,
                 reply,
-            } => self.services.history.list(path, skip, limit, reply),
+            } => self.services.history.versions.list(path, skip, limit, reply),
             ControlCommand::Ledger(command) => self.read_ledger(command),
             ControlCommand::Quarantine(command) => self.quarantine(command),
             ControlCommand::Conflict(command) => self.conflict(command),
             ControlCommand::Choice(command) => self.choose(command),
             ControlCommand::ReadVersion { path, pick, parts } => {
-                self.services.history.read_version(path, pick, parts);
+                self.services.history.versions.read_version(path, pick, parts);
             }
             ControlCommand::Restore { path, pick, steps } => match self.may_not_restore() {
                 // The queue is empty, so it accepts this.
                 Some(error) => drop(steps.try_send(Err(error))),
-                None => self.services.history.restore(path, pick, steps),
+                None => self.services.history.rewinder.restore(path, pick, steps),
             },
             ControlCommand::ConnectPeer { address, reply } => {
                 self.services.send(NetworkCommand::Dial { address });

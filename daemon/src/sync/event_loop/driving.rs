@@ -87,7 +87,7 @@ impl EventLoop {
                 // Summaries are hints.
                 EngineOutput::Summary(to, summary) => drop(self.services.summaries.try_send((to, summary))),
                 EngineOutput::FetchChanges(changes) => self.transfers.steer(&self.engine, changes),
-                EngineOutput::Merge(plan) => self.services.history.start_merge(plan),
+                EngineOutput::Merge(plan) => self.services.history.merges.start(plan),
                 EngineOutput::Merged(record) => self.services.log_merge(&record),
                 EngineOutput::Scrub(job) => self.services.scrubber.start(job),
                 EngineOutput::Damage(damage) => scrubbing::log_damage(&damage),

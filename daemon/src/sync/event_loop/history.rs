@@ -126,17 +126,17 @@ impl EventLoop {
     pub(super) fn quarantine(&self, command: QuarantineCommand) {
         let history = &self.services.history;
         match command {
-            QuarantineCommand::List { after, limit, reply } => history.quarantined(after, limit, reply),
+            QuarantineCommand::List { after, limit, reply } => history.quarantine.list(after, limit, reply),
             QuarantineCommand::Accept { path, version, reply } => {
                 match (path.as_ref()).map_or_else(|| self.may_not_restore(), |path| self.may_not_accept(path))
                 {
                     // The caller may have gone.
                     Some(error) => drop(reply.send(Err(error))),
-                    None => history.accept(path, version, reply),
+                    None => history.quarantine.accept(path, version, reply),
                 }
             }
             QuarantineCommand::Drop { path, version, reply } => {
-                history.drop_quarantined(path, version, reply);
+                history.quarantine.drop_quarantined(path, version, reply);
             }
         }
     }
@@ -145,18 +145,18 @@ impl EventLoop {
     pub(super) fn conflict(&self, command: ConflictCommand) {
         let history = &self.services.history;
         match command {
-            ConflictCommand::List(wanted, reply) => history.conflicts(wanted, reply),
+            ConflictCommand::List(wanted, reply) => history.conflicts.list(wanted, reply),
             ConflictCommand::Merge(path, reply) => match self.may_not_accept(&path) {
                 // The caller may have gone.
                 Some(error) => drop(reply.send(Err(error))),
-                None => history.merge_with_program(path, reply),
+                None => history.merges.merge_with_program(path, reply),
             },
             ConflictCommand::Settle(choice, reply) => {
                 let mut places = std::iter::once(&choice.path).chain(choice.own.iter().map(|own| &own.path));
                 match places.find_map(|path| self.may_not_accept(path)) {
                     // The caller may have gone.
                     Some(error) => drop(reply.send(Err(error))),
-                    None => history.settle_conflict(choice, reply),
+                    None => history.conflicts.settle(choice, reply),
                 }
             }
         }

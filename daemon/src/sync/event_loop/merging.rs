@@ -21,7 +21,7 @@ impl Services {
     /// Updates the merges that `status` shows.
     pub(super) fn publish_merges(&self, engine: &SyncEngine) {
         let recent = engine.recent_merges(clock::now().wall_ms, &self.view);
-        self.history.set_recent_merges(recent);
+        self.history.merges.set_recent(recent);
     }
 }
 

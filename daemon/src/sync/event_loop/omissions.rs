@@ -123,10 +123,10 @@ impl Monitor {
             };
             own.counting.spawn(async move {
                 let start = Instant::now();
-                announce(history.count_omitted(may_be_omitted).await.ok());
+                announce(history.inventory.count_omitted(may_be_omitted).await.ok());
                 if let Some(scope) = scope {
                     let rules = Arc::clone(&scope.rules);
-                    let mut found = history.withdrawable(scope).await.unwrap_or_default();
+                    let mut found = history.inventory.withdrawable(scope).await.unwrap_or_default();
                     // Nobody waits for what a rule of the group ignores.
                     found.retain(|path, _| rules.own_verdict(path, true) == OwnVerdict::Ignored);
                     undelivered.store(found.values().map(|it| it.undelivered).sum(), Ordering::Relaxed);

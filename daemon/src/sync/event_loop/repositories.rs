@@ -165,7 +165,7 @@ impl Repositories {
 
     /// Collects a finished check and starts the next; returns whether it must be called again even if nothing else happens.
     pub(super) fn check(&mut self, engine: &SyncEngine, services: &Services) -> bool {
-        let (view, history) = (&services.view, services.history.clone());
+        let (view, git) = (&services.view, services.history.git.clone());
         if let Some(task) = &mut self.running {
             let Some(finished) = task.now_or_never() else {
                 return true;
@@ -174,7 +174,7 @@ impl Repositories {
             finished.into_iter().for_each(|finished| self.finish(finished));
         }
         if !std::mem::replace(&mut self.is_listed, true) {
-            self.running = Some(spawn_blocking(move || Finished::Listed(history.repositories())));
+            self.running = Some(spawn_blocking(move || Finished::Listed(git.repositories())));
             return true;
         }
         if !self.locked.is_empty() {
@@ -217,7 +217,7 @@ impl Repositories {
                 && dir.file("HEAD").is_some_and(|head| engine.may_write(&head));
             let me = engine.device();
             self.running = Some(spawn_blocking(move || {
-                let result = history.check_repository(
+                let result = git.check_repository(
                     &dir,
                     me,
                     if may_write { check.depth } else { Depth::Report },

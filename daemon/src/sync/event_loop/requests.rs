@@ -64,7 +64,10 @@ impl EventLoop {
                     .chain(self.transfers.vault.source())
                     .collect();
                 let reader = Arc::clone(&self.transfers.chunk_reader);
-                self.services.history.read_chunk(reader, chunk, members, reply);
+                self.services
+                    .history
+                    .tree
+                    .read_chunk(reader, chunk, members, reply);
             }
             LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,
             LoopRequest::PauseUntil(wall_ms, reply) => {

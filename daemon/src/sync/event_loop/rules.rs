@@ -180,7 +180,7 @@ impl IgnoreState {
             None => {
                 let (sender, receiver) = watch::channel(current);
                 self.versions = Some(sender);
-                services.history.store_group_rules(receiver);
+                services.history.group_rules.follow(receiver);
             }
         }
     }

@@ -93,7 +93,11 @@ impl EventLoop {
             let Ok(missing) = missing.await else { return };
             contents.retain(|_, content| missing.contains(content));
             let gone = contents.clone().into_iter().filter(|_| may_use_earlier);
-            let earlier = history.with_earlier(gone.collect()).await.unwrap_or_default();
+            let earlier = history
+                .availability
+                .with_earlier(gone.collect())
+                .await
+                .unwrap_or_default();
             for (path, outcome) in report
                 .iter_mut()
                 .flatten()

@@ -7,7 +7,7 @@ mod cache;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::{Notification, StateView as _};
@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub(crate) use self::cache::AncestorCache;
 use self::cache::seconds;
-use crate::sync::api::ControlError;
-use crate::sync::history::History;
+use crate::sync::api::{ControlError, blocking};
+use crate::sync::history::{Mergers, Source};
 
 /// The largest text that is kept.
 const MAX_TEXT: u64 = 256 << 10;
@@ -52,17 +52,24 @@ struct Candidate {
     size: u64,
 }
 
-/// Runs until the daemon stops.
-pub(crate) async fn keep_ancestors(history: Weak<History>, notifications: Receiver<Notification>) {
+/// Copies mergeable files to the [`AncestorCache`].
+#[derive(Debug)]
+pub(crate) struct AncestorKeeper {
+    pub(super) source: Arc<Source>,
+    pub(super) mergers: Arc<Mergers>,
+}
+
+/// Runs until the folder stops.
+pub(crate) async fn keep_ancestors(keeper: Weak<AncestorKeeper>, notifications: Receiver<Notification>) {
     let (missed, sweeps) = watch::channel(());
     tokio::select! {
-        _ = follow_saves(&history, notifications, missed) => {}
-        _ = run_sweeps(&history, sweeps) => {}
+        _ = follow_saves(&keeper, notifications, missed) => {}
+        _ = run_sweeps(&keeper, sweeps) => {}
     }
 }
 
 async fn follow_saves(
-    history: &Weak<History>,
+    keeper: &Weak<AncestorKeeper>,
     mut notifications: Receiver<Notification>,
     missed: watch::Sender<()>,
 ) -> Option<()> {
@@ -84,7 +91,7 @@ async fn follow_saves(
             next = timeout_at(due, notifications.recv()).await;
         }
         if !written.is_empty()
-            && !history
+            && !keeper
                 .upgrade()?
                 .blocking(move |this| this.keep_saves(written))
                 .await
@@ -95,15 +102,15 @@ async fn follow_saves(
     }
 }
 
-async fn run_sweeps(history: &Weak<History>, mut missed: watch::Receiver<()>) -> Option<()> {
+async fn run_sweeps(keeper: &Weak<AncestorKeeper>, mut missed: watch::Receiver<()>) -> Option<()> {
     loop {
         while let Ok(result) = timeout(QUIET, missed.changed()).await {
             result.ok()?;
         }
-        let mut files = newest_files(history).await?.into_iter();
+        let mut files = newest_files(keeper).await?.into_iter();
         while files.len() > 0 {
             let batch: Vec<_> = files.by_ref().take(COPY_STEP).map(|file| file.0).collect();
-            if !throttled(history, move |this| Ok(this.keep(&batch))).await? {
+            if !throttled(keeper, move |this| Ok(this.keep(&batch))).await? {
                 break;
             }
         }
@@ -112,11 +119,13 @@ async fn run_sweeps(history: &Weak<History>, mut missed: watch::Receiver<()>) ->
     }
 }
 
-async fn newest_files(history: &Weak<History>) -> Option<Vec<Reverse<Candidate>>> {
+async fn newest_files(keeper: &Weak<AncestorKeeper>) -> Option<Vec<Reverse<Candidate>>> {
     let (mut newest, mut after) = (BinaryHeap::new(), None);
     loop {
-        let list = move |this: &History| {
-            let rows = this.read(|view| Ok(view.installed_after(after.as_ref(), LIST_STEP)))?;
+        let list = move |this: &AncestorKeeper| {
+            let rows = this
+                .source
+                .read(|view| Ok(view.installed_after(after.as_ref(), LIST_STEP)))?;
             let last = rows.get(LIST_STEP - 1).map(|(path, _)| path.clone());
             let is_synced = |(_, row): &(_, p2p_sync_core::tree::Installed)| !row.dots.is_empty();
             let rows = rows
@@ -129,7 +138,7 @@ async fn newest_files(history: &Weak<History>) -> Option<Vec<Reverse<Candidate>>
                 last,
             ))
         };
-        let (files, last) = throttled(history, list).await?;
+        let (files, last) = throttled(keeper, list).await?;
         newest.extend(files.into_iter().map(Reverse));
         while newest.len() > MAX_SWEPT {
             newest.pop();
@@ -142,21 +151,28 @@ async fn newest_files(history: &Weak<History>) -> Option<Vec<Reverse<Candidate>>
 }
 
 async fn throttled<T: Send + 'static>(
-    history: &Weak<History>,
-    step: impl FnOnce(&History) -> Result<T, ControlError> + Send + 'static,
+    keeper: &Weak<AncestorKeeper>,
+    step: impl FnOnce(&AncestorKeeper) -> Result<T, ControlError> + Send + 'static,
 ) -> Option<T> {
     let began = Instant::now();
-    let result = history.upgrade()?.blocking(step).await.ok()?;
+    let result = keeper.upgrade()?.blocking(step).await.ok()?;
     sleep(began.elapsed() * REST_FACTOR).await;
     Some(result)
 }
 
-impl History {
+impl AncestorKeeper {
+    async fn blocking<T: Send + 'static>(
+        self: Arc<Self>,
+        step: impl FnOnce(&Self) -> Result<T, ControlError> + Send + 'static,
+    ) -> Result<T, ControlError> {
+        blocking(move || step(&self)).await
+    }
+
     /// Keeps files that were just synced; returns `false` if it left some to a sweep. An edited text of any kind is kept, since a
     /// user may merge it by command.
     fn keep_saves(&self, paths: BTreeSet<RelPath>) -> Result<bool, ControlError> {
         let is_mergeable = |path: &RelPath| self.mergers.rules.needs_ancestor(path);
-        let (mut edited, new): (Vec<_>, Vec<_>) = self.read(|view| {
+        let (mut edited, new): (Vec<_>, Vec<_>) = self.source.read(|view| {
             Ok(view.together(|view| {
                 paths
                     .into_iter()
@@ -168,7 +184,7 @@ impl History {
         let is_complete = new.len() <= MAX_SAVES;
         let paths = edited.into_iter().chain(new.into_iter().filter(|_| is_complete));
         let changed = seconds(SystemTime::now());
-        let files: Vec<_> = self.read(|view| {
+        let files: Vec<_> = self.source.read(|view| {
             let files = paths.filter_map(|path| self.candidate(path.clone(), &view.installed(&path)?.entry));
             Ok(files.map(|file| Candidate { changed, ..file }).collect())
         })?;
@@ -190,7 +206,7 @@ impl History {
 
     /// Copies files to the cache; returns whether it has room for older ones.
     fn keep(&self, files: &[Candidate]) -> bool {
-        let result = self.ancestors.write(|cache| {
+        let result = self.source.ancestors.write(|cache| {
             for file in files {
                 if cache.renew(&file.content, file.changed)? {
                     continue;
@@ -199,7 +215,7 @@ impl History {
                     return Ok(false);
                 }
                 // A purge could not name bytes that were never published.
-                if let Ok(text) = self.installer.read_up_to(&file.path, file.size)
+                if let Ok(text) = self.source.installer.read_up_to(&file.path, file.size)
                     && (is_text(&text) || self.mergers.program(&file.path).is_some())
                     && ContentHash::of(&text) == file.content
                 {

@@ -8,16 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{PeerStatus, StateView as _};
-use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Entry, Installed, Node};
-use p2p_sync_folder::file_set::find_snapshot;
-use p2p_sync_folder::ignore_rules::GroupVersions;
+use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_proto::words::{escape, listed};
 use tokio::sync::oneshot;
 
-use super::{Ask, History, browsing, lookup};
+use super::source::Source;
+use super::{Ask, browsing, lookup};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::NameFilter;
 use crate::sync::api::history::{
@@ -31,9 +29,6 @@ use p2p_sync_daemon_transfer::vault::VAULT;
 const LISTING_PATIENCE: Duration = Duration::from_secs(3);
 /// The same for the last copies, for which a member may read thousands of files. The web UI waits 30 seconds.
 const LEAVING_PATIENCE: Duration = Duration::from_secs(20);
-
-/// The files with one content that are examined.
-const MAX_COPIES: usize = 16;
 
 /// The answers of the vault and all other members, including the offline ones.
 struct Survey(Vec<(PeerStatus, Holdings)>);
@@ -59,42 +54,20 @@ struct StoredDeletion {
     contents: Vec<Content>,
 }
 
-impl History {
-    /// Returns a content that this device keeps outside its old versions: a merge ancestor, or former ignore rules.
-    pub(super) fn cached(&self, content: &ContentHash) -> Option<Vec<u8>> {
-        let group_rules = || GroupVersions::of(self.installer.folder()).get(content);
-        self.ancestors.read(content).or_else(group_rules)
-    }
+/// Finds the devices that store a version.
+#[derive(Debug, Clone)]
+pub(crate) struct Availability {
+    pub(super) source: Arc<Source>,
+}
 
-    /// Returns where this device has a content. A file of the folder may have been changed or deleted since its scan.
-    pub(super) fn stored(&self, view: &StoreView, content: &ContentHash) -> AtHand {
-        let is_unchanged = |(path, row): &(RelPath, Installed)| {
-            let found = self.installer.examine(path).ok().flatten();
-            found.is_some_and(|it| (it.size, it.mtime_ns) == (row.fingerprint.size, row.fingerprint.mtime_ns))
-        };
-        if view
-            .paths_with_content(content, MAX_COPIES)
-            .iter()
-            .any(is_unchanged)
-        {
-            AtHand::Folder
-        } else if !self.old_versions.with_content(content, 1).is_empty()
-            || find_snapshot(self.old_versions.path(), content).is_some()
-            || self.cached(content).is_some()
-        {
-            AtHand::Versions
-        } else {
-            AtHand::No
-        }
-    }
-
+impl Availability {
     async fn ask_members(
         &self,
         contents: BTreeSet<Content>,
         limit: Duration,
     ) -> Result<Survey, ControlError> {
         let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Survey {
+        self.source.ask(Ask::Survey {
             contents,
             limit,
             reply,
@@ -108,14 +81,11 @@ impl History {
         Ok(Survey(members.into_iter().map(with_answer).collect()))
     }
 
-    pub(super) async fn locate(
-        self: &Arc<Self>,
-        contents: BTreeSet<Content>,
-    ) -> Result<Locations, ControlError> {
+    pub(crate) async fn locate(&self, contents: BTreeSet<Content>) -> Result<Locations, ControlError> {
         let mut lacking = contents.clone();
-        let lacking = self.blocking(move |this| {
-            this.read(|view| {
-                lacking.retain(|(hash, size)| *size > 0 && this.stored(view, hash) == AtHand::No);
+        let lacking = self.source.blocking(move |source| {
+            source.read(|view| {
+                lacking.retain(|(hash, size)| *size > 0 && source.stored(view, hash) == AtHand::No);
                 Ok(lacking)
             })
         });
@@ -136,27 +106,19 @@ impl History {
     }
 
     /// Like [`Self::explain_missing`], for the file that `pick` selects.
-    pub(super) async fn explain_pick(
-        self: &Arc<Self>,
-        path: RelPath,
-        pick: Pick,
-    ) -> Result<String, ControlError> {
-        let entry = self.picked(path.clone(), pick).await?.entry;
+    pub(crate) async fn explain_pick(&self, path: RelPath, pick: Pick) -> Result<String, ControlError> {
+        let entry = self.source.picked(path.clone(), pick).await?.entry;
         self.explain_missing(path, &entry.ok_or(ControlError::NotAtHand)?)
             .await
     }
 
     /// Explains why a version of a file could not be fetched, and names the newest one that can, except the current one.
-    pub(super) async fn explain_missing(
-        self: &Arc<Self>,
-        path: RelPath,
-        entry: &Entry,
-    ) -> Result<String, ControlError> {
+    pub(super) async fn explain_missing(&self, path: RelPath, entry: &Entry) -> Result<String, ControlError> {
         let wanted = content(entry).ok_or(ControlError::NotAtHand)?;
-        let list = move |this: &Self| {
-            this.read(|view| lookup::all(view, &this.dates(view).timeline, &this.old_versions, &path))
+        let list = move |source: &Source| {
+            source.read(|view| lookup::all(view, &source.dates(view).timeline, &source.old_versions, &path))
         };
-        let versions = self.blocking(list).await?;
+        let versions = self.source.blocking(list).await?;
         let file = |version: &PathVersion| content(version.entry.as_ref()?);
         let current = versions.iter().find(|it| it.current).and_then(file);
         let others = versions
@@ -198,10 +160,10 @@ impl History {
 
     /// Returns those of the paths for which an earlier version than their missing content can be fetched.
     pub(crate) async fn with_earlier(
-        self: &Arc<Self>,
+        &self,
         missing: Vec<(RelPath, Content)>,
     ) -> Result<BTreeSet<RelPath>, ControlError> {
-        let earlier = self.query(move |view| {
+        let earlier = self.source.query(move |view| {
             let earlier = |(path, missing): (RelPath, Content)| {
                 let mut versions = view.versions_of(&path);
                 versions.sort_by_key(|version| Reverse(version.order()));
@@ -229,11 +191,11 @@ impl History {
     }
 
     /// Lists the deleted files of which no member confirms a version that is as new as the newest one stored here.
-    pub(super) async fn last_copies(self: &Arc<Self>) -> Result<LastCopies, ControlError> {
-        let this = Arc::clone(self);
-        let mut stored = self.query(move |view| this.stored_deletions(view)).await?;
+    pub(crate) async fn last_copies(&self) -> Result<LastCopies, ControlError> {
+        let this = self.clone();
+        let mut stored = self.source.query(move |view| this.stored_deletions(view)).await?;
         // No member could get these from this device anyway.
-        let rules = self.ignore_rules().await?;
+        let rules = self.source.ignore_rules().await?;
         stored.retain(|file| !rules.is_ignored(&file.copy.path, false));
         let contents = stored.iter().flat_map(|file| file.contents.iter().copied());
         let mut survey = self.ask_members(contents.collect(), LEAVING_PATIENCE).await?;
@@ -258,7 +220,7 @@ impl History {
                 .filter_map(|it| Some((it.dot, content(it.entry.as_ref()?)?)));
             for (dot, (hash, size)) in files.filter(|(_, (_, size))| *size > 0) {
                 contents.push((hash, size));
-                match lookup::at_hand(view, &self.old_versions, &hash) {
+                match lookup::at_hand(view, &self.source.old_versions, &hash) {
                     AtHand::No => {}
                     AtHand::Versions => {
                         let (path, version) = (path.clone(), lookup::id_of(dot));
@@ -271,7 +233,7 @@ impl History {
             }
             None
         };
-        let deleted = browsing::deleted(view, None, &NameFilter::new(""), 0, usize::MAX, self);
+        let deleted = browsing::deleted(view, None, &NameFilter::new(""), 0, usize::MAX, &self.source);
         deleted.iter().filter_map(|it| stored(&it.path)).collect()
     }
 }
@@ -295,7 +257,7 @@ fn names<'m>(members: impl Iterator<Item = (&'m PeerStatus, bool)>) -> String {
     listed(names.collect()).unwrap_or_default()
 }
 
-pub(crate) fn local_time(ms: u64) -> String {
+fn local_time(ms: u64) -> String {
     let time = jiff::Timestamp::from_millisecond(ms.cast_signed()).unwrap_or_default();
     time.to_zoned_datetime(jiff::tz::TimeZone::system())
         .strftime("%Y-%m-%d %H:%M")

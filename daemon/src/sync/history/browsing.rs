@@ -1,25 +1,27 @@
-//! Answers the file browser: missing, matching, past and deleted entries, and the bytes of a version.
+//! Answers the file browser: missing, matching, past and deleted entries.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
-use p2p_sync_core::tree::{Entry, Node};
+use p2p_sync_core::tree::Entry;
 use tokio::sync::oneshot;
 
 use super::events::Events;
 use super::lookup::path_then;
 use super::renames::Renamed;
+use super::source::Source;
+use super::tree::Tree;
 use super::{History, lookup};
 use crate::sync::api::ControlError;
-use crate::sync::api::files::{Deleted, FilesCommand, Listed, MAX_MATCHES, NameFilter, OpenVersion};
-use crate::sync::api::history::Pick;
+use crate::sync::api::files::{Deleted, FilesCommand, Listed, MAX_MATCHES, NameFilter};
 use p2p_sync_daemon_store::StoreView;
 
 /// Deletions this close before that of their directory count as part of it.
@@ -32,35 +34,26 @@ impl History {
         tokio::spawn(async move {
             match command {
                 FilesCommand::Missing(dir, reply) => {
-                    let list = move |view: &StoreView| listed(view.missing_children(dir.as_ref()));
-                    answer(reply, this.query(list)).await;
+                    answer(reply, this.tree.missing(dir)).await;
                 }
-                FilesCommand::IgnoredButRecorded(reply) => answer(reply, this.ignored_but_recorded()).await,
-                FilesCommand::Withdrawable(scope, reply) => answer(reply, this.withdrawable(scope)).await,
-                FilesCommand::LocalSize(reply) => answer(reply, this.local_size()).await,
+                FilesCommand::IgnoredButRecorded(reply) => {
+                    answer(reply, this.inventory.ignored_but_recorded()).await
+                }
+                FilesCommand::Withdrawable(scope, reply) => {
+                    answer(reply, this.inventory.withdrawable(scope)).await
+                }
+                FilesCommand::LocalSize(reply) => answer(reply, this.inventory.local_size()).await,
                 FilesCommand::Backlogs(report, query, reply) => {
-                    answer(reply, this.query(move |view| report.backlogs(view, &query))).await;
+                    answer(reply, this.inventory.backlogs(report, query)).await;
                 }
                 FilesCommand::SavedBy(dots, reply) => {
-                    answer(
-                        reply,
-                        this.query(move |view| super::events::saved_by(view, &dots)),
-                    )
-                    .await;
+                    answer(reply, this.versions.saved_by(dots)).await;
                 }
                 FilesCommand::Search(dir, filter, reply) => {
-                    answer(reply, this.query(move |view| search(view, dir.as_ref(), &filter))).await;
+                    answer(reply, this.tree.search(dir, filter)).await;
                 }
                 FilesCommand::Before(dir, time, reply) => {
-                    let history = Arc::clone(&this);
-                    let list = move |view: &StoreView| {
-                        before(
-                            view,
-                            dir.as_ref(),
-                            &history.dates(view).timeline.before(lookup::millis(time)),
-                        )
-                    };
-                    answer(reply, this.query(list)).await;
+                    answer(reply, this.tree.before(dir, time)).await;
                 }
                 FilesCommand::Entry {
                     path,
@@ -68,10 +61,10 @@ impl History {
                     follows_renames,
                     reply,
                 } => {
-                    answer(reply, this.entry(path, before, follows_renames)).await;
+                    answer(reply, this.tree.entry(path, before, follows_renames)).await;
                 }
                 FilesCommand::Children(dir, before, reply) => {
-                    answer(reply, this.children(dir, before)).await;
+                    answer(reply, this.tree.children(dir, before)).await;
                 }
                 FilesCommand::Deleted {
                     dir,
@@ -80,75 +73,89 @@ impl History {
                     limit,
                     reply,
                 } => {
-                    let history = Arc::clone(&this);
-                    let list =
-                        move |view: &StoreView| deleted(view, dir.as_ref(), &filter, skip, limit, &history);
-                    answer(reply, this.query(list)).await;
+                    answer(reply, this.tree.deleted(dir, filter, skip, limit)).await;
                 }
-                FilesCommand::Locate(contents, reply) => answer(reply, this.locate(contents)).await,
+                FilesCommand::Locate(contents, reply) => {
+                    answer(reply, this.availability.locate(contents)).await
+                }
                 FilesCommand::ExplainMissing(path, pick, reply) => {
-                    answer(reply, this.explain_pick(path, pick)).await;
+                    answer(reply, this.availability.explain_pick(path, pick)).await;
                 }
-                FilesCommand::LastCopies(reply) => answer(reply, this.last_copies()).await,
-                FilesCommand::Rewind(command, reply) => super::rewind::run(this, command, reply).await,
+                FilesCommand::LastCopies(reply) => answer(reply, this.availability.last_copies()).await,
+                FilesCommand::Rewind(command, reply) => this.rewinder.rewind(command, reply).await,
                 FilesCommand::PreviewRestore(path, time, reply) => {
-                    answer(reply, this.preview_restore(path, time)).await;
+                    answer(reply, this.rewinder.preview_restore(path, time)).await;
                 }
                 FilesCommand::Open(path, pick, most, reply) => {
-                    answer(reply, this.open_version(path, pick, most)).await;
+                    answer(reply, this.versions.open_version(path, pick, most)).await;
                 }
-                FilesCommand::BeginUpload(request, reply) => answer(reply, this.begin_upload(request)).await,
+                FilesCommand::BeginUpload(request, reply) => {
+                    answer(reply, this.uploads.begin_upload(request)).await
+                }
                 FilesCommand::FinishUpload(upload, reply) => {
-                    drop(reply.send(this.finish_upload(*upload).await));
+                    drop(reply.send(this.uploads.finish_upload(*upload).await));
                 }
-                FilesCommand::MakeDirectory(path, reply) => drop(reply.send(this.make_directory(path).await)),
-                FilesCommand::Rename(moves, reply) => drop(reply.send(this.rename(moves).await)),
-                FilesCommand::PreviewDelete(paths, reply) => answer(reply, this.preview_delete(paths)).await,
+                FilesCommand::MakeDirectory(path, reply) => {
+                    drop(reply.send(this.uploads.make_directory(path).await))
+                }
+                FilesCommand::Rename(moves, reply) => drop(reply.send(this.file_actions.rename(moves).await)),
+                FilesCommand::PreviewDelete(paths, reply) => {
+                    answer(reply, this.file_actions.preview_delete(paths)).await
+                }
                 FilesCommand::Delete(paths, state, reply) => {
-                    drop(reply.send(this.delete(paths, state).await));
+                    drop(reply.send(this.file_actions.delete(paths, state).await));
                 }
                 FilesCommand::WaitUntilPublished(path, node, reply) => {
-                    answer(reply, this.wait_until_published(path, node)).await;
+                    answer(reply, this.uploads.wait_until_published(path, node)).await;
                 }
             }
         });
     }
+}
 
-    pub(crate) async fn query<T: Send + 'static>(
-        self: &Arc<Self>,
-        query: impl FnOnce(&StoreView) -> T + Send + 'static,
-    ) -> Result<T, ControlError> {
-        self.blocking(move |this| this.read(|view| Ok(view.together(query))))
+impl Tree {
+    /// Lists the children of a directory that may not be on this device.
+    pub(crate) async fn missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, ControlError> {
+        self.source
+            .query(move |view| listed(view.missing_children(dir.as_ref())))
             .await
     }
 
-    async fn open_version(
-        self: &Arc<Self>,
-        path: RelPath,
-        pick: Option<Pick>,
-        most: u64,
-    ) -> Result<OpenVersion, ControlError> {
-        let _permit = self.reading.acquire().await.map_err(|_| ControlError::Stopping)?;
-        let entry = match pick {
-            Some(pick) => self.picked(path.clone(), pick).await?.entry,
-            None => self.entry(path.clone(), None, false).await?.entry,
-        };
-        let Some(Node::File { content, size }) = entry.map(|entry| entry.node) else {
-            let why = format!("This version of {path} is not a regular file");
-            return Err(ControlError::NoVersion(why));
-        };
-        let (file, held) = if (1..=most).contains(&size) {
-            let (file, _, held) = self.open(content, size).await?;
-            (Some(file), Some(held))
-        } else {
-            (None, None)
-        };
-        Ok(OpenVersion {
-            file,
-            size,
-            content,
-            guard: Box::new(held),
-        })
+    /// Lists up to [`MAX_MATCHES`] paths below a directory.
+    pub(crate) async fn search(
+        &self,
+        dir: Option<RelPath>,
+        filter: NameFilter,
+    ) -> Result<Vec<Listed>, ControlError> {
+        self.source
+            .query(move |view| search(view, dir.as_ref(), &filter))
+            .await
+    }
+
+    /// Lists the children that a directory had before a time.
+    pub(crate) async fn before(
+        &self,
+        dir: Option<RelPath>,
+        time: SystemTime,
+    ) -> Result<Vec<Listed>, ControlError> {
+        let moment = self.source.moment(time).await?;
+        self.source
+            .query(move |view| before(view, dir.as_ref(), &moment))
+            .await
+    }
+
+    /// Lists deletions below a directory, newest first.
+    pub(crate) async fn deleted(
+        &self,
+        dir: Option<RelPath>,
+        filter: NameFilter,
+        skip: usize,
+        limit: usize,
+    ) -> Result<Vec<Deleted>, ControlError> {
+        let source = Arc::clone(&self.source);
+        self.source
+            .query(move |view| deleted(view, dir.as_ref(), &filter, skip, limit, &source))
+            .await
     }
 }
 
@@ -225,8 +232,8 @@ struct Deletion {
     written_ms: u64,
 }
 
-fn deletions(view: &StoreView, dir: Option<&RelPath>, history: &History) -> BTreeMap<RelPath, Deletion> {
-    let (mut all, dates) = (BTreeMap::new(), history.dates(view));
+fn deletions(view: &StoreView, dir: Option<&RelPath>, source: &Source) -> BTreeMap<RelPath, Deletion> {
+    let (mut all, dates) = (BTreeMap::new(), source.dates(view));
     view.for_each_deleted(dir, |path, version| {
         let written = version
             .base
@@ -260,9 +267,9 @@ pub(super) fn deleted(
     filter: &NameFilter,
     skip: usize,
     limit: usize,
-    history: &History,
+    source: &Source,
 ) -> Vec<Deleted> {
-    let all = deletions(view, dir, history);
+    let all = deletions(view, dir, source);
     let mut matching: Vec<_> = all.iter().filter(|(path, _)| filter.matches(path)).collect();
     // The sort is stable, so the paths of one event stay in order.
     matching.sort_by_key(|(_, deletion)| Reverse(deletion.hlc));
@@ -271,11 +278,11 @@ pub(super) fn deleted(
             .versions_of(path)
             .into_iter()
             .filter_map(|it| it.node()?.content());
-        contents.any(|content| !history.old_versions.with_content(&content, 1).is_empty())
+        contents.any(|content| !source.old_versions.with_content(&content, 1).is_empty())
     };
     // A withdrawal deleted nothing here if this device keeps the file, or never had it.
     let was_removed_here = |path: &RelPath| {
-        !history.installer.is_taken(path)
+        !source.installer.is_taken(path)
             && (has_old_version(path) || below(&all, path).any(|(it, _)| has_old_version(it)))
     };
     let (mut events, mut renamed) = (Events::default(), None);

@@ -16,11 +16,12 @@ use p2p_sync_folder::installer::{KnownFile, Survey};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_platform::process;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use super::parts::Selection;
-use super::{Ask, History, parts};
+use super::source::Source;
+use super::{Ask, parts};
 use crate::sync::api::selection::{LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
 use crate::sync::api::{ControlError, ReplyTo};
 
@@ -48,34 +49,41 @@ pub(crate) enum SelectionAsk {
     GroupRulesMissing(Option<String>),
 }
 
-impl History {
+/// Lists, excludes and includes directories.
+#[derive(Debug, Clone)]
+pub(crate) struct SelectiveSync {
+    source: Arc<Source>,
+    choosing: Arc<Semaphore>,
+}
+
+impl SelectiveSync {
+    pub(super) fn new(source: Arc<Source>) -> Self {
+        let choosing = Arc::new(Semaphore::new(1));
+        Self { source, choosing }
+    }
+
     /// Lists a directory of the group's folder.
-    pub(crate) fn list_parts(
-        self: &Arc<Self>,
-        dir: Option<RelPath>,
-        selection: Selection,
-        reply: ReplyTo<Parts>,
-    ) {
-        let this = Arc::clone(self);
+    pub(crate) fn list_parts(&self, dir: Option<RelPath>, selection: Selection, reply: ReplyTo<Parts>) {
+        let this = self.clone();
         tokio::spawn(async move {
-            let list = move |this: &Self| {
-                let parts = this.read(|view| {
+            let list = move |source: &Source| {
+                let parts = source.read(|view| {
                     Ok(parts::list(
                         view,
                         &selection,
-                        this.installer.folder(),
+                        source.installer.folder(),
                         dir.as_ref(),
                     ))
                 })?;
                 parts.ok_or(ControlError::NoDirectory { path: dir })
             };
-            let _ = reply.send(this.blocking(list).await);
+            let _ = reply.send(this.source.blocking(list).await);
         });
     }
 
     /// Excludes directories and reports the progress of their removal.
-    pub(crate) fn leave_out(self: &Arc<Self>, dirs: Vec<RelPath>, steps: Steps) {
-        let this = Arc::clone(self);
+    pub(crate) fn leave_out(&self, dirs: Vec<RelPath>, steps: Steps) {
+        let this = self.clone();
         tokio::spawn(async move {
             let result = this.run_leave_out(dirs, &steps).await;
             let last = result.map(|step| LeaveStep { done: true, ..step });
@@ -83,75 +91,36 @@ impl History {
         });
     }
 
-    async fn run_leave_out(
-        self: &Arc<Self>,
-        dirs: Vec<RelPath>,
-        steps: &Steps,
-    ) -> Result<LeaveStep, ControlError> {
+    async fn run_leave_out(&self, dirs: Vec<RelPath>, steps: &Steps) -> Result<LeaveStep, ControlError> {
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
         let surveyed = dirs.clone();
-        let request = self.blocking(move |this| this.exclude_request(surveyed)).await?;
+        let request = self
+            .source
+            .blocking(move |source| exclude_request(source, surveyed))
+            .await?;
         let (mut total, removed) = self.evict(request, steps).await?;
         if total.obstacles_total > 0 {
-            let explain = move |this: &Self| {
+            let explain = move |source: &Source| {
                 for Obstacle { path, reason } in &mut total.obstacles {
-                    *reason = this.installer.database_obstacle(path).unwrap_or(*reason);
+                    *reason = source.installer.database_obstacle(path).unwrap_or(*reason);
                 }
                 Ok(total)
             };
-            return self.blocking(explain).await;
+            return self.source.blocking(explain).await;
         }
         sleep(PAUSE).await;
-        self.blocking(move |this| {
-            let freed = this.installer.free(&removed);
-            total.freed = freed.map_err(|e| ControlError::Read(e.to_string()))?.bytes;
-            for dir in &dirs {
-                total.stayed.extend(this.survey(dir, BTreeMap::new())?.strange);
-            }
-            total.stayed_total = total.stayed.len() as u64;
-            total.stayed.truncate(MAX_NAMED);
-            Ok(total)
-        })
-        .await
-    }
-
-    /// Compares the directories with the store.
-    fn exclude_request(&self, dirs: Vec<RelPath>) -> Result<ExcludeRequest, ControlError> {
-        let open = process::open_for_writing(self.installer.folder()).into_iter();
-        let open = open.filter_map(|path| RelPath::parse(path.as_os_str().as_bytes()).ok());
-        let mut request = ExcludeRequest {
-            open: open.collect(),
-            ..ExcludeRequest::default()
-        };
-        for dir in dirs {
-            let (is_dir, rows) =
-                self.read(|view| Ok((parts::is_dir(view, &dir), view.installed_in(&dir, MAX_PATHS))))?;
-            if !is_dir {
-                return Err(ControlError::NoDirectory { path: Some(dir) });
-            }
-            let rows = rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?;
-            let survey = self.survey(&dir, rows)?;
-            let files = survey.known.into_iter().map(|file| (file.path, file.fingerprint));
-            request.verified.extend(files.chain(survey.dirs));
-            request.changed.extend(survey.changed);
-            request.dirs.push(dir);
-        }
-        // A database in use remains an obstacle to the exclusion.
-        for path in &request.changed {
-            if self.installer.database_obstacle(path).is_some() {
-                request.open.remove(path);
-            }
-        }
-        Ok(request)
-    }
-
-    fn survey(&self, dir: &RelPath, rows: BTreeMap<RelPath, Installed>) -> Result<Survey, ControlError> {
-        self.installer
-            .survey(dir, rows)
-            .map_err(|source| ControlError::Io {
-                path: self.installer.folder().join(dir.to_string()),
-                source,
+        self.source
+            .blocking(move |source| {
+                let freed = source.installer.free(&removed);
+                total.freed = freed.map_err(|e| ControlError::Read(e.to_string()))?.bytes;
+                for dir in &dirs {
+                    total.stayed.extend(survey(source, dir, BTreeMap::new())?.strange);
+                }
+                total.stayed_total = total.stayed.len() as u64;
+                total.stayed.truncate(MAX_NAMED);
+                Ok(total)
             })
+            .await
     }
 
     /// Runs the engine's eviction to its end; returns the totals and the removed files.
@@ -161,12 +130,13 @@ impl History {
         steps: &Steps,
     ) -> Result<(LeaveStep, Vec<KnownFile>), ControlError> {
         let (reply, mut ended) = oneshot::channel();
-        self.ask(Ask::Selection(SelectionAsk::Exclude(request, reply)))?;
+        self.source
+            .ask(Ask::Selection(SelectionAsk::Exclude(request, reply)))?;
         let (mut total, mut removed) = (LeaveStep::default(), Vec::new());
         loop {
             let end = timeout(REPORT_INTERVAL, &mut ended).await;
             let (reply, report) = oneshot::channel();
-            self.ask(Ask::Selection(SelectionAsk::Report(reply)))?;
+            self.source.ask(Ask::Selection(SelectionAsk::Report(reply)))?;
             let report = report.await.map_err(|_| ControlError::Stopping)?;
             for (path, node, fingerprint) in report.removed {
                 total.removed.add(fingerprint.size);
@@ -191,119 +161,51 @@ impl History {
     }
 
     /// Includes directories again.
-    pub(crate) fn take_in(
-        self: &Arc<Self>,
-        dirs: Vec<RelPath>,
-        selection: Selection,
-        reply: ReplyTo<TakenIn>,
-    ) {
-        let this = Arc::clone(self);
+    pub(crate) fn take_in(&self, dirs: Vec<RelPath>, selection: Selection, reply: ReplyTo<TakenIn>) {
+        let this = self.clone();
         tokio::spawn(async move {
             let _ = reply.send(this.run_take_in(dirs, selection).await);
         });
     }
 
-    async fn run_take_in(
-        self: &Arc<Self>,
-        dirs: Vec<RelPath>,
-        selection: Selection,
-    ) -> Result<TakenIn, ControlError> {
+    async fn run_take_in(&self, dirs: Vec<RelPath>, selection: Selection) -> Result<TakenIn, ControlError> {
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
         let (named, mut out) = (dirs.clone(), selection.dirs.clone());
         if selection.included.is_some() {
             // The engine decides whether part of an excluded directory can be included.
             out.retain(|dir| dirs.contains(dir) || selection.rules.is_ignored(dir, true));
         }
-        let (rules, source) = (Arc::clone(&selection.rules), selection.source.clone());
-        let check = move |this: &Self| {
+        let (rules, files) = (Arc::clone(&selection.rules), selection.source.clone());
+        let check = move |source: &Source| {
             // The file may have a pattern that is not loaded yet, and lacks those that follow a rename.
-            let written = read_rules(&source)?;
+            let written = read_rules(&files)?;
             let ignored: BTreeSet<RelPath> = rules.whole_dirs().chain(written.whole_dirs()).collect();
-            let taken = this.measure_included(&named, &out)?;
+            let taken = measure_included(source, &named, &out)?;
             for dir in named.iter().filter(|dir| ignored.contains(dir)) {
-                this.check_nothing_private(dir, &written)?;
+                check_nothing_private(source, dir, &written)?;
             }
             Ok(taken)
         };
-        let mut taken = self.blocking(check).await?;
+        let mut taken = self.source.blocking(check).await?;
         let (reply, stored) = oneshot::channel();
-        self.ask(Ask::Selection(SelectionAsk::Include(dirs.clone(), reply)))?;
+        self.source
+            .ask(Ask::Selection(SelectionAsk::Include(dirs.clone(), reply)))?;
         stored.await.map_err(|_| ControlError::Stopping)??;
-        self.blocking(move |this| {
-            this.remove_patterns(&dirs)?;
-            let rules = read_rules(&selection.source)?;
-            let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true));
-            let is_below = |out: &&RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
-            taken.still_out = ignored
-                .chain(selection.dirs.iter().filter(is_below))
-                .take(MAX_NAMED)
-                .cloned()
-                .collect();
-            Ok(taken)
-        })
-        .await
-    }
-
-    /// Fails if removing a directory's ignore pattern would publish a file or an edit. Earlier releases stored exclusions as
-    /// such patterns, so including removes them; but a hand-written one looks the same.
-    fn check_nothing_private(&self, dir: &RelPath, rules: &Rules) -> Result<(), ControlError> {
-        let rows = self.read(|view| Ok(view.installed_in(dir, MAX_PATHS)))?;
-        let survey = self.survey(
-            dir,
-            rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?,
-        )?;
-        let stays_ignored = |path: &RelPath| {
-            rules.matches(path, false)
-                || path
-                    .ancestors()
-                    .any(|above| above.is_below(dir) && rules.matches(&above, true))
-        };
-        match survey
-            .strange
-            .into_iter()
-            .chain(survey.changed)
-            .find(|path| !stays_ignored(path))
-        {
-            Some(path) => Err(ControlError::Ignored { path }),
-            None => Ok(()),
-        }
-    }
-
-    /// Checks the directories to include and adds up their sizes.
-    fn measure_included(&self, dirs: &[RelPath], out: &BTreeSet<RelPath>) -> Result<TakenIn, ControlError> {
-        let mut taken = TakenIn {
-            free: parts::free(self.installer.folder()),
-            ..TakenIn::default()
-        };
-        self.read(|view| {
-            for dir in dirs {
-                let path = dir.clone();
-                if let Some(above) = dir
-                    .ancestors()
-                    .find(|above| out.contains(above) && !dirs.contains(above))
-                {
-                    return Err(ControlError::LeftOutAbove { path, above });
-                }
-                if !parts::is_dir(view, dir) && !out.contains(dir) {
-                    return Err(ControlError::NoDirectory { path: Some(path) });
-                }
-                let amount = parts::amount(view, dir);
-                taken.amount.files += amount.files;
-                taken.amount.bytes += amount.bytes;
-            }
-            Ok(taken)
-        })
-    }
-
-    /// Removes this device's patterns that name these directories.
-    fn remove_patterns(&self, dirs: &[RelPath]) -> Result<(), ControlError> {
-        let patterns: Vec<String> = dirs.iter().filter_map(ignore_rules::pattern_of).collect();
-        let folder = self.installer.folder();
-        ignore_rules::change(folder, false, &[], &patterns).map_err(|source| ControlError::Write {
-            path: own_dir::resolve(folder, IGNORE_FILE),
-            source,
-        })?;
-        self.ask(Ask::Selection(SelectionAsk::ReloadRules))
+        self.source
+            .blocking(move |source| {
+                remove_patterns(source, &dirs)?;
+                let rules = read_rules(&selection.source)?;
+                let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true));
+                let is_below =
+                    |out: &&RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
+                taken.still_out = ignored
+                    .chain(selection.dirs.iter().filter(is_below))
+                    .take(MAX_NAMED)
+                    .cloned()
+                    .collect();
+                Ok(taken)
+            })
+            .await
     }
 }
 
@@ -311,4 +213,115 @@ fn read_rules(source: &RuleSource) -> Result<Rules, ControlError> {
     source
         .read()
         .map_err(|e| ControlError::Read(p2p_sync_folder::error_chain(&e)))
+}
+
+/// Compares the directories with the store.
+fn exclude_request(source: &Source, dirs: Vec<RelPath>) -> Result<ExcludeRequest, ControlError> {
+    let open = process::open_for_writing(source.installer.folder()).into_iter();
+    let open = open.filter_map(|path| RelPath::parse(path.as_os_str().as_bytes()).ok());
+    let mut request = ExcludeRequest {
+        open: open.collect(),
+        ..ExcludeRequest::default()
+    };
+    for dir in dirs {
+        let (is_dir, rows) =
+            source.read(|view| Ok((parts::is_dir(view, &dir), view.installed_in(&dir, MAX_PATHS))))?;
+        if !is_dir {
+            return Err(ControlError::NoDirectory { path: Some(dir) });
+        }
+        let rows = rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?;
+        let survey = survey(source, &dir, rows)?;
+        let files = survey.known.into_iter().map(|file| (file.path, file.fingerprint));
+        request.verified.extend(files.chain(survey.dirs));
+        request.changed.extend(survey.changed);
+        request.dirs.push(dir);
+    }
+    // A database in use remains an obstacle to the exclusion.
+    for path in &request.changed {
+        if source.installer.database_obstacle(path).is_some() {
+            request.open.remove(path);
+        }
+    }
+    Ok(request)
+}
+
+fn survey(
+    source: &Source,
+    dir: &RelPath,
+    rows: BTreeMap<RelPath, Installed>,
+) -> Result<Survey, ControlError> {
+    source
+        .installer
+        .survey(dir, rows)
+        .map_err(|error| ControlError::Io {
+            path: source.installer.folder().join(dir.to_string()),
+            source: error,
+        })
+}
+
+/// Fails if removing a directory's ignore pattern would publish a file or an edit. Earlier releases stored exclusions as
+/// such patterns, so including removes them; but a hand-written one looks the same.
+fn check_nothing_private(source: &Source, dir: &RelPath, rules: &Rules) -> Result<(), ControlError> {
+    let rows = source.read(|view| Ok(view.installed_in(dir, MAX_PATHS)))?;
+    let survey = survey(
+        source,
+        dir,
+        rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?,
+    )?;
+    let stays_ignored = |path: &RelPath| {
+        rules.matches(path, false)
+            || path
+                .ancestors()
+                .any(|above| above.is_below(dir) && rules.matches(&above, true))
+    };
+    match survey
+        .strange
+        .into_iter()
+        .chain(survey.changed)
+        .find(|path| !stays_ignored(path))
+    {
+        Some(path) => Err(ControlError::Ignored { path }),
+        None => Ok(()),
+    }
+}
+
+/// Checks the directories to include and adds up their sizes.
+fn measure_included(
+    source: &Source,
+    dirs: &[RelPath],
+    out: &BTreeSet<RelPath>,
+) -> Result<TakenIn, ControlError> {
+    let mut taken = TakenIn {
+        free: parts::free(source.installer.folder()),
+        ..TakenIn::default()
+    };
+    source.read(|view| {
+        for dir in dirs {
+            let path = dir.clone();
+            if let Some(above) = dir
+                .ancestors()
+                .find(|above| out.contains(above) && !dirs.contains(above))
+            {
+                return Err(ControlError::LeftOutAbove { path, above });
+            }
+            if !parts::is_dir(view, dir) && !out.contains(dir) {
+                return Err(ControlError::NoDirectory { path: Some(path) });
+            }
+            let amount = parts::amount(view, dir);
+            taken.amount.files += amount.files;
+            taken.amount.bytes += amount.bytes;
+        }
+        Ok(taken)
+    })
+}
+
+/// Removes this device's patterns that name these directories.
+fn remove_patterns(source: &Source, dirs: &[RelPath]) -> Result<(), ControlError> {
+    let patterns: Vec<String> = dirs.iter().filter_map(ignore_rules::pattern_of).collect();
+    let folder = source.installer.folder();
+    ignore_rules::change(folder, false, &[], &patterns).map_err(|error| ControlError::Write {
+        path: own_dir::resolve(folder, IGNORE_FILE),
+        source: error,
+    })?;
+    source.ask(Ask::Selection(SelectionAsk::ReloadRules))
 }

@@ -18,13 +18,13 @@ use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Node};
-use p2p_sync_folder::installer::{Installer, Kept, RestoreOutcome};
+use p2p_sync_folder::installer::{Installer, Kept};
 use p2p_sync_proto::conflict::split_name;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
 
-use super::settling::{ASK_AGAIN, PATIENCE};
-use super::{Ask, History, TRIES, lookup};
+use super::merging::Merges;
+use super::source::Source;
+use super::source::writing::done;
+use super::{Ask, lookup};
 use crate::sync::api::history::{
     Conflict, ConflictChoice, ConflictPage, ConflictVersion, ConflictsWanted, NewFile, OwnFile,
 };
@@ -88,10 +88,17 @@ struct Plan {
     gone: Vec<RelPath>,
 }
 
-impl History {
+/// Lists and resolves conflicts.
+#[derive(Debug, Clone)]
+pub(crate) struct Conflicts {
+    pub(super) source: Arc<Source>,
+    pub(super) merges: Merges,
+}
+
+impl Conflicts {
     /// Answers which conflicts there are.
-    pub(crate) fn conflicts(self: &Arc<Self>, wanted: ConflictsWanted, reply: ReplyTo<ConflictPage>) {
-        let this = Arc::clone(self);
+    pub(crate) fn list(&self, wanted: ConflictsWanted, reply: ReplyTo<ConflictPage>) {
+        let this = self.clone();
         tokio::spawn(async move {
             let page = this.conflict_page(wanted).await;
             // The caller may have gone.
@@ -99,44 +106,41 @@ impl History {
         });
     }
 
-    pub(super) async fn conflict_page(
-        self: &Arc<Self>,
-        wanted: ConflictsWanted,
-    ) -> Result<ConflictPage, ControlError> {
+    async fn conflict_page(&self, wanted: ConflictsWanted) -> Result<ConflictPage, ControlError> {
         let mut page = self
-            .blocking(move |this| this.read(|view| Ok(page(view, &this.old_versions, &wanted))))
+            .source
+            .blocking(move |source| source.read(|view| Ok(page(view, &source.old_versions, &wanted))))
             .await?;
         let mut versions = Vec::new();
         for each in page.conflicts.iter_mut().flat_map(|each| &mut each.versions) {
             versions.push(&mut each.version);
             versions.extend(&mut each.ancestor);
         }
-        self.add_roles(versions.into_iter()).await?;
+        self.source.add_roles(versions.into_iter()).await?;
         Ok(page)
     }
 
     /// Does what its user decided about a conflict.
-    pub(crate) fn settle_conflict(self: &Arc<Self>, choice: ConflictChoice, reply: ReplyTo<Vec<OwnFile>>) {
-        let this = Arc::clone(self);
+    pub(crate) fn settle(&self, choice: ConflictChoice, reply: ReplyTo<Vec<OwnFile>>) {
+        let this = self.clone();
         tokio::spawn(async move {
             let result = this.run_settle(choice).await;
             let _ = reply.send(result);
         });
     }
 
-    async fn run_settle(self: &Arc<Self>, choice: ConflictChoice) -> Result<Vec<OwnFile>, ControlError> {
-        let _permit = self
-            .restoring
-            .try_acquire()
-            .map_err(|_| ControlError::Restoring)?;
+    async fn run_settle(&self, choice: ConflictChoice) -> Result<Vec<OwnFile>, ControlError> {
+        let _permit = self.source.begin_restore()?;
         let choice = Arc::new(choice);
         let plan = {
             let choice = Arc::clone(&choice);
-            self.blocking(move |this| this.read(|view| plan(view, &this.installer, &choice)))
+            self.source
+                .blocking(move |source| source.read(|view| plan(view, &source.installer, &choice)))
                 .await?
         };
         if let Some(node) = &plan.node {
-            self.check_write(choice.path.clone(), node, plan.merge.is_some())
+            self.source
+                .check_write(choice.path.clone(), node, plan.merge.is_some())
                 .await?;
         }
         let bytes = match &choice.file {
@@ -144,125 +148,25 @@ impl History {
             NewFile::Same | NewFile::Version(_) => None,
         };
         match plan.merge {
-            Some(change) => self.write_merge(change, bytes, plan.puts.clone()).await?,
-            None => self.put_files(bytes, plan.puts.clone()).await?,
+            Some(change) => self.merges.write_merge(change, bytes, plan.puts.clone()).await?,
+            None => self.source.put_files(bytes, plan.puts.clone()).await?,
         }
-        for (job, outcome) in self.change(plan.removals.clone()).await? {
+        for (job, outcome) in self.source.change(plan.removals.clone()).await? {
             // Sync removes a copy by itself once the file with the same content is published.
             let path = job.path.clone();
             if self
-                .blocking(move |this| Ok(this.installer.is_taken(&path)))
+                .source
+                .blocking(move |source| Ok(source.installer.is_taken(&path)))
                 .await?
             {
                 done(&job.path, outcome)?;
             }
         }
         let changed = plan.puts.iter().chain(&plan.removals);
-        self.ask(Ask::Rescan(changed.map(|job| job.path.clone()).collect()))?;
-        self.recorded(&choice.path, &plan.gone, plan.node).await?;
+        self.source
+            .ask(Ask::Rescan(changed.map(|job| job.path.clone()).collect()))?;
+        self.source.recorded(&choice.path, &plan.gone, plan.node).await?;
         Ok(plan.own)
-    }
-
-    /// Puts files into the folder, with contents that are here, on other devices, or in `bytes`.
-    pub(super) async fn put_files(
-        self: &Arc<Self>,
-        bytes: Option<Arc<[u8]>>,
-        mut jobs: Vec<InstallJob>,
-    ) -> Result<(), ControlError> {
-        for _ in 0..TRIES {
-            let Some(path) = jobs.last().map(|job| job.path.clone()) else {
-                return Ok(());
-            };
-            if let Some(bytes) = bytes.clone().filter(|bytes| !bytes.is_empty()) {
-                let failed = |error: std::io::Error| ControlError::NotChanged {
-                    path,
-                    why: error.to_string(),
-                };
-                self.blocking(move |this| this.installer.provide(&bytes).map_err(failed))
-                    .await?;
-            }
-            let mut held = Vec::new();
-            for (content, size) in jobs.iter().filter_map(content_of) {
-                held.push(self.get(content, size).await?);
-            }
-            let outcomes = self.change(std::mem::take(&mut jobs)).await?;
-            drop(held);
-            for (job, outcome) in outcomes {
-                match outcome {
-                    // An install took it.
-                    RestoreOutcome::ContentMissing => jobs.push(job),
-                    other => done(&job.path, other)?,
-                }
-            }
-        }
-        if jobs.is_empty() {
-            return Ok(());
-        }
-        Err(ControlError::TakenAway)
-    }
-
-    pub(super) async fn change(
-        &self,
-        jobs: Vec<InstallJob>,
-    ) -> Result<Vec<(InstallJob, RestoreOutcome)>, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Change {
-            jobs: jobs.clone(),
-            reply,
-        })?;
-        let outcomes = answer.await.map_err(|_| ControlError::Stopping)?;
-        let outcomes = outcomes.map_err(ControlError::Read)?;
-        Ok(jobs.into_iter().zip(outcomes).collect())
-    }
-
-    /// Waits a moment until the ledger has what was done, so that whoever asks next finds it so.
-    pub(super) async fn recorded(
-        self: &Arc<Self>,
-        path: &RelPath,
-        gone: &[RelPath],
-        node: Option<Node>,
-    ) -> Result<(), ControlError> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let (path, gone, node) = (path.clone(), gone.to_vec(), node.clone());
-            let is_recorded = self.blocking(move |this| {
-                this.read(|view| {
-                    let state = view.path_state(&path).unwrap_or_default();
-                    let stands = state.winner().and_then(Version::node);
-                    let is_shown = |copy: &RelPath| {
-                        view.installed(copy).is_some() || state.shown.iter().any(|(name, _)| name == copy)
-                    };
-                    Ok(!gone.iter().any(is_shown) && node.is_none_or(|node| stands == Some(&node)))
-                })
-            });
-            if is_recorded.await? || Instant::now() >= deadline {
-                return Ok(());
-            }
-            sleep(ASK_AGAIN).await;
-        }
-    }
-}
-
-fn done(path: &RelPath, outcome: RestoreOutcome) -> Result<(), ControlError> {
-    let path = path.clone();
-    match outcome {
-        RestoreOutcome::Done => Ok(()),
-        RestoreOutcome::ContentMissing => Err(ControlError::TakenAway),
-        RestoreOutcome::Failed(why) => Err(ControlError::NotChanged { path, why }),
-    }
-}
-
-/// Returns the content that has to be there before a job is done.
-fn content_of(job: &InstallJob) -> Option<(ContentHash, u64)> {
-    match &job.action {
-        InstallAction::Put { entry, .. } => match entry.node {
-            Node::File {
-                content,
-                size: size @ 1..,
-            } => Some((content, size)),
-            _ => None,
-        },
-        _ => None,
     }
 }
 

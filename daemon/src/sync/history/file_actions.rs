@@ -13,11 +13,13 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_folder::installer::{RestoreOutcome, untracked_move};
+use p2p_sync_folder::installer::{Installer, RestoreOutcome, untracked_move};
 use p2p_sync_folder::vfs::{Root, is_dir_fingerprint};
 use tokio::sync::oneshot;
 
-use super::{Ask, History};
+use super::Ask;
+use super::source::Source;
+use super::uploads::Uploads;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::{DeletePreview, UploadError};
 use p2p_sync_daemon_store::StoreView;
@@ -54,9 +56,16 @@ impl Subtree {
     }
 }
 
-impl History {
-    pub(super) async fn rename(self: &Arc<Self>, moves: Vec<(RelPath, RelPath)>) -> Result<(), UploadError> {
-        let rules = self.ignore_rules().await?;
+/// Moves and deletes entries for the file browser.
+#[derive(Debug, Clone)]
+pub(crate) struct FileActions {
+    pub(super) source: Arc<Source>,
+    pub(super) uploads: Uploads,
+}
+
+impl FileActions {
+    pub(crate) async fn rename(&self, moves: Vec<(RelPath, RelPath)>) -> Result<(), UploadError> {
+        let rules = self.source.ignore_rules().await?;
         let (mut jobs, mut room) = (Vec::<InstallJob>::new(), MAX_ENTRIES);
         for (from, to) in &moves {
             if jobs.iter().any(|job| job.path == *to) {
@@ -70,7 +79,7 @@ impl History {
     }
 
     async fn move_job(
-        self: &Arc<Self>,
+        &self,
         tree: &Subtree,
         from: RelPath,
         to: RelPath,
@@ -80,15 +89,17 @@ impl History {
             return Err(refusal(&from, "a directory cannot be moved into itself"));
         }
         if let Some(dir) = to.parent().filter(|_| to.parent() != from.parent()) {
-            let is_dir =
-                matches!(self.existing(dir.clone()).await, Ok(Some(found)) if is_dir_fingerprint(&found));
-            if !is_dir || self.cause(dir.clone()).await? != Cause::InSync {
+            let is_dir = matches!(self.uploads.existing(dir.clone()).await, Ok(Some(found)) if is_dir_fingerprint(&found));
+            if !is_dir || self.source.cause(dir.clone()).await? != Cause::InSync {
                 return Err(refusal(&from, format!("{dir} is not a synced directory")));
             }
         }
         // A file that has not arrived yet also has its name.
-        let is_free = matches!(self.cause(to.clone()).await?, Cause::Unknown | Cause::Deleted);
-        if !is_free || self.existing(to.clone()).await?.is_some() {
+        let is_free = matches!(
+            self.source.cause(to.clone()).await?,
+            Cause::Unknown | Cause::Deleted
+        );
+        if !is_free || self.uploads.existing(to.clone()).await?.is_some() {
             return Err(UploadError::Exists(to));
         }
         let renamed = |path: &RelPath| {
@@ -106,17 +117,14 @@ impl History {
                 return Err(refusal(&from, format!("{path} would be ignored")));
             }
             // Unlike a new file, a move needs a required lock at its destination too.
-            if self.check_writable(&path, &path).await?.needs_lock {
+            if self.uploads.check_writable(&path, &path).await?.needs_lock {
                 return Err(UploadError::NeedsLock(path));
             }
         }
         Ok(untracked_move(from, to))
     }
 
-    pub(super) async fn preview_delete(
-        self: &Arc<Self>,
-        paths: Vec<RelPath>,
-    ) -> Result<DeletePreview, UploadError> {
+    pub(crate) async fn preview_delete(&self, paths: Vec<RelPath>) -> Result<DeletePreview, UploadError> {
         let tree = self.deletable_subtrees(&paths).await?;
         let files = tree.entries.values().filter(|found| !is_dir_fingerprint(found));
         Ok(DeletePreview {
@@ -126,11 +134,7 @@ impl History {
         })
     }
 
-    pub(super) async fn delete(
-        self: &Arc<Self>,
-        paths: Vec<RelPath>,
-        state: String,
-    ) -> Result<(), UploadError> {
+    pub(crate) async fn delete(&self, paths: Vec<RelPath>, state: String) -> Result<(), UploadError> {
         let tree = self.deletable_subtrees(&paths).await?;
         match &paths[..] {
             [path] if tree.state() != state => {
@@ -154,7 +158,7 @@ impl History {
             .await
     }
 
-    async fn deletable_subtrees(self: &Arc<Self>, tops: &[RelPath]) -> Result<Subtree, UploadError> {
+    async fn deletable_subtrees(&self, tops: &[RelPath]) -> Result<Subtree, UploadError> {
         let (mut all, mut room) = (Subtree::default(), MAX_ENTRIES);
         for top in tops {
             all.entries
@@ -163,13 +167,9 @@ impl History {
         Ok(all)
     }
 
-    async fn deletable_subtree(
-        self: &Arc<Self>,
-        top: &RelPath,
-        room: &mut usize,
-    ) -> Result<Subtree, UploadError> {
+    async fn deletable_subtree(&self, top: &RelPath, room: &mut usize) -> Result<Subtree, UploadError> {
         let tree = self
-            .synced_subtree(top, &self.ignore_rules().await?, room)
+            .synced_subtree(top, &self.source.ignore_rules().await?, room)
             .await?;
         if let Some(path) = tree.ignored.keys().next() {
             return Err(refusal(
@@ -178,7 +178,7 @@ impl History {
             ));
         }
         let (reply, answer) = oneshot::channel();
-        self.ask(Ask::KeepsVersions(reply))?;
+        self.source.ask(Ask::KeepsVersions(reply))?;
         if !answer.await.map_err(|_| ControlError::Stopping)? {
             return Err(refusal(
                 top,
@@ -190,18 +190,19 @@ impl History {
 
     /// `room` is the number of entries that the action may still take.
     async fn synced_subtree(
-        self: &Arc<Self>,
+        &self,
         top: &RelPath,
         rules: &Arc<Rules>,
         room: &mut usize,
     ) -> Result<Subtree, UploadError> {
-        if self.existing(top.clone()).await?.is_none() {
+        if self.uploads.existing(top.clone()).await?.is_none() {
             return Err(refusal(top, "it is not on this device"));
         }
-        let is_paused = self.check_writable(top, top).await?.paused;
+        let is_paused = self.uploads.check_writable(top, top).await?.paused;
         let (path, rules, limit) = (top.clone(), Arc::clone(rules), *room);
         let tree = self
-            .blocking(move |this| Ok(this.walk_subtree(path, &rules, limit)))
+            .source
+            .blocking(move |source| Ok(walk_subtree(&source.installer, path, &rules, limit)))
             .await?;
         let (tree, path) = (
             tree.map_err(|error| refusal(top, error.to_string()))?,
@@ -213,18 +214,19 @@ impl History {
         }
         let not_synced = |path: &RelPath| refusal(top, format!("{path} is not synced; try again when it is"));
         let (unsynced, tree) = self
+            .source
             .query(move |view| (tree.find_unsynced(view, &path), tree))
             .await?;
         if let Some(path) = unsynced {
             // On a disk with coarse times, a fresh file's record is provisional until the next scan.
-            self.ask(Ask::Rescan(tree.entries.into_keys().collect()))?;
+            self.source.ask(Ask::Rescan(tree.entries.into_keys().collect()))?;
             return Err(not_synced(&path));
         }
         if is_paused {
             return Err(refusal(top, "sync is paused"));
         }
         for path in tree.entries.keys() {
-            let report = self.check_writable(path, path).await?;
+            let report = self.uploads.check_writable(path, path).await?;
             if report.copy_of.is_some() || !report.copies.is_empty() {
                 return Err(refusal(top, format!("resolve the conflict in {path} first")));
             }
@@ -235,50 +237,17 @@ impl History {
         Ok(tree)
     }
 
-    /// Follows no symbolic link. Blocks.
-    fn walk_subtree(&self, top: RelPath, rules: &Rules, limit: usize) -> io::Result<Subtree> {
-        let root = Root::open(self.installer.folder()).map_err(io::Error::other)?;
-        let (mut tree, mut pending) = (Subtree::default(), vec![top]);
-        while let Some(path) = pending.pop() {
-            let found = self.installer.examine(&path)?.ok_or(io::ErrorKind::NotFound)?;
-            if rules.is_ignored(&path, is_dir_fingerprint(&found)) {
-                tree.ignored.insert(path, found);
-                continue;
-            }
-            if is_dir_fingerprint(&found) {
-                for name in root.open_dir(Some(&path))?.names()? {
-                    pending.push(path.join(&name).map_err(io::Error::other)?);
-                }
-            }
-            tree.entries.insert(path, found);
-            if tree.entries.len() + pending.len() > limit {
-                return Err(io::Error::other(format!(
-                    "the selection has over {MAX_ENTRIES} entries; use a file manager"
-                )));
-            }
-        }
-        Ok(tree)
-    }
-
-    pub(super) async fn ignore_rules(&self) -> Result<Arc<Rules>, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Rules(reply))?;
-        answer
-            .await
-            .map_err(|_| ControlError::Stopping)?
-            .ok_or(ControlError::NotReady)
-    }
-
     /// Runs the jobs that take `sources` away, and waits briefly until the ledger shows it.
     async fn apply_and_publish(
-        self: &Arc<Self>,
+        &self,
         sources: Vec<RelPath>,
         jobs: Vec<InstallJob>,
         done: &str,
     ) -> Result<(), UploadError> {
-        let outcomes = self.change(jobs).await?;
+        let outcomes = self.source.change(jobs).await?;
         let targets = outcomes.iter().map(|(job, _)| job.path.clone());
-        self.ask(Ask::Rescan(targets.chain(sources.clone()).collect()))?;
+        self.source
+            .ask(Ask::Rescan(targets.chain(sources.clone()).collect()))?;
         let is_partial = outcomes
             .iter()
             .any(|(_, outcome)| *outcome == RestoreOutcome::Done);
@@ -293,7 +262,7 @@ impl History {
             }
         }
         if let Some(first) = sources.first() {
-            self.recorded(first, &sources, None).await?;
+            self.source.recorded(first, &sources, None).await?;
         }
         Ok(())
     }
@@ -302,4 +271,29 @@ impl History {
 fn refusal(path: &RelPath, why: impl Into<String>) -> UploadError {
     let (path, why) = (path.clone(), why.into());
     ControlError::NotChanged { path, why }.into()
+}
+
+/// Follows no symbolic link. Blocks.
+fn walk_subtree(installer: &Installer, top: RelPath, rules: &Rules, limit: usize) -> io::Result<Subtree> {
+    let root = Root::open(installer.folder()).map_err(io::Error::other)?;
+    let (mut tree, mut pending) = (Subtree::default(), vec![top]);
+    while let Some(path) = pending.pop() {
+        let found = installer.examine(&path)?.ok_or(io::ErrorKind::NotFound)?;
+        if rules.is_ignored(&path, is_dir_fingerprint(&found)) {
+            tree.ignored.insert(path, found);
+            continue;
+        }
+        if is_dir_fingerprint(&found) {
+            for name in root.open_dir(Some(&path))?.names()? {
+                pending.push(path.join(&name).map_err(io::Error::other)?);
+            }
+        }
+        tree.entries.insert(path, found);
+        if tree.entries.len() + pending.len() > limit {
+            return Err(io::Error::other(format!(
+                "the selection has over {MAX_ENTRIES} entries; use a file manager"
+            )));
+        }
+    }
+    Ok(tree)
 }

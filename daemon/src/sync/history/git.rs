@@ -31,8 +31,9 @@ use tokio::sync::oneshot;
 
 use self::objects::ObjectStore;
 use self::survey::{Row, Survey, names_refs};
+use super::Ask;
 use super::choice::SelectionAsk;
-use super::{Ask, History};
+use super::source::Source;
 use crate::sync::api::ControlError;
 
 /// The most bytes held in memory for a repository's files, and for one output of git.
@@ -104,10 +105,16 @@ pub(crate) enum CheckError {
     Control(#[from] ControlError),
 }
 
-impl History {
+/// Checks and repairs git repositories. Its methods block.
+#[derive(Debug, Clone)]
+pub(crate) struct GitRepair {
+    pub(super) source: Arc<Source>,
+}
+
+impl GitRepair {
     /// Returns all git directories, with the check that each needs after a start. Blocks.
     pub(crate) fn repositories(&self) -> Result<BTreeMap<GitDir, Depth>, CheckError> {
-        let mut found: BTreeMap<GitDir, Depth> = self.read(|view| {
+        let mut found: BTreeMap<GitDir, Depth> = self.source.read(|view| {
             let heads = view.live_ending_in(b"HEAD");
             let members = heads
                 .iter()
@@ -117,7 +124,7 @@ impl History {
         let removed = if found.is_empty() {
             Vec::new()
         } else {
-            self.old_versions.all()?
+            self.source.old_versions.all()?
         };
         let last = removed
             .iter()
@@ -139,18 +146,20 @@ impl History {
 
     /// Checks and repairs a repository. Writes against a user's lock stay while it is held. Blocks.
     pub(crate) fn check_repository(
-        self: &Arc<Self>,
+        &self,
         dir: &GitDir,
         me: DeviceId,
         depth: Depth,
         locks: &UserLocks,
     ) -> Result<Findings, CheckError> {
-        if register_git_dir(self.installer.folder(), dir.path())? {
-            self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
+        if register_git_dir(self.source.installer.folder(), dir.path())? {
+            self.source.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
             return Err(CheckError::Changing);
         }
-        let survey = self.read(|view| Ok(view.together(|view| Survey::of(dir, view, locks))))?;
-        let mut repository = survey.read(&self.installer)?;
+        let survey = self
+            .source
+            .read(|view| Ok(view.together(|view| Survey::of(dir, view, locks))))?;
+        let mut repository = survey.read(&self.source.installer)?;
         if depth > Depth::Report && !locks.is_held {
             self.undelete_repository(dir)?;
             if survey.files.contains_key("HEAD") {
@@ -161,7 +170,7 @@ impl History {
         if !repository.roots().is_empty()
             && dir
                 .file("HEAD")
-                .is_some_and(|head| !self.installer.is_taken(&head))
+                .is_some_and(|head| !self.source.installer.is_taken(&head))
         {
             return Err(CheckError::HalfDeleted);
         }
@@ -169,19 +178,19 @@ impl History {
             .file("objects")
             .filter(|_| survey.files.contains_key("objects") && survey.files.contains_key("HEAD"));
         if let Some(objects) = objects.filter(|_| depth > Depth::Report) {
-            let local = survey.local_branches(dir, &self.installer);
+            let local = survey.local_branches(dir, &self.source.installer);
             for (name, path) in &local {
-                repository.add_local_ref(name, self.installer.read_up_to(path, MAX_BYTES)?);
+                repository.add_local_ref(name, self.source.installer.read_up_to(path, MAX_BYTES)?);
             }
             let store = ObjectStore {
                 objects: self.on_disk(&objects),
                 is_sha256: repository.roots().first().is_some_and(|id| id.len() == 64),
                 shallow: repository.shallow(),
-                is_stopping: &|| self.asks.is_closed(),
+                is_stopping: &|| self.source.asks.is_closed(),
                 scratch: OnceCell::new(),
             };
             let check = Check {
-                history: self,
+                git: self,
                 dir,
                 me,
                 survey: &survey,
@@ -200,13 +209,13 @@ impl History {
         }
         Ok(Findings {
             rescue_refs: repository.rescue_refs().into_iter().map(str::to_owned).collect(),
-            shared_worktrees: self.read(|view| Ok(survey.shared_worktrees(dir, view)))?,
+            shared_worktrees: self.source.read(|view| Ok(survey.shared_worktrees(dir, view)))?,
         })
     }
 
     /// Returns the bytes of an old version on this device, unless it has over `most`.
     fn read_old_version(&self, place: &RelPath, most: u64) -> Option<Vec<u8>> {
-        let (file, size) = self.old_versions.open_version(place).ok()?;
+        let (file, size) = self.source.old_versions.open_version(place).ok()?;
         let mut bytes = vec![0; usize::try_from(size).ok().filter(|_| size <= most)?];
         file.read_exact_at(&mut bytes, 0).ok()?;
         Some(bytes)
@@ -215,12 +224,12 @@ impl History {
     fn change_repository(&self, jobs: Vec<InstallJob>) -> Result<(), CheckError> {
         let paths = jobs.iter().map(|job| job.path.clone()).collect();
         let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Change { jobs, reply })?;
+        self.source.ask(Ask::Change { jobs, reply })?;
         let outcomes = answer
             .blocking_recv()
             .map_err(|_| ControlError::Stopping)?
             .map_err(CheckError::Failed)?;
-        self.ask(Ask::Rescan(paths))?;
+        self.source.ask(Ask::Rescan(paths))?;
         outcomes.into_iter().try_for_each(|outcome| match outcome {
             RestoreOutcome::Done => Ok(()),
             RestoreOutcome::ContentMissing => Err(CheckError::Changing),
@@ -229,13 +238,16 @@ impl History {
     }
 
     fn on_disk(&self, path: &RelPath) -> PathBuf {
-        self.installer.folder().join(OsStr::from_bytes(path.as_bytes()))
+        self.source
+            .installer
+            .folder()
+            .join(OsStr::from_bytes(path.as_bytes()))
     }
 }
 
 /// A check of one repository.
 struct Check<'a> {
-    history: &'a History,
+    git: &'a GitRepair,
     dir: &'a GitDir,
     me: DeviceId,
     survey: &'a Survey,
@@ -249,8 +261,8 @@ impl Check<'_> {
             let (worktree, own) = split_worktree(name);
             // A split index names this file. Every index is compared in the place of the main one.
             if own.starts_with("sharedindex.") && !own.contains('/') {
-                self.store.borrow(name, &self.history.on_disk(path))?;
-                self.store.borrow(own, &self.history.on_disk(path))?;
+                self.store.borrow(name, &self.git.on_disk(path))?;
+                self.store.borrow(own, &self.git.on_disk(path))?;
             } else if own == INDEX
                 && !worktree.is_empty()
                 && let Some(index) = self.repository.current(name)
@@ -270,7 +282,7 @@ impl Check<'_> {
         if matches!(objects, Err(CheckError::Changing)) {
             return objects;
         }
-        let writes = self.history.read(|view| {
+        let writes = self.git.source.read(|view| {
             Ok(self
                 .repository
                 .repair(&self.store, &(self.dir, view as &dyn StateView, self.me)))
@@ -290,7 +302,7 @@ impl Check<'_> {
                     "{path} is too large to restore; copy it to {name} in the repository"
                 )));
             }
-            let bytes = self.history.installer.read_up_to(path, MAX_BYTES)?;
+            let bytes = self.git.source.installer.read_up_to(path, MAX_BYTES)?;
             if row.entry.node.content() != Some(ContentHash::of(&bytes)) {
                 return Err(CheckError::Changing);
             }
@@ -307,10 +319,11 @@ impl Check<'_> {
         }
         if !self.store.is_complete(&roots, self.repository.current(INDEX))? {
             // Waits until the installer has moved the removed files to the old versions.
-            self.history.change_repository(Vec::new())?;
+            self.git.change_repository(Vec::new())?;
             let mut boundaries = Vec::new();
             for file in self
-                .history
+                .git
+                .source
                 .old_versions
                 .all()?
                 .iter()
@@ -321,7 +334,7 @@ impl Check<'_> {
                     .as_ref()
                     .is_some_and(|path| path.file_name() == SHALLOW.as_bytes())
                 {
-                    boundaries.extend(self.history.read_old_version(&file.place, MAX_BYTES));
+                    boundaries.extend(self.git.read_old_version(&file.place, MAX_BYTES));
                 }
                 // The repository may have had another path then. An object has the same name in every repository.
                 let name = file
@@ -332,7 +345,7 @@ impl Check<'_> {
                         _ => None,
                     });
                 if let Some(name) = name.filter(|name| name.split('/').count() == 3) {
-                    self.store.borrow(name, &self.history.on_disk(&file.place))?;
+                    self.store.borrow(name, &self.git.on_disk(&file.place))?;
                 }
             }
             self.restore_boundary(&boundaries)?;
@@ -383,7 +396,7 @@ impl Check<'_> {
             let unescaped = names_refs(name).then(|| names::unescape(bytes));
             self.write(name, unescaped.as_ref().unwrap_or(bytes))?;
         }
-        self.history.change_repository(removals)?;
+        self.git.change_repository(removals)?;
         Err(CheckError::Changing)
     }
 
@@ -393,9 +406,10 @@ impl Check<'_> {
             .file(name)
             .ok_or_else(|| RepairError::Malformed(name.to_owned()))?;
         let row = |name| self.survey.files.get(name).map(|(_, row)| row);
-        if row(name).is_none() && self.history.installer.is_taken(&path) {
+        if row(name).is_none() && self.git.source.installer.is_taken(&path) {
             let is_written = self
-                .history
+                .git
+                .source
                 .installer
                 .read_up_to(&path, MAX_BYTES)
                 .is_ok_and(|there| there == bytes);
@@ -405,7 +419,7 @@ impl Check<'_> {
                 Err(CheckError::Changing)
             };
         }
-        let content = self.history.installer.provide(bytes)?;
+        let content = self.git.source.installer.provide(bytes)?;
         let entry = Entry {
             node: Node::File {
                 content,
@@ -415,12 +429,12 @@ impl Check<'_> {
             mtime_ns: self.mtime_of(name, content),
         };
         let expect = row(name).map(|row| row.fingerprint);
-        let written = self.history.change_repository(vec![InstallJob {
+        let written = self.git.change_repository(vec![InstallJob {
             path,
             expect,
             action: InstallAction::Put { entry, keep: true },
         }]);
-        self.history.ask(Ask::Drop(content))?;
+        self.git.source.ask(Ask::Drop(content))?;
         written
     }
 

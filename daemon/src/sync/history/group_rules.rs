@@ -8,8 +8,9 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_folder::ignore_rules::GroupVersions;
 use tokio::sync::watch;
 
+use super::Ask;
 use super::choice::SelectionAsk;
-use super::{Ask, History};
+use super::source::Source;
 use crate::sync::api::ControlError;
 use p2p_sync_daemon_support::backoff::next_wait;
 
@@ -27,18 +28,26 @@ pub(crate) struct CurrentRules {
     pub(crate) keeps_old: bool,
 }
 
-impl History {
+/// Stores the versions of the group's ignore file.
+#[derive(Debug, Clone)]
+pub(crate) struct GroupRules {
+    pub(super) source: Arc<Source>,
+}
+
+impl GroupRules {
     /// Starts a task that keeps the stored versions equal to `current`, until its sender is dropped.
-    pub(crate) fn store_group_rules(self: &Arc<Self>, mut current: watch::Receiver<CurrentRules>) {
-        let history = Arc::downgrade(self);
+    pub(crate) fn follow(&self, mut current: watch::Receiver<CurrentRules>) {
+        let source = Arc::downgrade(&self.source);
         tokio::spawn(async move {
             let mut wait = RETRY_MIN;
-            while let Some(this) = history.upgrade() {
+            while let Some(this) = source.upgrade().map(|source| Self { source }) {
                 let CurrentRules { versions, keeps_old } = current.borrow_and_update().clone();
                 let failure = this.store_versions(versions, !keeps_old).await.err();
                 let reason = failure.as_ref().map(|error| p2p_sync_folder::error_chain(error));
                 // The loop is gone only at shutdown.
-                let _ = this.ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
+                let _ = this
+                    .source
+                    .ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
                 drop(this);
                 tokio::select! {
                     changed = current.changed() => match changed {
@@ -52,7 +61,7 @@ impl History {
     }
 
     async fn store_versions(
-        self: &Arc<Self>,
+        &self,
         versions: Vec<(ContentHash, u64)>,
         prunes: bool,
     ) -> Result<(), ControlError> {
@@ -70,13 +79,13 @@ impl History {
         {
             self.with_group_versions(move |store| store.retain(&current))
                 .await?;
-            self.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
+            self.source.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
         }
         result
     }
 
-    async fn store_version(self: &Arc<Self>, content: ContentHash, size: u64) -> Result<(), ControlError> {
-        let (file, _, _held) = self.open(content, size).await?;
+    async fn store_version(&self, content: ContentHash, size: u64) -> Result<(), ControlError> {
+        let (file, _, _held) = self.source.open(content, size).await?;
         self.with_group_versions(move |store| {
             let mut text = Vec::new();
             file.take(size).read_to_end(&mut text)?;
@@ -86,17 +95,18 @@ impl History {
             store.add(&text)
         })
         .await?;
-        self.ask(Ask::Selection(SelectionAsk::ReloadRules))
+        self.source.ask(Ask::Selection(SelectionAsk::ReloadRules))
     }
 
     async fn with_group_versions<T: Send + 'static>(
-        self: &Arc<Self>,
+        &self,
         act: impl FnOnce(&GroupVersions) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ControlError> {
-        self.blocking(move |this| {
-            let path = this.installer.folder().to_owned();
-            act(&GroupVersions::of(&path)).map_err(|source| ControlError::Io { path, source })
-        })
-        .await
+        self.source
+            .blocking(move |source| {
+                let path = source.installer.folder().to_owned();
+                act(&GroupVersions::of(&path)).map_err(|source| ControlError::Io { path, source })
+            })
+            .await
     }
 }

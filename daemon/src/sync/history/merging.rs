@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use p2p_sync_core::engine::InstallJob;
-use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeWrite};
+use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeWrite};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
@@ -13,8 +13,9 @@ use tokio::sync::oneshot;
 
 use super::browsing::answer;
 use super::conflicts::check;
-use super::merge_program::{Program, Sides};
-use super::{Ask, History, lookup, read_part};
+use super::merge_program::{Mergers, Program, Sides};
+use super::source::{Source, read_part};
+use super::{Ask, lookup};
 use crate::sync::api::history::{ConflictChoice, NewFile};
 use crate::sync::api::{ControlError, ReplyTo};
 
@@ -37,10 +38,26 @@ pub(crate) enum MergeAsk {
     MayWrite(RelPath, ReplyTo<()>),
 }
 
-impl History {
+/// Carries out, lists and undoes merges.
+#[derive(Debug, Clone)]
+pub(crate) struct Merges {
+    pub(super) source: Arc<Source>,
+    mergers: Arc<Mergers>,
+    pub(super) recent: Arc<Mutex<Vec<MergeRecord>>>,
+}
+
+impl Merges {
+    pub(super) fn new(source: Arc<Source>, mergers: Arc<Mergers>) -> Self {
+        Self {
+            source,
+            mergers,
+            recent: Arc::default(),
+        }
+    }
+
     /// Carries out an automatic merge in a task of its own.
-    pub(crate) fn start_merge(self: &Arc<Self>, plan: MergePlan) {
-        let this = Arc::clone(self);
+    pub(crate) fn start(&self, plan: MergePlan) {
+        let this = self.clone();
         tokio::spawn(async move {
             let result = this.run_merge(&plan).await.unwrap_or_else(|error| {
                 tracing::debug!(path = %plan.path(), %error, "Cannot carry out a merge");
@@ -50,12 +67,14 @@ impl History {
                 tracing::debug!(path = %plan.path(), %reason, "A conflict was not merged");
             }
             // The event loop is gone only at shutdown.
-            let _ = this.ask(Ask::Merge(Box::new(MergeAsk::Finish(plan, result))));
+            let _ = this
+                .source
+                .ask(Ask::Merge(Box::new(MergeAsk::Finish(plan, result))));
         });
     }
 
     /// The inner error is a verdict on the versions; the outer one may not recur.
-    async fn run_merge(self: &Arc<Self>, plan: &MergePlan) -> Result<Result<(), MergeError>, ControlError> {
+    async fn run_merge(&self, plan: &MergePlan) -> Result<Result<(), MergeError>, ControlError> {
         if let Some(change) = plan.known_change() {
             return self.write_merge(change, None, Vec::new()).await.map(Ok);
         }
@@ -69,7 +88,9 @@ impl History {
             }
         } else {
             let (contents, plan) = (self.read_versions(plan).await?, plan.clone());
-            self.blocking(move |_| Ok(plan.merge_lines(&contents))).await?
+            self.source
+                .blocking(move |_| Ok(plan.merge_lines(&contents)))
+                .await?
         };
         match merged {
             Ok(bytes) => self
@@ -82,26 +103,23 @@ impl History {
 
     /// Runs the file's merge program for a user. Answers with its name and the choice that resolves the conflict; `None` if
     /// the file has no program, or not all versions are available files.
-    pub(crate) fn merge_with_program(
-        self: &Arc<Self>,
-        path: RelPath,
-        reply: ReplyTo<Option<(String, ConflictChoice)>>,
-    ) {
-        let this = Arc::clone(self);
+    pub(crate) fn merge_with_program(&self, path: RelPath, reply: ReplyTo<Option<(String, ConflictChoice)>>) {
+        let this = self.clone();
         // The program ends when its caller has gone.
         tokio::spawn(async move { answer(reply, this.choose_by_program(path)).await });
     }
 
     async fn choose_by_program(
-        self: &Arc<Self>,
+        &self,
         path: RelPath,
     ) -> Result<Option<(String, ConflictChoice)>, ControlError> {
         let Some(program) = self.mergers.program(&path) else {
             return Ok(None);
         };
-        let file = path.clone();
-        let plan =
-            self.blocking(move |this| this.read(|view| Ok(MergePlan::new(view, &file, &this.mergers.rules))));
+        let (file, mergers) = (path.clone(), Arc::clone(&self.mergers));
+        let plan = self
+            .source
+            .blocking(move |source| source.read(|view| Ok(MergePlan::new(view, &file, &mergers.rules))));
         let plan = match plan.await? {
             Ok(plan) => plan,
             Err(error @ MergeError::NoAncestor) => return Err(refusal(&path, error)),
@@ -122,11 +140,7 @@ impl History {
         Ok(Some((program.name().to_owned(), choice)))
     }
 
-    async fn run_program(
-        self: &Arc<Self>,
-        program: &Arc<Program>,
-        plan: &MergePlan,
-    ) -> Result<Vec<u8>, ControlError> {
+    async fn run_program(&self, program: &Arc<Program>, plan: &MergePlan) -> Result<Vec<u8>, ControlError> {
         let contents = self.read_versions(plan).await?;
         let bytes = |entry: &Entry| contents.get(&entry.node.content()?).cloned();
         let mut ours = bytes(plan.file()).ok_or(ControlError::NotAtHand)?;
@@ -134,7 +148,7 @@ impl History {
             let base = step.base.as_ref().and_then(bytes).unwrap_or_default();
             let theirs = bytes(&step.theirs).ok_or(ControlError::NotAtHand)?;
             let merged = tokio::select! {
-                () = self.asks.closed() => return Err(ControlError::Stopping),
+                () = self.source.asks.closed() => return Err(ControlError::Stopping),
                 merged = Arc::clone(program).merge(plan.path(), Sides { base, ours, theirs }) => merged,
             };
             ours = merged.map_err(|error| ControlError::NotMerged {
@@ -146,21 +160,18 @@ impl History {
     }
 
     /// Returns the contents of a plan that this device or a connected one has.
-    async fn read_versions(
-        self: &Arc<Self>,
-        plan: &MergePlan,
-    ) -> Result<BTreeMap<ContentHash, Vec<u8>>, ControlError> {
+    async fn read_versions(&self, plan: &MergePlan) -> Result<BTreeMap<ContentHash, Vec<u8>>, ControlError> {
         let mut contents = BTreeMap::new();
         for (content, size) in plan.contents() {
             if size == 0 {
                 contents.insert(content, Vec::new());
                 continue;
             }
-            let (file, _, _held) = match self.open(content, size).await {
+            let (file, _, _held) = match self.source.open(content, size).await {
                 Err(ControlError::NotAtHand) => continue,
                 opened => opened?,
             };
-            let bytes = self.blocking(move |_| {
+            let bytes = self.source.blocking(move |_| {
                 let bytes = read_part(&Mutex::new(file), usize::try_from(size).unwrap_or_default());
                 bytes.map_err(|error| ControlError::Read(error.to_string()))
             });
@@ -172,7 +183,7 @@ impl History {
     /// Has the engine approve a change, creates the files in `first`, and writes the change. `bytes` are its contents, unless
     /// they are those of an existing version.
     pub(super) async fn write_merge(
-        self: &Arc<Self>,
+        &self,
         change: MergeChange,
         bytes: Option<Arc<[u8]>>,
         first: Vec<InstallJob>,
@@ -189,14 +200,14 @@ impl History {
         let MergeWrite { copies, job, .. } = write.map_err(|error| refusal(&path, error))?;
         is_durable.await.map_err(|_| ControlError::Stopping)??;
         let written = async {
-            let unchanged = move |this: &Self| {
+            let unchanged = move |source: &Source| {
                 copies
                     .iter()
-                    .try_for_each(|(copy, seen)| check(&this.installer, copy, seen))
+                    .try_for_each(|(copy, seen)| check(&source.installer, copy, seen))
             };
-            self.blocking(unchanged).await?;
-            self.put_files(None, first).await?;
-            self.put_files(bytes, vec![job]).await
+            self.source.blocking(unchanged).await?;
+            self.source.put_files(None, first).await?;
+            self.source.put_files(bytes, vec![job]).await
         };
         let written = written.await;
         // After these two errors the file may have been written all the same.
@@ -204,9 +215,10 @@ impl History {
             written,
             Ok(()) | Err(ControlError::Stopping | ControlError::Read(_))
         ) {
-            self.ask(Ask::Merge(Box::new(MergeAsk::Cancel(path.clone()))))?;
+            self.source
+                .ask(Ask::Merge(Box::new(MergeAsk::Cancel(path.clone()))))?;
         }
-        self.ask(Ask::Rescan(vec![path]))?;
+        self.source.ask(Ask::Rescan(vec![path]))?;
         written
     }
 
@@ -215,7 +227,7 @@ impl History {
         ask: impl FnOnce(oneshot::Sender<T>) -> MergeAsk,
     ) -> Result<T, ControlError> {
         let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Merge(Box::new(ask(reply))))?;
+        self.source.ask(Ask::Merge(Box::new(ask(reply))))?;
         answer.await.map_err(|_| ControlError::Stopping)
     }
 }

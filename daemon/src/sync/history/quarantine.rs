@@ -22,12 +22,15 @@ use tokio::sync::oneshot;
 
 use super::browsing::answer;
 use super::events::Events;
-use super::{Ask, History, lookup, settling};
+use super::rewind::Rewinder;
+use super::source::Source;
+use super::source::settling;
+use super::{Ask, lookup};
 use crate::sync::api::history::{
     Accepted, Dropped, PathVersion, QuarantinePage, QuarantinePlace, Quarantined, RestoreStep,
 };
-use crate::sync::api::{ControlError, ReplyTo};
-use p2p_sync_daemon_store::StoreView;
+use crate::sync::api::{ControlError, ReplyTo, blocking};
+use p2p_sync_daemon_store::{StoreView, StoreWriter};
 
 /// Mentions read at once.
 const ROWS: usize = 256;
@@ -43,11 +46,7 @@ pub(crate) struct HeldDecision {
 
 impl HeldDecision {
     /// Passes the decision to the engine, unless another version than the held one is wanted; returns the paths that it concerns.
-    async fn apply(
-        self,
-        history: &Arc<History>,
-        wanted: Option<String>,
-    ) -> Result<Vec<RelPath>, ControlError> {
+    async fn apply(self, source: &Arc<Source>, wanted: Option<String>) -> Result<Vec<RelPath>, ControlError> {
         if let Some(id) = wanted {
             let path = self.within.clone().ok_or_else(no_path)?;
             let is_installed = move |view: &StoreView| {
@@ -55,28 +54,34 @@ impl HeldDecision {
                 let version = &versions[by_id(&versions, &path, &id)?..][..1];
                 Ok(stand(view, &settling::places(view, &path, version), version))
             };
-            if !history.blocking(move |this| this.read(is_installed)).await? {
+            if !source.blocking(move |source| source.read(is_installed)).await? {
                 return Ok(Vec::new());
             }
         }
         let (reply, answer) = oneshot::channel();
-        history.ask(Ask::DecideHeld(self, reply))?;
+        source.ask(Ask::DecideHeld(self, reply))?;
         answer.await.map_err(|_| ControlError::Stopping)?
     }
 }
 
-impl History {
+/// Lists, accepts and drops the versions in quarantine.
+#[derive(Debug, Clone)]
+pub(crate) struct Quarantine {
+    pub(super) source: Arc<Source>,
+    pub(super) rewinder: Rewinder,
+    pub(super) writer: Arc<StoreWriter>,
+}
+
+impl Quarantine {
     /// Answers what is in quarantine.
-    pub(crate) fn quarantined(
-        self: &Arc<Self>,
-        after: Option<QuarantinePlace>,
-        limit: usize,
-        reply: ReplyTo<QuarantinePage>,
-    ) {
-        let this = Arc::clone(self);
+    pub(crate) fn list(&self, after: Option<QuarantinePlace>, limit: usize, reply: ReplyTo<QuarantinePage>) {
+        let this = self.clone();
         tokio::spawn(async move {
             let page = this
-                .blocking(move |this| this.read(|view| Ok(page(view, &this.old_versions, after, limit))))
+                .source
+                .blocking(move |source| {
+                    source.read(|view| Ok(page(view, &source.old_versions, after, limit)))
+                })
                 .await;
             // The caller may have gone.
             let _ = reply.send(page);
@@ -84,18 +89,13 @@ impl History {
     }
 
     /// Restores a version in quarantine, and lists it no more.
-    pub(crate) fn accept(
-        self: &Arc<Self>,
-        path: Option<RelPath>,
-        wanted: Option<String>,
-        reply: ReplyTo<Accepted>,
-    ) {
-        let this = Arc::clone(self);
+    pub(crate) fn accept(&self, path: Option<RelPath>, wanted: Option<String>, reply: ReplyTo<Accepted>) {
+        let this = self.clone();
         tokio::spawn(async move { answer(reply, this.run_accept(path, wanted)).await });
     }
 
     async fn run_accept(
-        self: &Arc<Self>,
+        &self,
         path: Option<RelPath>,
         wanted: Option<String>,
     ) -> Result<Accepted, ControlError> {
@@ -103,33 +103,32 @@ impl History {
             within: path.clone(),
             accept: true,
         };
-        let held = decision.apply(self, wanted.clone()).await?;
+        let held = decision.apply(&self.source, wanted.clone()).await?;
         if !held.is_empty() {
-            let read =
-                move |this: &Self| this.read(|view| Ok(accepted(view, &this.old_versions, path, held)));
-            let (accepted, settled) = self.blocking(read).await?;
+            let read = move |source: &Source| {
+                source.read(|view| Ok(accepted(view, &source.old_versions, path, held)))
+            };
+            let (accepted, settled) = self.source.blocking(read).await?;
             self.settle(settled).await?;
             return Ok(accepted);
         }
         let path = path.ok_or_else(no_path)?;
         self.undone(&path).await?;
-        let _permit = self
-            .restoring
-            .try_acquire()
-            .map_err(|_| ControlError::Restoring)?;
+        let _permit = self.source.begin_restore()?;
         let (version, settled, is_contained) = {
             let path = path.clone();
-            self.blocking(move |this| {
-                this.read(|view| chosen(view, &this.old_versions, &path, wanted.as_deref()))
-            })
-            .await?
+            self.source
+                .blocking(move |source| {
+                    source.read(|view| chosen(view, &source.old_versions, &path, wanted.as_deref()))
+                })
+                .await?
         };
         let Some(entry) = version.entry.clone() else {
             return Err(nothing(&path));
         };
         let mut total = match is_contained {
             true => RestoreStep::default(),
-            false => self.restore_entry(path.clone(), entry, false).await?,
+            false => self.rewinder.restore_entry(path.clone(), entry, false).await?,
         };
         if let Some(problem) = total.problems.pop() {
             return Err(if problem.not_at_hand {
@@ -148,11 +147,12 @@ impl History {
 
     /// Waits until the folder has none of the bytes in quarantine of a path any more: what is accepted or dropped before
     /// would be undone, or kept, after it.
-    async fn undone(self: &Arc<Self>, path: &RelPath) -> Result<(), ControlError> {
+    async fn undone(&self, path: &RelPath) -> Result<(), ControlError> {
         let of = path.clone();
         let (versions, places) = self
-            .blocking(move |this| {
-                this.read(|view| {
+            .source
+            .blocking(move |source| {
+                source.read(|view| {
                     let versions = of_path(view, &of);
                     let places = settling::places(view, &of, &versions);
                     Ok((versions, places))
@@ -162,22 +162,23 @@ impl History {
         if versions.is_empty() {
             return Err(nothing(path));
         }
-        let cause = self.cause(path.clone()).await?;
+        let cause = self.source.cause(path.clone()).await?;
         let is_held =
             matches!(cause, Cause::Parked { reason: Some(reason), .. } if reason == QUARANTINE_HELD);
-        if is_held || self.settled(places.clone()).await? {
+        if is_held || self.source.settled(places.clone()).await? {
             return Ok(());
         }
-        let stands = move |this: &Self| this.read(|view| Ok(stand(view, &places, &versions)));
-        if self.blocking(stands).await? {
+        let stands = move |source: &Source| source.read(|view| Ok(stand(view, &places, &versions)));
+        if self.source.blocking(stands).await? {
             return Err(ControlError::Changing { path: path.clone() });
         }
         Ok(())
     }
 
-    async fn settle(self: &Arc<Self>, items: Vec<(RelPath, Vec<Dot>)>) -> Result<(), ControlError> {
-        self.blocking(move |this| {
-            let settled = this.writer.settle(items);
+    async fn settle(&self, items: Vec<(RelPath, Vec<Dot>)>) -> Result<(), ControlError> {
+        let writer = Arc::clone(&self.writer);
+        blocking(move || {
+            let settled = writer.settle(items);
             settled.map_err(|error| ControlError::Failed(error_chain(&error)))
         })
         .await
@@ -185,29 +186,25 @@ impl History {
 
     /// Forgets the bytes of versions in quarantine, and lists them no more.
     pub(crate) fn drop_quarantined(
-        self: &Arc<Self>,
+        &self,
         path: Option<RelPath>,
         wanted: Option<String>,
         reply: ReplyTo<Dropped>,
     ) {
-        let this = Arc::clone(self);
+        let this = self.clone();
         tokio::spawn(async move {
             let result = this.run_drop(path, wanted).await;
             let _ = reply.send(result);
         });
     }
 
-    async fn run_drop(
-        self: &Arc<Self>,
-        path: Option<RelPath>,
-        wanted: Option<String>,
-    ) -> Result<Dropped, ControlError> {
+    async fn run_drop(&self, path: Option<RelPath>, wanted: Option<String>) -> Result<Dropped, ControlError> {
         let decision = HeldDecision {
             within: path.clone(),
             accept: false,
         };
         // Held entries only become ordinary quarantined versions: a repository or a missing file may still need their bytes.
-        let held = decision.apply(self, wanted.clone()).await?.len() as u64;
+        let held = decision.apply(&self.source, wanted.clone()).await?.len() as u64;
         if held > 0 {
             return Ok(Dropped {
                 held,
@@ -217,9 +214,10 @@ impl History {
         let path = path.ok_or_else(no_path)?;
         self.undone(&path).await?;
         let of = path.clone();
-        let read =
-            move |this: &Self| this.read(|view| forget(view, &this.old_versions, &of, wanted.as_deref()));
-        let (dropped, dots) = self.blocking(read).await?;
+        let read = move |source: &Source| {
+            source.read(|view| forget(view, &source.old_versions, &of, wanted.as_deref()))
+        };
+        let (dropped, dots) = self.source.blocking(read).await?;
         self.settle(vec![(path, dots)]).await?;
         Ok(dropped)
     }

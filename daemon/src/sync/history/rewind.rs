@@ -23,36 +23,42 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use self::facts::Known;
-use super::settling::PATIENCE;
-use super::{Ask, History};
+use super::Ask;
+use super::availability::Availability;
+use super::source::Source;
+use super::source::settling::PATIENCE;
 use crate::sync::api::rewind::{RewindAsk, RewindCommand, Rewound};
 use crate::sync::api::{ControlError, ReplyTo};
 
 /// How often a rewind waits [`PATIENCE`] for local changes to be published. A program may write for ever.
 const MAX_WAITS: usize = 15;
 
-/// One rewind or undo.
-struct Rewinder(Arc<History>);
+/// Rewinds, undoes and restores.
+#[derive(Debug, Clone)]
+pub(crate) struct Rewinder {
+    pub(super) source: Arc<Source>,
+    pub(super) availability: Availability,
+}
 
 /// Marks the changes that are published until it is dropped.
-struct Marking<'r>(&'r Rewinder);
+struct RewindMark<'r>(&'r Rewinder);
 
-impl Drop for Marking<'_> {
+impl Drop for RewindMark<'_> {
     fn drop(&mut self) {
-        let _ = self.0.0.ask(Ask::Rewind(RewindAsk::SetRewinding(None)));
+        let _ = self.0.source.ask(Ask::Rewind(RewindAsk::SetRewinding(None)));
     }
 }
 
-/// Runs a command. If its caller goes, it ends between two batches of steps.
-pub(super) async fn run(history: Arc<History>, command: RewindCommand, reply: ReplyTo<Rewound>) {
-    let result = Rewinder(history).run(command, &|| reply.is_closed()).await;
-    let _ = reply.send(result);
-}
-
 impl Rewinder {
+    /// Runs a command. If its caller goes, it ends between two batches of steps.
+    pub(crate) async fn rewind(&self, command: RewindCommand, reply: ReplyTo<Rewound>) {
+        let result = self.run(command, &|| reply.is_closed()).await;
+        let _ = reply.send(result);
+    }
+
     async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> RewindAsk) -> Result<T, ControlError> {
         let (reply, answer) = oneshot::channel();
-        self.0.ask(Ask::Rewind(ask(reply)))?;
+        self.source.ask(Ask::Rewind(ask(reply)))?;
         answer.await.map_err(|_| ControlError::Stopping)
     }
 
@@ -73,22 +79,22 @@ impl Rewinder {
         command: RewindCommand,
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Result<Rewound, ControlError> {
-        let permit = (!command.dry_run).then(|| self.0.restoring.try_acquire());
-        let _permit = permit.transpose().map_err(|_| ControlError::Restoring)?;
+        let permit = (!command.dry_run).then(|| self.source.begin_restore());
+        let _permit = permit.transpose()?;
         self.publish().await?;
         let unsettled = self.ask(RewindAsk::Unsettled).await??;
         selection::check_recorded(&command, &unsettled)?;
-        let (history, missing) = (Arc::clone(&self.0), unsettled.missing.clone());
+        let (source, missing) = (Arc::clone(&self.source), unsettled.missing.clone());
         let command = Arc::new(command);
         let wanted = Arc::clone(&command);
         let select = self
-            .0
-            .query(move |view| selection::changes(view, &history.dates(view).timeline, &wanted, missing));
+            .source
+            .query(move |view| selection::changes(view, &source.dates(view).timeline, &wanted, missing));
         let (changes, mut result) = select.await??;
         let (mut changes, mut known) = (Arc::new(changes), Known::new(&unsettled, true));
         result.plan = self.plan(&changes, &mut known).await?;
         let (plan, own) = (result.plan.clone(), unsettled.device);
-        result.digest = self.0.query(move |view| digest(view, &plan, own)).await?;
+        result.digest = self.source.query(move |view| digest(view, &plan, own)).await?;
         self.check_keeps_versions(&result.plan).await?;
         if !command.dry_run && command.expected.as_ref().is_none_or(|it| *it == result.digest) {
             let held: BTreeSet<_> = unsettled
@@ -108,8 +114,9 @@ impl Rewinder {
                 is_undo: result.burst.is_some(),
                 path: command.request.path.clone(),
             };
-            self.0.ask(Ask::Rewind(RewindAsk::SetRewinding(Some(rewind))))?;
-            let _marking = Marking(self);
+            self.source
+                .ask(Ask::Rewind(RewindAsk::SetRewinding(Some(rewind))))?;
+            let _mark = RewindMark(self);
             self.apply(&mut result.plan, known.fingerprints, is_cancelled)
                 .await?;
             if let Some(Plan { steps, earlier, .. }) = planned {
@@ -124,14 +131,14 @@ impl Rewinder {
         if result.burst.is_none() {
             list_private(&mut result.plan, command.request.path.as_ref(), unsettled);
         }
-        self.0
-            .blocking(move |this| Ok(name_open_databases(this, result)))
+        self.source
+            .blocking(move |source| Ok(name_open_databases(source, result)))
             .await
     }
 
     async fn check_keeps_versions(&self, plan: &Plan) -> Result<(), ControlError> {
         let (reply, answer) = oneshot::channel();
-        self.0.ask(Ask::KeepsVersions(reply))?;
+        self.source.ask(Ask::KeepsVersions(reply))?;
         let keeps_versions = answer.await.map_err(|_| ControlError::Stopping)?;
         match plan
             .steps
@@ -161,7 +168,7 @@ impl Rewinder {
         }
         self.publish().await?;
         let mut changes = Arc::unwrap_or_clone(changes);
-        let refresh = self.0.query(move |view| {
+        let refresh = self.source.query(move |view| {
             for path in paths
                 .iter()
                 .flat_map(|path| path.ancestors().chain([path.clone()]))
@@ -176,8 +183,8 @@ impl Rewinder {
 }
 
 /// The changes of an open database are not published either, but only closing it helps.
-fn name_open_databases(history: &History, mut result: Rewound) -> Rewound {
-    let root = Root::open(history.installer.folder()).ok();
+fn name_open_databases(source: &Source, mut result: Rewound) -> Rewound {
+    let root = Root::open(source.installer.folder()).ok();
     for (path, reason) in &mut result.plan.left {
         if *reason == Reason::Unpublished
             && root.as_ref().and_then(|root| is_locked(root, path)) == Some(true)

@@ -14,20 +14,28 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 
 use super::browsing::{answer, before, listed};
-use super::{History, lookup};
+use super::lookup;
+use super::source::Source;
 use crate::sync::api::files::Listed;
 use crate::sync::api::{ControlError, ReplyTo};
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_daemon_transfer::{ChunkId, ChunkReader};
 
-impl History {
-    pub(super) async fn entry(
-        self: &Arc<Self>,
+/// Reads the group's tree. A directory of `None` is the whole folder.
+#[derive(Debug, Clone)]
+pub(crate) struct Tree {
+    pub(super) source: Arc<Source>,
+}
+
+impl Tree {
+    /// Describes a path, now or before a time.
+    pub(crate) async fn entry(
+        &self,
         path: RelPath,
         time: Option<SystemTime>,
         follows_renames: bool,
     ) -> Result<Listed, ControlError> {
-        let moment = OptionFuture::from(time.map(|time| self.moment(time)))
+        let moment = OptionFuture::from(time.map(|time| self.source.moment(time)))
             .await
             .transpose()?;
         let missing = ControlError::NoVersion(match time {
@@ -38,42 +46,44 @@ impl History {
             Some(then) => entry(view, &lookup::path_then(view, &path, then), Some(then)),
             None => entry(view, &path, moment.as_ref()),
         };
-        self.query(find).await?.ok_or(missing)
+        self.source.query(find).await?.ok_or(missing)
     }
 
-    pub(super) async fn children(
-        self: &Arc<Self>,
+    /// Lists all children of a directory, now or before a time.
+    pub(crate) async fn children(
+        &self,
         dir: Option<RelPath>,
         time: Option<SystemTime>,
     ) -> Result<Vec<Listed>, ControlError> {
-        let moment = OptionFuture::from(time.map(|time| self.moment(time)))
+        let moment = OptionFuture::from(time.map(|time| self.source.moment(time)))
             .await
             .transpose()?;
         let missing = ControlError::NoDirectory { path: dir.clone() };
         let list = move |view: &StoreView| children(view, dir.as_ref(), moment.as_ref());
-        self.query(list).await?.ok_or(missing)
+        self.source.query(list).await?.ok_or(missing)
     }
 
     /// Reads a chunk in a task of its own, which ends when the caller has gone.
     pub(crate) fn read_chunk(
-        self: &Arc<Self>,
+        &self,
         reader: Arc<ChunkReader>,
         chunk: ChunkId,
         members: Vec<DeviceId>,
         reply: ReplyTo<Vec<u8>>,
     ) {
-        let this = Arc::clone(self);
+        let this = self.clone();
         tokio::spawn(answer(reply, async move {
             if let Some(bytes) = reader.read(chunk, members).await {
                 return Ok(bytes);
             }
-            this.blocking(move |this| {
-                let size = chunk.whole_size().ok_or(ControlError::NotAtHand)?;
-                let text = this.ancestors.read(&chunk.content);
-                text.filter(|text| text.len() as u64 == size)
-                    .ok_or(ControlError::NotAtHand)
-            })
-            .await
+            this.source
+                .blocking(move |source| {
+                    let size = chunk.whole_size().ok_or(ControlError::NotAtHand)?;
+                    let text = source.ancestors.read(&chunk.content);
+                    text.filter(|text| text.len() as u64 == size)
+                        .ok_or(ControlError::NotAtHand)
+                })
+                .await
         }));
     }
 }

@@ -6,22 +6,33 @@ use futures::future::BoxFuture;
 use p2p_sync_core::engine::merging::{MergeRecord, Unmerge, merges_of};
 use p2p_sync_core::rel_path::RelPath;
 
+use super::History;
 use super::conflicts::{free_name, put};
+use super::merging::Merges;
 use super::merging::refusal;
-use super::{Ask, History, MergeAsk, lookup};
+use super::source::Source;
+use super::{Ask, MergeAsk, lookup};
 use crate::sync::api::history::OwnFile;
 use crate::sync::api::{ControlError, MergeBackend, NameFor, Unmerged};
 
-impl History {
-    pub(crate) fn set_recent_merges(&self, merges: Vec<MergeRecord>) {
-        *self.recent_merges.lock().unwrap_or_else(PoisonError::into_inner) = merges;
+impl Merges {
+    pub(crate) fn set_recent(&self, merges: Vec<MergeRecord>) {
+        *self.recent.lock().unwrap_or_else(PoisonError::into_inner) = merges;
     }
 
-    async fn find_merge(
-        self: &Arc<Self>,
-        path: Option<RelPath>,
-        version: &str,
-    ) -> Result<MergeRecord, ControlError> {
+    /// Returns the recent merges, newest first, without blocking.
+    pub(crate) fn recent(&self) -> Vec<MergeRecord> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the merges of a file and their undos, oldest first.
+    pub(crate) async fn merges_of(&self, path: RelPath) -> Result<Vec<MergeRecord>, ControlError> {
+        self.source
+            .blocking(move |source| source.read(|view| Ok(merges_of(view, &path))))
+            .await
+    }
+
+    async fn find_merge(&self, path: Option<RelPath>, version: &str) -> Result<MergeRecord, ControlError> {
         let path = match path {
             Some(path) => Some(path),
             None => {
@@ -31,47 +42,23 @@ impl History {
         };
         let path =
             path.ok_or_else(|| ControlError::NoVersion(format!("Version {version} is not a merge")))?;
-        let records = Arc::clone(self).merges_of(path.clone()).await?;
+        let records = self.merges_of(path.clone()).await?;
         let mut merges = records.into_iter().filter(|record| record.note.kind.is_merge());
         let found = merges.rfind(|record| version.is_empty() || lookup::id_of(record.dot) == version);
         found.ok_or_else(|| ControlError::NoVersion(format!("Found no matching merge of {path}")))
     }
 
-    /// Plans an undo, and picks an unused name for each separate version.
-    fn plan_unmerge(
-        &self,
-        record: &MergeRecord,
-        name_for: &NameFor,
-    ) -> Result<(Unmerge, Vec<RelPath>), ControlError> {
-        let path = &record.note.path;
-        self.read(|view| {
-            let plan = Unmerge::new(view, record).map_err(|error| refusal(path, error))?;
-            let mut files = Vec::new();
-            for (author, _) in &plan.separate {
-                let wanted = name_for(&plan.path, *author).unwrap_or_else(|| plan.path.clone());
-                let path = free_name(view, &self.installer, &wanted, &files)?;
-                files.push(OwnFile {
-                    version: String::new(),
-                    path,
-                });
-            }
-            Ok((plan, files.into_iter().map(|file| file.path).collect()))
-        })
-    }
-
     async fn undo_merge(
-        self: Arc<Self>,
+        self,
         path: Option<RelPath>,
         version: String,
         name_for: NameFor,
     ) -> Result<Unmerged, ControlError> {
-        let _permit = self
-            .restoring
-            .try_acquire()
-            .map_err(|_| ControlError::Restoring)?;
+        let _permit = self.source.begin_restore()?;
         let record = self.find_merge(path, &version).await?;
         let (plan, files) = self
-            .blocking(move |this| this.plan_unmerge(&record, &name_for))
+            .source
+            .blocking(move |source| plan_unmerge(source, &record, &name_for))
             .await?;
         let path = plan.path.clone();
         for file in std::iter::once(&path).chain(&files) {
@@ -79,7 +66,7 @@ impl History {
                 .await??;
         }
         if let Some(change) = &plan.restore {
-            self.check_write(path.clone(), change.node(), true).await?;
+            self.source.check_write(path.clone(), change.node(), true).await?;
         }
         // Nothing is written unless every version is available.
         let restored = plan.restore.as_ref().map(|change| change.node().clone());
@@ -92,7 +79,7 @@ impl History {
         let mut held = Vec::new();
         for node in nodes {
             if let Some(content) = node.content().filter(|_| node.size() > 0) {
-                held.push(self.get(content, node.size()).await?);
+                held.push(self.source.get(content, node.size()).await?);
             }
         }
         let jobs = files
@@ -102,11 +89,11 @@ impl History {
             .collect();
         match plan.restore {
             Some(change) => self.write_merge(change, None, jobs).await?,
-            None => self.put_files(None, jobs).await?,
+            None => self.source.put_files(None, jobs).await?,
         }
-        self.ask(Ask::Rescan(files.clone()))?;
+        self.source.ask(Ask::Rescan(files.clone()))?;
         let is_restored = restored.is_some();
-        self.recorded(&path, &[], restored).await?;
+        self.source.recorded(&path, &[], restored).await?;
         Ok(Unmerged {
             path,
             is_restored,
@@ -115,22 +102,38 @@ impl History {
     }
 }
 
+/// Plans an undo, and picks an unused name for each separate version.
+fn plan_unmerge(
+    source: &Source,
+    record: &MergeRecord,
+    name_for: &NameFor,
+) -> Result<(Unmerge, Vec<RelPath>), ControlError> {
+    let path = &record.note.path;
+    source.read(|view| {
+        let plan = Unmerge::new(view, record).map_err(|error| refusal(path, error))?;
+        let mut files = Vec::new();
+        for (author, _) in &plan.separate {
+            let wanted = name_for(&plan.path, *author).unwrap_or_else(|| plan.path.clone());
+            let path = free_name(view, &source.installer, &wanted, &files)?;
+            files.push(OwnFile {
+                version: String::new(),
+                path,
+            });
+        }
+        Ok((plan, files.into_iter().map(|file| file.path).collect()))
+    })
+}
+
 impl MergeBackend for History {
     fn recent(&self) -> Vec<MergeRecord> {
-        self.recent_merges
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.merges.recent()
     }
 
     fn merges_of(
         self: Arc<Self>,
         path: RelPath,
     ) -> BoxFuture<'static, Result<Vec<MergeRecord>, ControlError>> {
-        Box::pin(async move {
-            self.blocking(move |this| this.read(|view| Ok(merges_of(view, &path))))
-                .await
-        })
+        Box::pin(async move { self.merges.merges_of(path).await })
     }
 
     fn unmerge(
@@ -139,6 +142,6 @@ impl MergeBackend for History {
         version: String,
         name_for: NameFor,
     ) -> BoxFuture<'static, Result<Unmerged, ControlError>> {
-        Box::pin(self.undo_merge(path, version, name_for))
+        Box::pin(self.merges.clone().undo_merge(path, version, name_for))
     }
 }

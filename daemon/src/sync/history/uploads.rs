@@ -11,10 +11,12 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
 use p2p_sync_folder::installer::RestoreOutcome;
 use p2p_sync_platform::fs::FileType;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
+use super::Ask;
 use super::conflicts::free_name;
-use super::{Ask, History};
+use super::source::Source;
+use super::tree::Tree;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::{Upload, UploadError, UploadRequest, Uploaded};
 
@@ -24,11 +26,25 @@ const DIR_MODE: u32 = 0o755;
 const PUBLISH_WAITS: u64 = 5;
 const BYTES_PER_WAIT: u64 = 64 << 20;
 
-impl History {
-    pub(super) async fn begin_upload(
-        self: &Arc<Self>,
-        request: UploadRequest,
-    ) -> Result<Upload, UploadError> {
+/// Stores uploads and creates directories for the file browser.
+#[derive(Debug, Clone)]
+pub(crate) struct Uploads {
+    source: Arc<Source>,
+    tree: Tree,
+    uploading: Arc<Semaphore>,
+}
+
+impl Uploads {
+    pub(super) fn new(source: Arc<Source>, tree: Tree) -> Self {
+        let uploading = Arc::new(Semaphore::new(1));
+        Self {
+            source,
+            tree,
+            uploading,
+        }
+    }
+
+    pub(crate) async fn begin_upload(&self, request: UploadRequest) -> Result<Upload, UploadError> {
         let existing = self.existing(request.path.clone()).await?;
         let is_file = |found: &Fingerprint| FileType::from_raw_mode(found.mode) == FileType::RegularFile;
         let replaced = existing.filter(|found| request.replaces && is_file(found));
@@ -36,7 +52,8 @@ impl History {
         self.check_writable(&request.path, &target).await?;
         let size = request.size;
         let incoming = self
-            .blocking(move |this| Ok(this.installer.receive(size)))
+            .source
+            .blocking(move |source| Ok(source.installer.receive(size)))
             .await??;
         Ok(Upload {
             request,
@@ -45,9 +62,10 @@ impl History {
         })
     }
 
-    pub(super) async fn finish_upload(self: &Arc<Self>, upload: Upload) -> Result<Uploaded, UploadError> {
+    pub(crate) async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, UploadError> {
         let (request, replaced, incoming) = (upload.request, upload.replaced, upload.incoming);
         let incoming = self
+            .source
             .blocking(|_| Ok(incoming.flush().map(|()| incoming)))
             .await??;
         let (content, size) = (incoming.content(), request.size);
@@ -68,7 +86,7 @@ impl History {
             self.check_writable(&request.path, &request.path).await?;
         }
         self.check_writable(&request.path, &path).await?;
-        self.blocking(|_| Ok(incoming.finish())).await??;
+        self.source.blocking(|_| Ok(incoming.finish())).await??;
         let mode = match (expect, current) {
             (None, _) => FILE_MODE,
             (Some(_), Some(file)) => file.entry.mode,
@@ -77,17 +95,13 @@ impl History {
         let mtime_ns = request.mtime_ns;
         let written = self.write(&path, expect, Entry { node, mode, mtime_ns }).await;
         if written.is_err() {
-            self.ask(Ask::Drop(content))?;
+            self.source.ask(Ask::Drop(content))?;
         }
         written?;
         Ok(expect.map_or(Uploaded::Created(path), |_| Uploaded::Replaced))
     }
 
-    pub(super) async fn wait_until_published(
-        self: &Arc<Self>,
-        path: RelPath,
-        node: Node,
-    ) -> Result<bool, ControlError> {
+    pub(crate) async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, ControlError> {
         for _ in 0..PUBLISH_WAITS + node.size() / BYTES_PER_WAIT {
             if !self
                 .check_writable(&path, &path)
@@ -96,8 +110,8 @@ impl History {
             {
                 break;
             }
-            self.recorded(&path, &[], Some(node.clone())).await?;
-            let current = self.entry(path.clone(), None, false).await?.entry;
+            self.source.recorded(&path, &[], Some(node.clone())).await?;
+            let current = self.tree.entry(path.clone(), None, false).await?.entry;
             if current.is_some_and(|entry| entry.node == node) {
                 return Ok(true);
             }
@@ -105,7 +119,7 @@ impl History {
         Ok(false)
     }
 
-    pub(super) async fn make_directory(self: &Arc<Self>, path: RelPath) -> Result<(), UploadError> {
+    pub(crate) async fn make_directory(&self, path: RelPath) -> Result<(), UploadError> {
         if self.existing(path.clone()).await?.is_some() {
             return Err(UploadError::Exists(path));
         }
@@ -119,40 +133,40 @@ impl History {
     }
 
     /// Returns the entry at a path. Fails unless its parent is a directory that is reached without following a link.
-    pub(super) async fn existing(
-        self: &Arc<Self>,
-        path: RelPath,
-    ) -> Result<Option<Fingerprint>, ControlError> {
-        self.blocking(move |this| {
-            let found = this.installer.examine(&path);
-            found.map_err(|_| ControlError::NoDirectory { path: path.parent() })
-        })
-        .await
+    pub(super) async fn existing(&self, path: RelPath) -> Result<Option<Fingerprint>, ControlError> {
+        self.source
+            .blocking(move |source| {
+                let found = source.installer.examine(&path);
+                found.map_err(|_| ControlError::NoDirectory { path: path.parent() })
+            })
+            .await
     }
 
     /// Returns the record of a path if the disk still matches it.
-    async fn current(self: &Arc<Self>, path: RelPath) -> Result<Option<Installed>, ControlError> {
-        self.blocking(move |this| {
-            let installed = this.read(|view| Ok(view.installed(&path)))?;
-            Ok(installed.filter(|file| this.installer.stands(&path, &file.fingerprint)))
-        })
-        .await
+    async fn current(&self, path: RelPath) -> Result<Option<Installed>, ControlError> {
+        self.source
+            .blocking(move |source| {
+                let installed = source.read(|view| Ok(view.installed(&path)))?;
+                Ok(installed.filter(|file| source.installer.stands(&path, &file.fingerprint)))
+            })
+            .await
     }
 
     /// Returns where an upload goes, and the file that it replaces there.
     async fn target(
-        self: &Arc<Self>,
+        &self,
         path: RelPath,
         replaced: Option<Fingerprint>,
     ) -> Result<(RelPath, Option<Fingerprint>), ControlError> {
-        self.blocking(move |this| match replaced {
-            Some(file) if this.installer.stands(&path, &file) => Ok((path, replaced)),
-            _ => Ok((
-                this.read(|view| free_name(view, &this.installer, &path, &[]))?,
-                None,
-            )),
-        })
-        .await
+        self.source
+            .blocking(move |source| match replaced {
+                Some(file) if source.installer.stands(&path, &file) => Ok((path, replaced)),
+                _ => Ok((
+                    source.read(|view| free_name(view, &source.installer, &path, &[]))?,
+                    None,
+                )),
+            })
+            .await
     }
 
     /// Locks apply only to the `target`. A number must not get an ignored name published, so the `wanted` path is checked too.
@@ -164,7 +178,7 @@ impl History {
         let explain = async |path: &RelPath| {
             let (reply, answer) = oneshot::channel();
             let path = path.clone();
-            self.ask(Ask::Writable { path, reply })?;
+            self.source.ask(Ask::Writable { path, reply })?;
             answer.await.map_err(|_| ControlError::Stopping)?
         };
         if wanted != target {
@@ -189,8 +203,8 @@ impl History {
             expect,
             action: InstallAction::Put { entry, keep: false },
         };
-        let why = match self.change(vec![job]).await?.pop() {
-            Some((_, RestoreOutcome::Done)) => return self.ask(Ask::Rescan(vec![path.clone()])),
+        let why = match self.source.change(vec![job]).await?.pop() {
+            Some((_, RestoreOutcome::Done)) => return self.source.ask(Ask::Rescan(vec![path.clone()])),
             Some((_, RestoreOutcome::Failed(why))) => why,
             _ => "the temporary file was removed; try again".to_owned(),
         };

@@ -11,19 +11,16 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_platform::ext::OsStrExt as _;
 
-use super::History;
 use super::events::Events;
+use super::inventory::Inventory;
 use crate::sync::api::ControlError;
 use crate::sync::api::files::{IgnoredEntry, Withdrawable, WithdrawalScope};
 use crate::sync::health::Report;
 use p2p_sync_daemon_store::StoreView;
 
-impl History {
-    pub(crate) async fn withdrawable(
-        self: &Arc<Self>,
-        scope: WithdrawalScope,
-    ) -> Result<Withdrawable, ControlError> {
-        let (scope, root) = (Arc::new(scope), self.installer.folder().to_owned());
+impl Inventory {
+    pub(crate) async fn withdrawable(&self, scope: WithdrawalScope) -> Result<Withdrawable, ControlError> {
+        let (scope, root) = (Arc::new(scope), self.source.installer.folder().to_owned());
         let start = (Withdrawable::new(), Events::default());
         let found = self.fold_live(start, move |(found, events), view, path| {
             if !covers(&scope, path, true) && !covers(&scope, path, false) {

@@ -1,7 +1,6 @@
 //! Supplies the core with the tables of a repository in the reftable format.
 
 use std::io::Read as _;
-use std::sync::Arc;
 
 use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::file_set::git::repair::{RepairError, Repository};
@@ -11,14 +10,13 @@ use p2p_sync_core::tree::Node;
 use tokio::runtime::Handle;
 
 use super::survey::Survey;
-use super::{CheckError, MAX_BYTES};
+use super::{CheckError, GitRepair, MAX_BYTES};
 use crate::sync::api::ControlError;
-use crate::sync::history::History;
 
-impl History {
+impl GitRepair {
     /// Reads the tables that any list names, from the old versions if another device's compaction has removed them. Blocks.
     pub(super) fn open_stacks(
-        self: &Arc<Self>,
+        &self,
         dir: &GitDir,
         survey: &Survey,
         repository: &mut Repository,
@@ -29,7 +27,7 @@ impl History {
             let row = survey.files.get(name);
             let entry = match row {
                 Some((_, row)) => Some(row.entry.clone()),
-                None => self.read(|view| Ok(dir.table_entry(view, name)))?,
+                None => self.source.read(|view| Ok(dir.table_entry(view, name)))?,
             };
             let Some(Node::File { content, size }) = entry.map(|entry| entry.node) else {
                 return Err(missing());
@@ -39,12 +37,12 @@ impl History {
                 return Err(CheckError::Failed("its tables of refs are too large".to_owned()));
             }
             if let Some((path, _)) = row {
-                let bytes = self.installer.read_up_to(path, MAX_BYTES).ok();
+                let bytes = self.source.installer.read_up_to(path, MAX_BYTES).ok();
                 return bytes
                     .filter(|bytes| ContentHash::of(bytes) == content)
                     .ok_or(CheckError::Changing);
             }
-            let (mut file, _, _held) = match Handle::current().block_on(self.open(content, size)) {
+            let (mut file, _, _held) = match Handle::current().block_on(self.source.open(content, size)) {
                 Err(ControlError::NotAtHand) => return Err(missing()),
                 opened => opened?,
             };
@@ -54,7 +52,7 @@ impl History {
         };
         let fork = |list: &str| {
             let top = dir.file(list)?.parent()?;
-            let fork = self.read(|view| {
+            let fork = self.source.read(|view| {
                 let next = |after: Option<&RelPath>| view.next_with_history(Some(&top), after);
                 let tables: Vec<_> = std::iter::successors(next(None), |path| next(Some(path))).collect();
                 Ok(dir.fork_index(view, list, &tables))

@@ -1,31 +1,29 @@
 //! Restores a git directory that one device deleted while another committed to it.
 
-use std::sync::Arc;
-
 use p2p_sync_core::engine::{InstallAction, InstallJob};
 use p2p_sync_core::file_set::git::GitDir;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use tokio::runtime::Handle;
 
-use super::CheckError;
+use super::{CheckError, GitRepair};
 use crate::sync::api::ControlError;
-use crate::sync::history::{History, PinnedContent};
+use crate::sync::history::source::PinnedContent;
 
 /// The number of files that are fetched before they are written.
 const BATCH: usize = 128;
 
-impl History {
+impl GitRepair {
     /// Restores the files that the core selects, from old versions here or on connected devices. Replaces nothing. Blocks.
-    pub(super) fn undelete_repository(self: &Arc<Self>, dir: &GitDir) -> Result<(), CheckError> {
-        let files = self.read(|view| {
+    pub(super) fn undelete_repository(&self, dir: &GitDir) -> Result<(), CheckError> {
+        let files = self.source.read(|view| {
             let next = |after: Option<&RelPath>| view.next_with_history(dir.path(), after);
             Ok(dir.files_to_restore(view, std::iter::successors(next(None), |path| next(Some(path)))))
         })?;
         // Without its configuration, git misreads a repository in any format but the default.
         let config = files
             .iter()
-            .find(|(path, _)| dir.name_of(path) == Some("config") && !self.installer.is_taken(path));
+            .find(|(path, _)| dir.name_of(path) == Some("config") && !self.source.installer.is_taken(path));
         let _config = config
             .map(|(_, entries)| self.fetch_any(entries)?.ok_or(CheckError::HalfDeleted))
             .transpose()?;
@@ -33,14 +31,11 @@ impl History {
     }
 
     /// Writes the missing ones of these files in order, each from its first available entry. Blocks.
-    pub(super) fn restore_repository_files(
-        self: &Arc<Self>,
-        files: &[(RelPath, Vec<Entry>)],
-    ) -> Result<(), CheckError> {
+    pub(super) fn restore_repository_files(&self, files: &[(RelPath, Vec<Entry>)]) -> Result<(), CheckError> {
         let Some((_, last)) = files.last() else {
             return Ok(());
         };
-        for batch in batches(files, |(path, _)| !self.installer.is_taken(path)) {
+        for batch in batches(files, |(path, _)| !self.source.installer.is_taken(path)) {
             // Without this check, files would be skipped for good while the device that has them is offline.
             let _last = self.fetch_any(last)?.ok_or(CheckError::HalfDeleted)?;
             let (mut jobs, mut held) = (Vec::new(), Vec::new());
@@ -61,10 +56,7 @@ impl History {
     }
 
     /// Returns the first entry whose content is available.
-    fn fetch_any(
-        self: &Arc<Self>,
-        entries: &[Entry],
-    ) -> Result<Option<(Entry, Option<PinnedContent>)>, ControlError> {
+    fn fetch_any(&self, entries: &[Entry]) -> Result<Option<(Entry, Option<PinnedContent>)>, ControlError> {
         for entry in entries {
             let Node::File {
                 content,
@@ -73,7 +65,7 @@ impl History {
             else {
                 return Ok(Some((entry.clone(), None)));
             };
-            match Handle::current().block_on(self.get(content, size)) {
+            match Handle::current().block_on(self.source.get(content, size)) {
                 Err(ControlError::NotAtHand) => {}
                 held => return Ok(Some((entry.clone(), Some(held?)))),
             }

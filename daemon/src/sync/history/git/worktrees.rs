@@ -3,7 +3,6 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::file_set::git::GitDir;
@@ -11,8 +10,7 @@ use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_platform::ext::OsStrExt as _;
 
-use super::CheckError;
-use crate::sync::history::History;
+use super::{CheckError, GitRepair};
 
 /// The most bytes of a file that contains one path.
 const MAX_LINK: u64 = 8192;
@@ -33,10 +31,10 @@ fn link_target(link: &Path) -> Option<PathBuf> {
     Some(link.parent()?.join(as_path(text.strip_prefix(b"gitdir: ")?)))
 }
 
-impl History {
+impl GitRepair {
     /// Restores the files of each worktree that another device removed from a repository, and that still exists here. Blocks.
-    pub(super) fn restore_worktrees(self: &Arc<Self>, dir: &GitDir, me: DeviceId) -> Result<(), CheckError> {
-        let pruned = self.read(|view| {
+    pub(super) fn restore_worktrees(&self, dir: &GitDir, me: DeviceId) -> Result<(), CheckError> {
+        let pruned = self.source.read(|view| {
             let top = dir.file("worktrees");
             let next = |after: Option<&RelPath>| view.next_with_history(Some(top.as_ref()?), after);
             let paths: Vec<_> = std::iter::successors(next(None), |path| next(Some(path))).collect();
@@ -49,7 +47,8 @@ impl History {
         for files in pruned {
             let is_used = files.last().is_some_and(|(path, entries)| {
                 let content = entries.first().and_then(|entry| entry.node.content());
-                let places = content.map(|content| self.old_versions.with_content(&content, MAX_PLACES));
+                let places =
+                    content.map(|content| self.source.old_versions.with_content(&content, MAX_PLACES));
                 let text = places
                     .iter()
                     .flatten()
@@ -66,7 +65,7 @@ impl History {
 
     /// Returns whether the `.git` file that `worktrees/<id>/gitdir` named exists, and still names that directory.
     fn is_worktree_here(&self, gitdir: &RelPath, link: &Path) -> Option<bool> {
-        let folder = self.installer.folder().canonicalize().ok()?;
+        let folder = self.source.installer.folder().canonicalize().ok()?;
         let own = folder.join(as_path(gitdir.parent()?.as_bytes()));
         let git_dir = own.parent()?.parent()?;
         // A relative path begins in the deleted directory.
@@ -81,6 +80,7 @@ impl History {
         let synced = link.strip_prefix(&folder).ok();
         let synced = synced.and_then(|path| RelPath::parse(path.as_os_str().as_bytes()).ok());
         let state = self
+            .source
             .read(|view| Ok(synced.and_then(|path| view.path_state(&path))))
             .ok()?;
         let is_deleted =

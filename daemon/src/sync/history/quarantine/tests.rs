@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 use crate::sync::api::history::{AtHand, Pick};
-use crate::sync::history::{AncestorCache, Ask};
+use crate::sync::history::{AncestorCache, Ask, History};
 use p2p_sync_daemon_store::{Store, StoreError, StoreWriter};
 
 fn nothing_kept() -> AncestorCache {
@@ -76,14 +76,8 @@ impl Rig {
         let journal = Arc::new(JournalService::new(&folder).unwrap());
         let installer = Arc::new(Installer::new(&folder, journal, Modes::Full).unwrap());
         let (asks, inbox) = mpsc::unbounded_channel();
-        let history = History::new(
-            store.view().unwrap(),
-            writer.clone(),
-            installer.clone(),
-            nothing_kept(),
-            Arc::default(),
-            asks,
-        );
+        let source = Source::new(store.view().unwrap(), installer.clone(), nothing_kept(), asks);
+        let history = History::new(source, writer.clone(), Arc::default());
         let undoing = Undoing::default();
         tokio::spawn(event_loop(inbox, installer.clone(), folder, undoing.clone()));
         Self {
@@ -196,7 +190,7 @@ impl Rig {
 
     async fn list(&self) -> Vec<(String, AtHand)> {
         let (reply, answer) = oneshot::channel();
-        self.history.quarantined(None, 100, reply);
+        self.history.quarantine.list(None, 100, reply);
         let page = answer.await.unwrap().unwrap();
         assert_eq!(page.next, None);
         let row = |item: Quarantined| (format!("{} {}", item.path, item.version.id), item.version.at_hand);
@@ -210,6 +204,7 @@ impl Rig {
     async fn accept(&self, path: &str, version: Option<&str>) -> Result<Accepted, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.history
+            .quarantine
             .accept(Some(rel(path)), version.map(str::to_owned), reply);
         answer.await.unwrap()
     }
@@ -217,6 +212,7 @@ impl Rig {
     async fn drop_of(&self, path: &str, version: Option<&str>) -> Result<Dropped, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.history
+            .quarantine
             .drop_quarantined(Some(rel(path)), version.map(str::to_owned), reply);
         answer.await.unwrap()
     }
@@ -451,14 +447,7 @@ async fn a_content_that_is_taken_away_each_time_is_no_time_out() {
     let rig = Rig::new();
     let (asks, mut inbox) = mpsc::unbounded_channel();
     let view = rig.store.view().unwrap();
-    let history = Arc::new(History::new(
-        view,
-        rig.writer.clone(),
-        rig.installer.clone(),
-        nothing_kept(),
-        Arc::default(),
-        asks,
-    ));
+    let source = Arc::new(Source::new(view, rig.installer.clone(), nothing_kept(), asks));
     tokio::spawn(async move {
         while let Some(ask) = inbox.recv().await {
             if let Ask::Get { reply, .. } = ask {
@@ -466,7 +455,7 @@ async fn a_content_that_is_taken_away_each_time_is_no_time_out() {
             }
         }
     });
-    let error = history.open(ContentHash::of(b"away"), 4).await.unwrap_err();
+    let error = source.open(ContentHash::of(b"away"), 4).await.unwrap_err();
     assert!(matches!(error, ControlError::TakenAway), "{error:?}");
 }
 
@@ -478,7 +467,7 @@ async fn a_history_names_what_counts_nowhere_and_means_it_only_by_its_id() {
     rig.count("a", "second", 3);
     rig.keep("a", "void");
     let (reply, answer) = oneshot::channel();
-    rig.history.list(rel("a"), 0, 9, reply);
+    rig.history.versions.list(rel("a"), 0, 9, reply);
     let page = answer.await.unwrap().unwrap();
     let shown = page.versions.iter().filter(|version| version.seq.is_some());
     let shown: Vec<_> = shown

@@ -15,7 +15,8 @@ use p2p_sync_folder::vfs::is_dir_fingerprint;
 use super::Rewinder;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::Content;
-use crate::sync::history::{Ask, TRIES};
+use crate::sync::history::Ask;
+use crate::sync::history::source::TRIES;
 
 /// The steps that are taken at once.
 pub(super) const BATCH_PATHS: usize = 256;
@@ -87,7 +88,7 @@ impl Rewinder {
         let mut results = Vec::new();
         for round in 1..=TRIES {
             let contents: BTreeSet<Content> = steps.iter().filter_map(needed_content).collect();
-            let pinned = join_all(contents.iter().map(|(hash, size)| self.0.get(*hash, *size))).await;
+            let pinned = join_all(contents.iter().map(|(hash, size)| self.source.get(*hash, *size))).await;
             let pinned: BTreeMap<_, _> = contents.into_iter().zip(pinned).collect();
             let mut ready = Vec::new();
             for step in std::mem::take(&mut steps) {
@@ -137,14 +138,14 @@ impl Rewinder {
             .iter()
             .map(|step| (step.clone(), found.get(step.path()).copied()));
         let known: Vec<_> = known.collect();
-        let jobs = self.0.blocking(move |this| {
+        let jobs = self.source.blocking(move |source| {
             Ok(known
                 .into_iter()
-                .map(|(step, file)| job(&this.installer, step, file))
+                .map(|(step, file)| job(&source.installer, step, file))
                 .collect())
         });
         let outcomes: Vec<_> = self
-            .0
+            .source
             .change(jobs.await?)
             .await?
             .into_iter()
@@ -153,7 +154,7 @@ impl Rewinder {
         let paths = steps
             .iter()
             .flat_map(|step| [Some(step.path()), step.moved_from()]);
-        self.0.ask(Ask::Rescan(paths.flatten().cloned().collect()))?;
+        self.source.ask(Ask::Rescan(paths.flatten().cloned().collect()))?;
         let mut files = Vec::new();
         for (step, _) in steps
             .iter()
@@ -174,10 +175,10 @@ impl Rewinder {
                 }
             }
         }
-        let moved_files = self.0.blocking(move |this| {
+        let moved_files = self.source.blocking(move |source| {
             // A rename changes nothing but the change time.
             let again = |(path, before): (RelPath, Fingerprint)| {
-                let now = this.installer.examine(&path).ok()??;
+                let now = source.installer.examine(&path).ok()??;
                 ((now.size, now.mtime_ns, now.mode) == (before.size, before.mtime_ns, before.mode))
                     .then_some((path, now))
             };
@@ -192,8 +193,8 @@ impl Rewinder {
         let RewindStep::Remove { path, .. } = step.clone() else {
             return Ok(false);
         };
-        let list = self.0.blocking(move |this| {
-            let root = p2p_sync_folder::vfs::Root::open(this.installer.folder()).ok();
+        let list = self.source.blocking(move |source| {
+            let root = p2p_sync_folder::vfs::Root::open(source.installer.folder()).ok();
             Ok(root.and_then(|root| root.open_dir(Some(&path)).ok()?.names().ok()))
         });
         Ok(list.await?.is_some_and(|names| !names.is_empty()))

@@ -15,7 +15,7 @@ use super::Rewinder;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::{Content, Location};
 use crate::sync::api::rewind::RewindAsk;
-use crate::sync::history::History;
+use crate::sync::history::source::Source;
 
 /// The paths, or contents, that are asked about at once.
 const BATCH: usize = 256;
@@ -86,7 +86,7 @@ impl Rewinder {
             let (changes, mut facts) = (Arc::clone(changes), std::mem::take(known));
             let plan;
             (plan, *known) = self
-                .0
+                .source
                 .query(move |view| (changes.plan(view, &mut facts), facts))
                 .await?;
             let paths: Vec<_> = std::mem::take(&mut known.open_paths).into_iter().collect();
@@ -95,7 +95,11 @@ impl Rewinder {
                 self.check_paths(batch, known).await?;
             }
             for batch in contents.chunks(BATCH) {
-                let found = self.0.locate(batch.iter().copied().collect()).await?.contents;
+                let found = self
+                    .availability
+                    .locate(batch.iter().copied().collect())
+                    .await?
+                    .contents;
                 known.absences.extend(
                     found
                         .into_iter()
@@ -111,7 +115,7 @@ impl Rewinder {
     }
 
     async fn check_paths(&self, paths: &[(RelPath, bool)], known: &mut Known) -> Result<(), ControlError> {
-        let rules = self.0.ignore_rules().await?;
+        let rules = self.source.ignore_rules().await?;
         let asked = paths
             .iter()
             .map(|(path, _)| (path.clone(), known.is_restore || known.expected.contains(path)))
@@ -126,13 +130,13 @@ impl Rewinder {
             unchecked.extend((reason.is_none() && !is_expected && !known.is_restore).then(|| path.clone()));
             known.obstacles.insert(path.clone(), reason);
         }
-        let history = Arc::clone(&self.0);
+        let source = Arc::clone(&self.source);
         let examine = move |view: &p2p_sync_daemon_store::StoreView| {
             let rows = unchecked.into_iter().map(|path| (view.installed(&path), path));
-            rows.map(|(row, path)| (on_disk(&history, &path, row.map(|it| it.fingerprint)), path))
+            rows.map(|(row, path)| (on_disk(&source, &path, row.map(|it| it.fingerprint)), path))
                 .collect::<Vec<_>>()
         };
-        for (found, path) in self.0.query(examine).await? {
+        for (found, path) in self.source.query(examine).await? {
             match found {
                 Ok(found) => known.fingerprints.extend(found.map(|it| (path, it))),
                 Err(reason) => drop(known.obstacles.insert(path, Some(reason))),
@@ -143,18 +147,14 @@ impl Rewinder {
 }
 
 /// Returns the fingerprint of the file at a path, unless the disk has something other than the recorded entry.
-fn on_disk(
-    history: &History,
-    path: &RelPath,
-    row: Option<Fingerprint>,
-) -> Result<Option<Fingerprint>, Reason> {
+fn on_disk(source: &Source, path: &RelPath, row: Option<Fingerprint>) -> Result<Option<Fingerprint>, Reason> {
     // A path below a file or a missing directory is free, too.
-    match (history.installer.examine(path).ok().flatten(), row) {
+    match (source.installer.examine(path).ok().flatten(), row) {
         (None, None) => Ok(None),
         (Some(found), row) if is_dir_fingerprint(&found) && row.is_none_or(|it| is_dir_fingerprint(&it)) => {
             Ok(None)
         }
-        (Some(found), Some(row)) if history.installer.stands(path, &row) => Ok(Some(found)),
+        (Some(found), Some(row)) if source.installer.stands(path, &row) => Ok(Some(found)),
         _ => Err(Reason::Unpublished),
     }
 }

@@ -24,9 +24,9 @@ use crate::sync::api::ControlError;
 use crate::sync::api::files::RestorePreview;
 use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
 use crate::sync::api::rewind::RewindAsk;
-use crate::sync::history::locked::WITHHELD;
+use crate::sync::history::Ask;
 use crate::sync::history::renames::Scope;
-use crate::sync::history::{Ask, History};
+use crate::sync::history::source::locked::WITHHELD;
 
 /// The paths that are read before other queries get the database.
 const BATCH_READ: usize = 10_000;
@@ -104,10 +104,10 @@ impl Wanted {
     }
 }
 
-impl History {
+impl Rewinder {
     /// Puts versions at their paths, telling how far it is.
-    pub(crate) fn restore(self: &Arc<Self>, path: Option<RelPath>, pick: Pick, steps: Steps) {
-        let this = Arc::clone(self);
+    pub(crate) fn restore(&self, path: Option<RelPath>, pick: Pick, steps: Steps) {
+        let this = self.clone();
         tokio::spawn(async move {
             let result = tokio::select! {
                 () = steps.closed() => return,
@@ -119,17 +119,14 @@ impl History {
     }
 
     async fn run_restore(
-        self: &Arc<Self>,
+        &self,
         path: Option<RelPath>,
         pick: Pick,
         steps: &Steps,
     ) -> Result<RestoreStep, ControlError> {
-        let _permit = self
-            .restoring
-            .try_acquire()
-            .map_err(|_| ControlError::Restoring)?;
+        let _permit = self.source.begin_restore()?;
         match (pick, path) {
-            (Pick::Before(time), path) => Rewinder(Arc::clone(self)).restore_tree(path, time, steps).await,
+            (Pick::Before(time), path) => self.restore_tree(path, time, steps).await,
             (pick, Some(path)) => self.restore_one(path, pick).await,
             (Pick::Newest | Pick::Id(_), None) => {
                 let why = "To restore the whole folder, specify a time".to_owned();
@@ -138,20 +135,21 @@ impl History {
         }
     }
 
-    async fn restore_one(self: &Arc<Self>, path: RelPath, pick: Pick) -> Result<RestoreStep, ControlError> {
-        let (this, at) = (Arc::clone(self), path.clone());
-        let is_missing =
-            self.query(move |view| view.installed(&at).is_some() && !this.installer.is_taken(&at));
+    async fn restore_one(&self, path: RelPath, pick: Pick) -> Result<RestoreStep, ControlError> {
+        let (source, at) = (Arc::clone(&self.source), path.clone());
+        let is_missing = self
+            .source
+            .query(move |view| view.installed(&at).is_some() && !source.installer.is_taken(&at));
         // The ledger does not show a deletion that is held.
         let pick = match pick {
             Pick::Newest if is_missing.await? => Pick::Before(SystemTime::now()),
             pick => pick,
         };
-        let version = self.picked(path.clone(), pick).await?;
+        let version = self.source.picked(path.clone(), pick).await?;
         let mut total = RestoreStep::default();
         if let Some(entry) = version.entry.clone() {
             let (at, node) = (path.clone(), entry.node.clone());
-            let is_unpublished = self.query(move |view| {
+            let is_unpublished = self.source.query(move |view| {
                 let is_deleted = view
                     .path_state(&at)
                     .is_some_and(|it| it.winner().is_some_and(|it| it.entry.is_none()));
@@ -172,40 +170,37 @@ impl History {
 
     /// Puts an entry at its path. Without `is_checked`, it does so in spite of locks.
     pub(in crate::sync::history) async fn restore_entry(
-        self: &Arc<Self>,
+        &self,
         path: RelPath,
         entry: Entry,
         is_checked: bool,
     ) -> Result<RestoreStep, ControlError> {
-        let (this, at) = (Arc::clone(self), path.clone());
-        let read = self.query(move |view| {
+        let (source, at) = (Arc::clone(&self.source), path.clone());
+        let read = self.source.query(move |view| {
             let mut wanted = Wanted::new(Some(at.clone()));
-            wanted.add(&Folder(view, &this.installer, None), at, entry);
+            wanted.add(&Folder(view, &source.installer, None), at, entry);
             (wanted.changes.plan(view, &mut Known::default()), wanted)
         });
-        let (rewinder, (mut plan, wanted)) = (Rewinder(Arc::clone(self)), read.await?);
+        let (mut plan, wanted) = read.await?;
         let unchanged = wanted.unchanged;
         if is_checked {
-            plan = rewinder.plan_restore(wanted).await?;
+            plan = self.plan_restore(wanted).await?;
         }
         for reason in plan.left.values_mut().filter(|it| !it.is_failure()) {
             *reason = Reason::Refused(explanation(reason));
         }
-        rewinder.restore(Some(&path), plan, unchanged, None).await
+        self.carry_out(Some(&path), plan, unchanged, None).await
     }
 
     /// Returns what a restore by time would change.
-    pub(in crate::sync::history) async fn preview_restore(
-        self: &Arc<Self>,
+    pub(crate) async fn preview_restore(
+        &self,
         path: Option<RelPath>,
         time: SystemTime,
     ) -> Result<RestorePreview, ControlError> {
-        let rewinder = Rewinder(Arc::clone(self));
-        let plan = rewinder
-            .plan_restore(rewinder.wanted_at(path, time).await?)
-            .await?;
-        let (own, copy) = (rewinder.ask(RewindAsk::Unsettled).await??.device, plan.clone());
-        let digest = self.query(move |view| digest(view, &copy, own)).await?;
+        let plan = self.plan_restore(self.wanted_at(path, time).await?).await?;
+        let (own, copy) = (self.ask(RewindAsk::Unsettled).await??.device, plan.clone());
+        let digest = self.source.query(move |view| digest(view, &copy, own)).await?;
         let files = plan.steps.iter().filter_map(|step| match step {
             RewindStep::Put { path, entry, was } if !entry.node.is_dir() => {
                 Some((path.clone(), was.is_some()))
@@ -226,24 +221,22 @@ impl History {
             plan: digest,
         })
     }
-}
 
-impl Rewinder {
     /// Reads the entries that a path had at a time, under their present paths.
     async fn wanted_at(&self, top: Option<RelPath>, time: SystemTime) -> Result<Wanted, ControlError> {
-        let (rules, moment) = (self.0.ignore_rules().await?, self.0.moment(time).await?);
-        let read = self.0.blocking(move |this| {
-            let scope = this.read(|view| Ok(Scope::of(view, top.as_ref(), &moment)))?;
+        let (rules, moment) = (self.source.ignore_rules().await?, self.source.moment(time).await?);
+        let read = self.source.blocking(move |source| {
+            let scope = source.read(|view| Ok(Scope::of(view, top.as_ref(), &moment)))?;
             let (dir, mut wanted) = (scope.source.as_ref(), Wanted::new(top));
             let mut next =
-                this.read(|view| Ok(dir.cloned().or_else(|| view.next_with_history(None, None))))?;
+                source.read(|view| Ok(dir.cloned().or_else(|| view.next_with_history(None, None))))?;
             while next.is_some() {
-                next = this.read(|view| {
+                next = source.read(|view| {
                     let mut paths = std::iter::successors(next, |it| view.next_with_history(dir, Some(it)));
                     for path in paths.by_ref().take(BATCH_READ) {
                         if let Some(entry) = moment.version_at(view, &path).and_then(|it| it.entry) {
                             wanted.add(
-                                &Folder(view, &this.installer, Some(&rules)),
+                                &Folder(view, &source.installer, Some(&rules)),
                                 scope.target(&path),
                                 entry,
                             );
@@ -278,11 +271,12 @@ impl Rewinder {
             let why = format!("No files existed in {place} at that time");
             return Err(ControlError::NoVersion(why));
         }
-        self.restore(top.as_ref(), plan, unchanged, Some(progress)).await
+        self.carry_out(top.as_ref(), plan, unchanged, Some(progress))
+            .await
     }
 
     /// Carries out the plan of a restore. The result has the problems that were not sent to `progress`.
-    async fn restore(
+    async fn carry_out(
         &self,
         top: Option<&RelPath>,
         plan: Plan,
@@ -319,7 +313,7 @@ impl Rewinder {
                     continue;
                 };
                 let text = match reason == Reason::Offline && total.failed < MAX_EXPLAINED {
-                    true => self.0.explain_missing(path.clone(), &entry).await.ok(),
+                    true => self.availability.explain_missing(path.clone(), &entry).await.ok(),
                     false => None,
                 };
                 note(&mut total, path, &reason, text);
@@ -354,9 +348,9 @@ impl Rewinder {
             _ => None,
         });
         let (jobs, (reply, answer)) = (jobs.collect(), oneshot::channel());
-        self.0.ask(Ask::Restore { jobs, reply })?;
+        self.source.ask(Ask::Restore { jobs, reply })?;
         let outcomes = answer.await.map_err(|_| ControlError::Stopping)?;
-        self.0.ask(Ask::Rescan(
+        self.source.ask(Ask::Rescan(
             steps.iter().map(|step| step.path().clone()).collect(),
         ))?;
         outcomes.map_err(ControlError::Read)

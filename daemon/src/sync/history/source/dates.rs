@@ -7,28 +7,28 @@ use p2p_sync_core::engine::rewind::{Moment, Timeline};
 use p2p_sync_core::ids::EventId;
 use p2p_sync_folder::clock;
 
-use super::History;
-use super::lookup::millis;
+use super::Source;
 use crate::sync::api::ControlError;
+use crate::sync::history::lookup::millis;
 use p2p_sync_daemon_store::StoreView;
 
 #[derive(Debug, Default)]
-pub(super) struct Dates {
-    pub(super) timeline: Timeline,
+pub(crate) struct Dates {
+    pub(crate) timeline: Timeline,
     /// The arrival number and id of the last event in `timeline`.
     last: Option<(u64, EventId)>,
 }
 
-impl History {
+impl Source {
     /// Returns the moment just before a time.
-    pub(super) async fn moment(self: &Arc<Self>, time: SystemTime) -> Result<Moment, ControlError> {
+    pub(crate) async fn moment(self: &Arc<Self>, time: SystemTime) -> Result<Moment, ControlError> {
         let this = Arc::clone(self);
         self.query(move |view| this.dates(view).timeline.before(millis(time)))
             .await
     }
 
     /// Returns the dates of all events in a view.
-    pub(super) fn dates(&self, view: &StoreView) -> MutexGuard<'_, Dates> {
+    pub(crate) fn dates(&self, view: &StoreView) -> MutexGuard<'_, Dates> {
         let mut dates = self.dates.lock().unwrap_or_else(PoisonError::into_inner);
         // Leaving a group replaces the ledger.
         if dates

@@ -10,14 +10,15 @@ use p2p_sync_core::tree::Node;
 use p2p_sync_proto::words::escape;
 use tokio::sync::oneshot;
 
-use super::{Ask, History};
+use super::Source;
 use crate::sync::api::{ControlError, WITHHELD_REASON};
+use crate::sync::history::Ask;
 
-pub(super) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
+pub(crate) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
 
-impl History {
+impl Source {
     /// Fails if a write of `node` is refused. For a merge, the engine checks everything but required locks.
-    pub(super) async fn check_write(
+    pub(crate) async fn check_write(
         self: &Arc<Self>,
         path: RelPath,
         node: &Node,

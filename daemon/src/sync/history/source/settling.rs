@@ -14,20 +14,21 @@ use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use super::{Ask, History, lookup};
+use super::Source;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::AtHand;
+use crate::sync::history::{Ask, lookup};
 use p2p_sync_daemon_store::StoreView;
 
 /// How long a command waits for the changes of its paths; `syncctl` waits 5 s for its answer.
-pub(super) const PATIENCE: Duration = Duration::from_secs(4);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(4);
 /// The time between two questions whether a path is still being changed.
-pub(super) const ASK_AGAIN: Duration = Duration::from_millis(20);
+pub(crate) const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-impl History {
+impl Source {
     /// Waits until nothing is about to be changed at these paths and what was replaced there is among the old versions.
     /// Returns whether that is so: the disk may refuse a change, or a content be missing.
-    pub(super) async fn settled(&self, paths: BTreeSet<RelPath>) -> Result<bool, ControlError> {
+    pub(crate) async fn settled(&self, paths: BTreeSet<RelPath>) -> Result<bool, ControlError> {
         let deadline = Instant::now() + PATIENCE;
         for path in paths {
             loop {
@@ -47,7 +48,7 @@ impl History {
     }
 
     /// Returns whether a content that was not found is on this device, after the installs that may have moved it.
-    pub(super) async fn was_moving(self: &Arc<Self>, content: ContentHash) -> Result<bool, ControlError> {
+    pub(crate) async fn was_moving(self: &Arc<Self>, content: ContentHash) -> Result<bool, ControlError> {
         self.installs_end().await?;
         self.blocking(move |this| {
             this.read(|view| Ok(lookup::at_hand(view, &this.old_versions, &content) != AtHand::No))
@@ -55,7 +56,7 @@ impl History {
         .await
     }
 
-    pub(super) async fn cause(&self, path: RelPath) -> Result<Cause, ControlError> {
+    pub(crate) async fn cause(&self, path: RelPath) -> Result<Cause, ControlError> {
         let (reply, answer) = oneshot::channel();
         self.ask(Ask::Cause { path, reply })?;
         answer.await.map_err(|_| ControlError::Stopping)
@@ -72,7 +73,7 @@ impl History {
 }
 
 /// Returns where versions of a path may stand in the folder: there, and as its conflict copies.
-pub(super) fn places(view: &StoreView, path: &RelPath, versions: &[Version]) -> BTreeSet<RelPath> {
+pub(crate) fn places(view: &StoreView, path: &RelPath, versions: &[Version]) -> BTreeSet<RelPath> {
     let copies = versions
         .iter()
         .flat_map(|version| lookup::copy_names(view, path, version));

@@ -6,11 +6,13 @@ use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_api::backlog::{BacklogQuery, Backlogs};
 use p2p_sync_daemon_api::folder::LocalSize;
 use p2p_sync_folder::ignore_rules::{Pattern, Place};
 
-use super::History;
+use super::source::Source;
 use crate::sync::api::ControlError;
+use crate::sync::health::Report;
 use p2p_sync_daemon_network::Omitted;
 use p2p_sync_daemon_store::StoreView;
 
@@ -18,11 +20,27 @@ use p2p_sync_daemon_store::StoreView;
 const PAGE: usize = 1_000;
 const MAX_NAMED: usize = 20;
 
-impl History {
-    pub(super) async fn local_size(self: &Arc<Self>) -> Result<LocalSize, ControlError> {
-        let mut size = self.query(installed_size).await?;
+/// Counts the files of the ledger by their state on this device.
+#[derive(Debug, Clone)]
+pub(crate) struct Inventory {
+    pub(super) source: Arc<Source>,
+}
+
+impl Inventory {
+    /// Counts the changes that the members of a report have not confirmed.
+    pub(crate) async fn backlogs(
+        &self,
+        report: Arc<Report>,
+        query: BacklogQuery,
+    ) -> Result<Backlogs, ControlError> {
+        self.source.query(move |view| report.backlogs(view, &query)).await
+    }
+
+    /// Counts the synced files on this device, and their bytes.
+    pub(crate) async fn local_size(&self) -> Result<LocalSize, ControlError> {
+        let mut size = self.source.query(installed_size).await?;
         let of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
-        if let Ok(rules) = self.ignore_rules().await
+        if let Ok(rules) = self.source.ignore_rules().await
             && rules.patterns().iter().any(of_group)
         {
             let ignored = self
@@ -35,9 +53,10 @@ impl History {
         Ok(size)
     }
 
-    /// Asks the rules, not the installed rows, which learn of a new rule only gradually.
-    pub(super) async fn ignored_but_recorded(self: &Arc<Self>) -> Result<(Vec<RelPath>, u64), ControlError> {
-        let rules = self.ignore_rules().await?;
+    /// Lists the first ignored files that the ledger has, and counts all. Asks the rules, not the
+    /// installed rows, which learn of a new rule only gradually.
+    pub(crate) async fn ignored_but_recorded(&self) -> Result<(Vec<RelPath>, u64), ControlError> {
+        let rules = self.source.ignore_rules().await?;
         self.fold_live((Vec::new(), 0), move |(named, total), view, path| {
             if rules.is_ignored(path, false) && file_size(view, path).is_some() {
                 named.extend((named.len() < MAX_NAMED).then(|| path.clone()));
@@ -48,7 +67,7 @@ impl History {
     }
 
     pub(crate) async fn count_omitted(
-        self: &Arc<Self>,
+        &self,
         filter: impl Fn(&RelPath) -> bool + Clone + Send + 'static,
     ) -> Result<Omitted, ControlError> {
         self.fold_live(Omitted::default(), move |sum, view, path| {
@@ -65,7 +84,7 @@ impl History {
 
     /// Visits every live path of the ledger.
     pub(super) async fn fold_live<T: Send + 'static>(
-        self: &Arc<Self>,
+        &self,
         mut sum: T,
         add: impl Fn(&mut T, &StoreView, &RelPath) + Clone + Send + 'static,
     ) -> Result<T, ControlError> {
@@ -80,7 +99,7 @@ impl History {
                 }
                 (sum, after)
             };
-            (sum, after) = self.query(page).await?;
+            (sum, after) = self.source.query(page).await?;
             if after.is_none() {
                 return Ok(sum);
             }
@@ -88,7 +107,7 @@ impl History {
     }
 }
 
-/// Returns `None` for a directory.
+/// Returns the size of a live file; `None` for a directory.
 fn file_size(view: &StoreView, path: &RelPath) -> Option<u64> {
     let state = view.path_state(path)?;
     let node = state.winner().and_then(Version::node)?;
