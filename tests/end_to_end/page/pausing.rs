@@ -75,13 +75,18 @@ fn members_see_that_a_device_has_paused_the_folder() -> Result<()> {
 }
 
 #[test]
-fn a_timed_pause_of_all_folders_does_not_end_a_longer_one() -> Result<()> {
+fn a_timed_pause_of_all_folders_extends_a_shorter_one_and_leaves_a_longer_one() -> Result<()> {
     let group = Group::of(1)?;
     let browser = Browser::open(&group[0])?;
     let end = || anyhow::Ok(group[0].ctl_json(["status", "--json"])?["folder"]["paused_until"].clone());
+    browser.answer("/folders/pause", "hours=1")?;
+    let short = end()?;
     browser.answer("/folders/pause", "hours=8")?;
     let long = end()?;
-    ensure!(long.is_string());
+    ensure!(
+        short.is_string() && long.as_str() > short.as_str(),
+        "{short}, then {long}"
+    );
     browser.answer("/folders/pause", "hours=1")?;
     ensure!(end()? == long);
     group[0].ctl_ok(["pause"])?;

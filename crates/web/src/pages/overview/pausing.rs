@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use futures::TryFutureExt as _;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::{self, FolderState};
 use p2p_sync_proto::words::{counted, escape};
@@ -51,8 +52,15 @@ pub(crate) async fn resume(site: &Site) -> Result<String, Status> {
 
 /// Returns whether a folder's own pause outlasts the requested one.
 async fn is_paused_longer(site: &Site, form: &Query) -> bool {
-    let _stopped = site.refresh().await;
-    let folder = site.status().folder.unwrap_or_default();
+    // Only `GetStatus` has the end of a pause.
+    let found = site
+        .refresh()
+        .and_then(async |()| site.rpcs.control().get_status(empty()).await)
+        .await;
+    let folder = found
+        .ok()
+        .and_then(|it| it.into_inner().status?.folder)
+        .unwrap_or_default();
     let now = prost_types::Timestamp::from(SystemTime::now()).seconds;
     let outlasts = |wanted: prost_types::Duration| {
         folder
