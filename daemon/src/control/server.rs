@@ -104,9 +104,15 @@ impl ControlService {
         tokio::spawn(report_health(reporter, names, rpcs.client.backend.status.clone()));
         let runtime = tokio::runtime::Handle::current();
         let routes = routes.add_service(health).prepare();
+        let first = rpcs.snapshot();
         Served {
             health: rpcs.health.clone(),
-            ui: Arc::new(FolderUi::new(routes.clone(), Arc::new(rpcs), runtime.clone())),
+            ui: Arc::new(FolderUi::new(
+                routes.clone(),
+                Arc::new(rpcs),
+                first,
+                runtime.clone(),
+            )),
             routes,
             runtime,
         }

@@ -235,7 +235,7 @@ impl Folders {
         let request = v1::ListFoldersRequest { without_status: true };
         let listed = self.rpcs.folder().list_folders(request).await?.into_inner();
         for folder in &listed.folders {
-            if let Some(site) = self.current_run(&folder.name) {
+            if let Some(site) = self.site(&folder.name) {
                 site.reload().await?;
             }
         }
@@ -250,12 +250,7 @@ impl Folders {
         self.device.info()
     }
 
-    /// Returns `None` while the folder is starting, or if its run began after the last [`list`](Self::list).
     pub(crate) fn site(&self, name: &str) -> Option<Arc<Site>> {
-        self.current_run(name).filter(|site| site.has_snapshot())
-    }
-
-    fn current_run(&self, name: &str) -> Option<Arc<Site>> {
         Some(Arc::new(Site::new(self.device.source.folder_ui(name)?, self.uid)))
     }
 
@@ -265,7 +260,7 @@ impl Folders {
         name: &str,
         work: impl FnOnce(Arc<Site>) -> F,
     ) -> Result<T, Status> {
-        let site = self.current_run(name).ok_or_else(|| {
+        let site = self.site(name).ok_or_else(|| {
             Status::unavailable(format!("The folder {name} has not started yet; try again"))
         })?;
         site.reload().await?;

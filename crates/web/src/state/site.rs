@@ -48,7 +48,7 @@ pub struct FolderUi {
     routes: Routes,
     files: Arc<dyn Files>,
     /// The last snapshot, and when it was requested.
-    snapshot: Mutex<Option<(Instant, Arc<v1::GetSnapshotResponse>)>>,
+    snapshot: Mutex<(Instant, Arc<v1::GetSnapshotResponse>)>,
     pub(crate) samples: Mutex<Samples>,
     /// By device id.
     pub(crate) peer_samples: Mutex<BTreeMap<String, Samples>>,
@@ -96,11 +96,16 @@ impl StatusQuery {
 }
 
 impl FolderUi {
-    pub fn new(routes: Routes, files: Arc<dyn Files>, runtime: Handle) -> Self {
+    pub fn new(
+        routes: Routes,
+        files: Arc<dyn Files>,
+        first: v1::GetSnapshotResponse,
+        runtime: Handle,
+    ) -> Self {
         Self {
             routes,
             files,
-            snapshot: Mutex::default(),
+            snapshot: Mutex::new((Instant::now(), Arc::new(first))),
             samples: Mutex::default(),
             peer_samples: Mutex::default(),
             facts: FactsCache::default(),
@@ -127,8 +132,8 @@ impl Site {
         let requested = Instant::now();
         let snapshot = self.rpcs.control().get_snapshot(empty()).await?.into_inner();
         let mut last = locked(&self.shared.snapshot);
-        if last.as_ref().is_none_or(|(other, _)| *other <= requested) {
-            *last = Some((requested, Arc::new(snapshot)));
+        if last.0 <= requested {
+            *last = (requested, Arc::new(snapshot));
         }
         Ok(())
     }
@@ -142,14 +147,9 @@ impl Site {
         self.reload().await
     }
 
-    pub(super) fn has_snapshot(&self) -> bool {
-        locked(&self.shared.snapshot).is_some()
-    }
-
     /// Returns the state as of the last [`reload`](Self::reload), as do the following methods.
     pub(crate) fn snapshot(&self) -> Arc<v1::GetSnapshotResponse> {
-        let last = locked(&self.shared.snapshot).clone();
-        last.map(|(_, snapshot)| snapshot).unwrap_or_default()
+        Arc::clone(&locked(&self.shared.snapshot).1)
     }
 
     pub(crate) fn status(&self) -> v1::Status {

@@ -38,6 +38,10 @@ impl Subject<'_> {
             Some(Err(status)) => Some(status),
             None => None,
         };
+        if let Some(site) = self.site().filter(|_| error.is_some()) {
+            // A refused action may have restarted the folder.
+            let _stopped = site.reload().await;
+        }
         if let Some(form) = form
             && error.iter().any(|it| Cause::UnrecognizedDirectory.is_in(it))
             && self.has_failed()
