@@ -40,7 +40,8 @@ pub use p2p_sync_core::ticket::Ticket;
 use tokio::sync::broadcast;
 
 use crate::config::paths::Environment;
-use crate::config::{Cli, ConfigError, Settings};
+use crate::config::table::{FOLDER, LISTEN, MDNS, NAME, STATE_DIR};
+use crate::config::{Cli, ConfigError, Raw, Settings};
 use crate::daemon::DaemonError;
 #[doc(inline)]
 pub use crate::device::FolderError;
@@ -68,24 +69,29 @@ pub enum StartError {
 /// The settings of a [`Node`]. The defaults are the daemon's; no configuration file or environment variable is read.
 #[derive(Debug, Clone)]
 #[must_use]
-pub struct Builder(Cli);
+pub struct Builder {
+    state_dir: PathBuf,
+    name: Option<String>,
+    listen: Vec<String>,
+    mdns: bool,
+}
 
 impl Builder {
     /// Sets the name that other devices show. The default is the host name.
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.0.name = Some(name.into());
+        self.name = Some(name.into());
         self
     }
 
     /// Adds a listen address, such as `/ip4/127.0.0.1/tcp/0`. The default is port 22010 on all interfaces.
     pub fn listen(mut self, address: impl Into<String>) -> Self {
-        self.0.listen.push(address.into());
+        self.listen.push(address.into());
         self
     }
 
     /// Enables or disables discovery on the local network.
     pub const fn mdns(mut self, is_enabled: bool) -> Self {
-        self.0.no_mdns = !is_enabled;
+        self.mdns = is_enabled;
         self
     }
 
@@ -101,7 +107,16 @@ impl Builder {
     pub(crate) async fn start_with(self, adjust: impl FnOnce(&mut Settings)) -> Result<Node, StartError> {
         let mut environment = Environment::current().map_err(ConfigError::from)?;
         environment.vars.clear();
-        let mut settings = Settings::resolve_in(&self.0, &environment)?;
+        let mut cli = Cli::default();
+        cli.layer.0.extend([
+            // The configuration always names a folder; this one is never synced.
+            (FOLDER, Raw::Path("/nonexistent".into())),
+            (STATE_DIR, Raw::Path(self.state_dir)),
+            (LISTEN, Raw::List(self.listen)),
+            (MDNS, Raw::Switch(self.mdns)),
+        ]);
+        cli.layer.0.extend(self.name.map(|name| (NAME, Raw::Text(name))));
+        let mut settings = Settings::resolve_in(&cli, &environment)?;
         settings.folders.has_primary = false;
         adjust(&mut settings);
         let node = Node(tokio::task::block_in_place(|| {
@@ -119,12 +134,12 @@ pub struct Node(Arc<Device>);
 impl Node {
     /// Returns a builder for a node that keeps its key, databases and list of folders in `state_dir`.
     pub fn builder(state_dir: impl Into<PathBuf>) -> Builder {
-        Builder(Cli {
-            // The configuration always names a folder; this one is never synced.
-            sync_dir: Some("/nonexistent".into()),
-            state_dir: Some(state_dir.into()),
-            ..Cli::default()
-        })
+        Builder {
+            state_dir: state_dir.into(),
+            name: None,
+            listen: Vec::new(),
+            mdns: true,
+        }
     }
 
     /// Starts syncing a directory, as the only member of a new group. It is named after the last part of its path.

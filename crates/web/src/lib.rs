@@ -31,3 +31,4 @@ pub use self::state::folders::{
     Configuration, DeviceInfo, Ending, FolderSource, IfMissing, LastKnown, OfferInfo, Resumed,
 };
 pub use self::state::site::FolderUi;
+pub use self::ui::setting::{Field, Group, Input, Quantity, Setting};

@@ -6,6 +6,7 @@ mod icons;
 mod messages;
 pub(crate) mod pictures;
 pub(crate) mod plain;
+pub(crate) mod setting;
 
 use maud::{Markup, html};
 use p2p_sync_proto::words::{escape, escape_line};

@@ -8,30 +8,24 @@ use std::collections::BTreeMap;
 use p2p_sync_folder::installer::{Retention, SizeLimit};
 use p2p_sync_units::{may_be_months, may_lack_unit};
 
-use super::editable::{KEEP, MAX_SIZE, MIN_FREE, OWN_SAVES};
-use super::{Layer, MaxSize, Settings};
+use super::table::{KEEP, MAX_SIZE, MIN_FREE, OWN_SAVES};
+use super::{Layer, Settings};
 
 /// Minutes in a month of 31 days.
 const MONTH: u32 = 31 * 24 * 60;
 
 /// Returns the message for each ambiguous key.
 pub(super) fn find(layer: &Layer) -> BTreeMap<&'static str, String> {
-    let versions = &layer.versions;
-    let keep = versions.keep.as_deref().and_then(may_be_months);
+    let keep = layer.text(KEEP).and_then(may_be_months);
     let keep = keep.map(|n| {
         (
             KEEP,
             format!("\"{n}m\" can mean minutes or months; write \"{n}min\" or \"{n}mo\""),
         )
     });
-    let sizes = [
-        (MAX_SIZE, &versions.max_size),
-        (OWN_SAVES, &versions.own_saves),
-        (MIN_FREE, &layer.folder.min_free),
-    ];
-    let sizes = sizes.into_iter().filter_map(|(key, text)| {
+    let sizes = [MAX_SIZE, OWN_SAVES, MIN_FREE].into_iter().filter_map(|key| {
         // For `max_size`, 0 could also mean no limit.
-        let n = may_lack_unit(text.as_deref()?).filter(|n| *n > 0 || key == MAX_SIZE)?;
+        let n = may_lack_unit(layer.text(key)?).filter(|n| *n > 0 || key == MAX_SIZE)?;
         Some((
             key,
             format!("\"{n}\" has no unit; write \"{n}GiB\" or \"{n}B\", for example"),
@@ -53,15 +47,14 @@ impl Settings {
             keep: self.keep_versions.saturating_mul(factor),
             max_size: match self.max_versions {
                 _ if self.ambiguous.contains_key(MAX_SIZE) => SizeLimit::Percent(100),
-                MaxSize::Bytes(bytes) => SizeLimit::Bytes(bytes),
-                MaxSize::Percent(percent) => SizeLimit::Percent(percent),
+                limit => limit,
             },
         }
     }
 
     /// Returns the budget for the copies of own saves that is in force.
     pub(crate) fn own_saves(&self) -> u64 {
-        self.folders.own_saves
+        self.max_own_saves
             << if self.ambiguous.contains_key(OWN_SAVES) {
                 30
             } else {
@@ -76,12 +69,5 @@ impl Settings {
             .chain(declared)
             .flat_map(|it| it.ambiguous.values());
         Vec::from_iter(all.cloned().collect::<std::collections::BTreeSet<_>>())
-    }
-
-    /// Returns the ambiguous keys after a reload, which does not change `own_saves`.
-    pub(super) fn ambiguous_after(&self, next: &Self) -> BTreeMap<&'static str, String> {
-        let kept = self.ambiguous.iter().filter(|(key, _)| **key == OWN_SAVES);
-        let new = next.ambiguous.iter().filter(|(key, _)| **key != OWN_SAVES);
-        kept.chain(new).map(|(key, why)| (*key, why.clone())).collect()
     }
 }

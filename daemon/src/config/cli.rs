@@ -2,13 +2,15 @@
 
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::{Arg, ArgAction, ArgMatches, Command, Parser, value_parser};
+use p2p_sync_daemon_transfer::bandwidth::Rule;
 use p2p_sync_manual::Shell;
 
-use super::layer::{
-    Control, Daemon, Folder, Layer, Ledger, Limit, Lock, Metrics, Network, Notify, Versions, Web,
-};
-use p2p_sync_daemon_transfer::bandwidth::Rule;
+use super::layer::Layer;
+use super::row::Row;
+use super::syntax::addresses::multiaddress;
+use super::syntax::{Raw, Shape};
+use super::table::ROWS;
 
 /// Sync a folder between devices, peer to peer.
 #[derive(Debug, Clone, Default, Parser)]
@@ -42,45 +44,11 @@ pub(crate) struct Cli {
     /// Configuration file [default: $XDG_CONFIG_HOME/p2p-sync/config.toml if it exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Folder to sync; add more with `syncctl folder add` [default: ./sync_folder]
-    #[arg(long, value_name = "DIR")]
-    pub sync_dir: Option<PathBuf>,
-    /// Directory for the device key and database [default: $XDG_STATE_HOME/p2p-sync/HASH-OF-FOLDER]
-    #[arg(long, value_name = "DIR")]
-    pub state_dir: Option<PathBuf>,
-    /// Path of the control socket [default: $XDG_RUNTIME_DIR/p2p-sync/control.sock]
-    #[arg(long, value_name = "PATH")]
-    pub socket: Option<PathBuf>,
-    /// Listen on this address, like 0.0.0.0:22012; may be repeated [default: port 22010, TCP, all interfaces]
-    #[arg(long, value_name = "ADDR")]
-    pub listen: Vec<String>,
-    /// Stay connected to this address, like 192.0.2.7, 2001:db8::7 or nas.local:22010; may be repeated
-    #[arg(long, value_name = "ADDR")]
-    pub peer: Vec<String>,
-    /// Device name [default: the host name]
-    #[arg(long, value_name = "NAME")]
-    pub name: Option<String>,
+    #[command(flatten)]
+    pub layer: Layer,
     /// Join a group with an invite ticket [env: P2P_SYNC_JOIN]
-    #[arg(long, value_name = "TICKET")]
+    #[arg(long, value_name = "TICKET", display_order = 7)]
     pub join: Option<String>,
-    /// Disable local discovery (mDNS)
-    #[arg(long)]
-    pub no_mdns: bool,
-    /// Hide the device name from the local network and ignore join requests from it
-    #[arg(long)]
-    pub no_lan_pairing: bool,
-    /// Add every device on the local network as an editor, without approval
-    #[arg(long)]
-    pub trust_lan: bool,
-    /// Do not relay connections for other members or use them as relays
-    #[arg(long)]
-    pub no_relay: bool,
-    /// Enable port mapping on the router (UPnP, PCP or NAT-PMP)
-    #[arg(long)]
-    pub map_port: bool,
-    /// Use this relay server (see the relay command); may be repeated
-    #[arg(long, value_name = "MULTIADDR")]
-    pub relay: Vec<String>,
     /// Accept a folder that was moved, replaced or restored from a backup. Compares every file with the
     /// group's version and does not treat missing files as deleted. Use for one start only
     #[arg(long)]
@@ -116,7 +84,7 @@ Example:
     )]
     Relay {
         /// Listen on this address; may be repeated [default: port 22011, TCP, all interfaces]
-        #[arg(long, value_name = "ADDR", value_parser = super::listen::multiaddress)]
+        #[arg(long, value_name = "ADDR", value_parser = multiaddress)]
         listen: Vec<libp2p::Multiaddr>,
         /// Directory for the relay's key [default: $XDG_STATE_HOME/p2p-sync/relay]
         #[arg(long, value_name = "DIR")]
@@ -146,54 +114,52 @@ Examples:
     },
 }
 
-impl Cli {
-    /// Returns what the options say about configuration.
-    pub(super) fn layer(&self) -> Layer {
-        let some = |list: &Vec<String>| Some(list.clone()).filter(|l| !l.is_empty());
-        Layer {
-            version: None,
-            daemon: Daemon {
-                name: self.name.clone(),
-                state_dir: self.state_dir.clone(),
-                log: None,
-            },
-            folder: Folder {
-                path: self.sync_dir.clone(),
-                mode: None,
-                modes: None,
-                default_ignores: None,
-                withhold: None,
-                ignore: None,
-                min_free: None,
-                delete_guard: None,
-                merge_texts: None,
-                merge_with: None,
-                scan_interval: None,
-                scrub_interval: None,
-            },
-            folders: std::collections::BTreeMap::new(),
-            lock: Lock::default(),
-            control: Control {
-                socket: self.socket.clone(),
-                group: None,
-                read_only_group: None,
-            },
-            network: Network {
-                listen: some(&self.listen),
-                mdns: self.no_mdns.then_some(false),
-                peers: some(&self.peer),
-                lan_pairing: self.no_lan_pairing.then_some(false),
-                trust_lan: self.trust_lan.then_some(true),
-                relay: self.no_relay.then_some(false),
-                map_port: self.map_port.then_some(true),
-                relays: some(&self.relay),
-            },
-            limit: Limit::default(),
-            versions: Versions::default(),
-            ledger: Ledger::default(),
-            notify: Notify::default(),
-            web: Web::default(),
-            metrics: Metrics::default(),
-        }
+/// The options that override settings.
+impl clap::Args for Layer {
+    fn augment_args(command: Command) -> Command {
+        let mut args: Vec<Arg> = ROWS.iter().filter_map(option).collect();
+        args.sort_by_key(Arg::get_display_order);
+        command.args(args)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+fn option(row: &Row) -> Option<Arg> {
+    let flag = row.flag?;
+    let arg = Arg::new(row.key).long(flag.name().trim_start_matches('-'));
+    let arg = arg.help(flag.help).display_order(flag.position);
+    let Some((_, value_name)) = flag.usage.split_once(' ') else {
+        return Some(arg.action(ArgAction::SetTrue));
+    };
+    let arg = arg.value_name(value_name);
+    Some(match row.slot.shape() {
+        Shape::Path => arg.value_parser(value_parser!(PathBuf)),
+        Shape::List => arg.action(ArgAction::Append),
+        _ => arg,
+    })
+}
+
+impl clap::FromArgMatches for Layer {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let value = |row: &Row| {
+            let (key, flag) = (row.key, row.flag?);
+            let raw = match row.slot.shape() {
+                Shape::Switch => matches
+                    .get_flag(key)
+                    .then(|| Raw::Switch(!flag.usage.starts_with("--no-")))?,
+                Shape::Path => Raw::Path(matches.get_one(key).cloned()?),
+                Shape::List => Raw::List(matches.get_many(key)?.cloned().collect()),
+                Shape::Text | Shape::Programs => Raw::Text(matches.get_one(key).cloned()?),
+            };
+            Some((key, raw))
+        };
+        Ok(Self(ROWS.iter().filter_map(value).collect()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|given| self.0.extend(given.0))
     }
 }

@@ -7,22 +7,32 @@ use std::ops::Range;
 use std::path::Path;
 
 use p2p_sync_folder::saved_text;
-use serde::Deserialize as _;
+use serde::Deserialize;
 use toml::Spanned;
-use toml::de::{DeArray, DeString, DeTable, DeValue};
+use toml::de::{DeString, DeTable, DeValue, ValueDeserializer};
 
 use super::folders::check_name;
-use super::layer::{KEYS, Layer, unknown};
-use super::{ConfigError, values};
-use crate::config::paths::Environment;
+use super::layer::{Layer, find_row, unknown};
+use super::paths::Environment;
+use super::row::Row;
+use super::syntax::{Parsed, Raw, Shape};
+use super::{ConfigError, Settings};
 
 /// The version of the file's format.
 const VERSION: u64 = 1;
 /// The parser needs many times a file's size in memory.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Reads a file; what `upper` has goes before it.
-pub(super) fn read(path: &Path, upper: &Layer, environment: &Environment) -> Result<Layer, ConfigError> {
+/// The contents of a configuration file.
+#[derive(Debug, Default)]
+pub(super) struct File {
+    pub(super) layer: Layer,
+    /// The sections `[folders.NAME]`, by name.
+    pub(super) folders: BTreeMap<String, Layer>,
+}
+
+/// Reads a file. The values that `upper` replaces need only have the right type.
+pub(super) fn read(path: &Path, upper: &Layer, environment: &Environment) -> Result<File, ConfigError> {
     let mut bytes = Vec::new();
     let read = fs::File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes));
     read.map_err(|source| ConfigError::Read {
@@ -66,184 +76,161 @@ impl From<toml::de::Error> for Mistake {
     }
 }
 
-/// Reads a file's text; collects all mistakes.
-fn parse(text: &str, upper: &Layer, environment: &Environment) -> Result<Layer, Vec<Mistake>> {
-    let (mut table, errors) = DeTable::parse_recoverable(text);
+/// Parses a file's text, and collects all mistakes.
+fn parse(text: &str, upper: &Layer, environment: &Environment) -> Result<File, Vec<Mistake>> {
+    let (table, errors) = DeTable::parse_recoverable(text);
     let mut mistakes: Vec<Mistake> = errors.into_iter().map(Mistake::from).collect();
     for mistake in &mut mistakes {
         let line = mistake.at.as_ref().and_then(|at| line_at(text, at.start));
         mistake.what += &line.and_then(look_alike).unwrap_or_default();
     }
-    let folders = table.get_mut().remove("folders");
-    let folders = folders.map(|folders| declared(&folders, environment, &mut mistakes));
-    unknown_keys(table.get_ref(), &mut mistakes);
-    wrong_values(table.get_ref(), upper, environment, &mut mistakes);
-    if !mistakes.is_empty() {
-        mistakes.sort_by_key(|m| m.at.as_ref().map(|at| at.start));
-        return Err(mistakes);
+    let (mut reader, mut file, mut version) = (
+        Reader {
+            environment,
+            mistakes,
+        },
+        File::default(),
+        Ok(VERSION),
+    );
+    for (name, value) in table.get_ref() {
+        match &**name.get_ref() {
+            "version" => version = u64::deserialize(ValueDeserializer::from(value.clone())),
+            "folders" => file.folders = reader.folders(value),
+            _ => file.layer.fill_from(reader.section(name, value, upper)),
+        }
     }
-    let layer = Layer::deserialize(toml::Deserializer::from(table)).map_err(|e| vec![Mistake::from(e)])?;
-    match layer.version {
-        None | Some(VERSION) => Ok(Layer {
-            folders: folders.unwrap_or_default(),
-            ..layer
-        }),
-        Some(other) => {
+    if !reader.mistakes.is_empty() {
+        reader.mistakes.sort_by_key(|m| m.at.as_ref().map(|at| at.start));
+        return Err(reader.mistakes);
+    }
+    match version {
+        Ok(VERSION) => Ok(file),
+        Ok(other) => {
             let what = format!("unsupported version {other}; this release supports version {VERSION}");
             Err(vec![Mistake { at: None, what }])
         }
+        Err(error) => Err(vec![error.into()]),
     }
 }
 
-/// Reads the sections `[folders.NAME]`. Each is checked as if it were `[folder]`, with `state_dir` in `[daemon]`.
-fn declared(
-    folders: &Spanned<DeValue<'_>>,
-    environment: &Environment,
-    mistakes: &mut Vec<Mistake>,
-) -> BTreeMap<String, Layer> {
-    let mistake = |at: Range<usize>, what: String| Mistake { at: Some(at), what };
-    let not_a_section = |at| {
-        mistake(
-            at,
-            "each folder is a section: write [folders.NAME] and its path below".to_owned(),
-        )
-    };
-    let mut layers = BTreeMap::new();
-    let Some(folders) = folders.get_ref().as_table() else {
-        mistakes.push(not_a_section(folders.span()));
-        return layers;
-    };
-    for (name, keys) in folders {
-        let Some(mut keys) = keys.get_ref().as_table().cloned() else {
-            mistakes.push(not_a_section(name.span()));
-            continue;
-        };
-        let mut own: Vec<Mistake> = check_name(name.get_ref())
-            .err()
-            .map(|why| mistake(name.span(), why))
-            .into_iter()
-            .collect();
-        if !keys.contains_key("path") {
-            own.push(mistake(
-                name.span(),
-                "the key 'path' is missing (in [folder])".to_owned(),
-            ));
-        }
-        let section = |title: &'static str, keys| {
-            (
-                Spanned::new(name.span(), title.into()),
-                Spanned::new(name.span(), DeValue::Table(keys)),
-            )
-        };
-        let daemon = section("daemon", keys.remove_entry("state_dir").into_iter().collect());
-        let table = DeTable::from_iter([daemon, section("folder", keys)]);
-        unknown_keys(&table, &mut own);
-        wrong_values(&table, &Layer::default(), environment, &mut own);
-        if let Ok(layer) = Layer::deserialize(toml::Deserializer::from(Spanned::new(name.span(), table))) {
-            layers.insert(name.get_ref().to_string(), layer);
-        }
-        let title = format!("[folders.{}]", name.get_ref());
-        mistakes.extend(own.into_iter().map(|own| Mistake {
-            what: own.what.replace("[folder]", &title),
-            ..own
-        }));
-    }
-    layers
+type Name<'t> = Spanned<DeString<'t>>;
+type Value<'t> = Spanned<DeValue<'t>>;
+
+/// Reads each key by itself, so that one mistake hides no other.
+struct Reader<'a> {
+    environment: &'a Environment,
+    mistakes: Vec<Mistake>,
 }
 
-fn unknown_keys(table: &DeTable<'_>, mistakes: &mut Vec<Mistake>) {
-    for (name, value) in table {
-        if name.get_ref() == "version" {
-            continue;
-        }
-        let Some((section, keys)) = KEYS.iter().find(|(section, _)| section == name.get_ref()) else {
-            let known = KEYS
-                .iter()
-                .map(|(section, _)| *section)
-                .chain(["version", "folders"]);
-            let what = match value.get_ref() {
-                DeValue::Table(_) => "section",
-                _ => "key",
-            };
-            mistakes.push(Mistake {
-                at: Some(name.span()),
-                what: unknown(what, name.get_ref(), known),
-            });
-            continue;
-        };
-        let DeValue::Table(table) = value.get_ref() else {
-            let what = format!("'{section}' is a section: write [{section}]");
-            mistakes.push(Mistake {
-                at: Some(name.span()),
-                what,
-            });
-            continue;
-        };
-        let strangers = table.keys().filter(|key| !keys.contains(&&**key.get_ref()));
-        mistakes.extend(strangers.map(|key| Mistake {
-            at: Some(Spanned::span(key)),
-            what: unknown("key", key.get_ref(), keys.iter().copied()) + &format!(" (in [{section}])"),
-        }));
+impl Reader<'_> {
+    fn note(&mut self, at: Range<usize>, what: String) {
+        self.mistakes.push(Mistake { at: Some(at), what });
     }
-}
 
-/// Reads each value by itself, so that one mistake hides no other. One that `upper` replaces need not make sense.
-fn wrong_values(table: &DeTable<'_>, upper: &Layer, environment: &Environment, mistakes: &mut Vec<Mistake>) {
-    let unreadable: Vec<usize> = mistakes
-        .iter()
-        .filter_map(|m| Some(m.at.as_ref()?.start))
-        .collect();
-    for (section, keys) in table {
-        for (key, value) in keys.get_ref().as_table().into_iter().flatten() {
-            if unreadable.contains(&value.span().start) {
+    fn section(&mut self, name: &Name<'_>, keys: &Value<'_>, upper: &Layer) -> Vec<(&'static str, Raw)> {
+        let (section, keys) = (&**name.get_ref(), keys.get_ref().as_table());
+        let mut sections = Row::in_file().map(Row::section);
+        let what = match (sections.any(|known| known == section), keys) {
+            (true, Some(keys)) => {
+                let read = |(key, value): (&Name<'_>, _)| {
+                    let row = self.known(key, find_row(section, key.get_ref()), section)?;
+                    self.value(row, value, upper)
+                };
+                return keys.iter().filter_map(read).collect();
+            }
+            (true, None) => format!("'{section}' is a section: write [{section}]"),
+            (false, keys) => {
+                let known = Row::in_file().map(Row::section).chain(["version", "folders"]);
+                unknown(if keys.is_some() { "section" } else { "key" }, section, known)
+            }
+        };
+        self.note(name.span(), what);
+        Vec::new()
+    }
+
+    /// Reads the sections `[folders.NAME]`, which have the keys of `[folder]` and `state_dir`.
+    fn folders(&mut self, folders: &Value<'_>) -> BTreeMap<String, Layer> {
+        const NO_SECTION: &str = "each folder is a section: write [folders.NAME] and its path below";
+        let mut layers = BTreeMap::new();
+        let Some(folders) = folders.get_ref().as_table() else {
+            self.note(folders.span(), NO_SECTION.to_owned());
+            return layers;
+        };
+        for (name, keys) in folders {
+            let Some(keys) = keys.get_ref().as_table() else {
+                self.note(name.span(), NO_SECTION.to_owned());
                 continue;
-            }
-            let layer = match with_value(section, key, value.clone()) {
-                Ok(layer) => layer,
-                Err(error) => {
-                    mistakes.push(error.into());
-                    continue;
-                }
             };
-            let mut laid_over = upper.clone();
-            laid_over.fill_from(layer);
-            if laid_over == *upper {
-                continue;
+            let title = format!("folders.{}", name.get_ref());
+            if let Err(why) = check_name(name.get_ref()) {
+                self.note(name.span(), why);
             }
-            let name = format!("{}.{}", section.get_ref(), key.get_ref());
-            for part in parts(value) {
-                let at = part.span();
-                let why = with_value(section, key, part)
-                    .ok()
-                    .and_then(|layer| values::mistake(&layer, &name, environment));
-                mistakes.extend(why.map(|what| Mistake { at: Some(at), what }));
+            if !keys.contains_key("path") {
+                self.note(name.span(), format!("the key 'path' is missing (in [{title}])"));
+            }
+            let read = |(key, value): (&Name<'_>, _)| {
+                let section = if key.get_ref() == "state_dir" {
+                    "daemon"
+                } else {
+                    "folder"
+                };
+                let row = self.known(key, find_row(section, key.get_ref()), &title)?;
+                self.value(row, value, &Layer::default())
+            };
+            layers.insert(
+                name.get_ref().to_string(),
+                Layer(keys.iter().filter_map(read).collect()),
+            );
+        }
+        layers
+    }
+
+    fn known(&mut self, key: &Name<'_>, row: Parsed<&'static Row>, title: &str) -> Option<&'static Row> {
+        row.map_err(|why| self.note(key.span(), format!("{why} (in [{title}])")))
+            .ok()
+    }
+
+    /// Reads a value, and validates it unless `upper` replaces it. The elements of a list are validated one by one.
+    fn value(&mut self, row: &Row, value: &Value<'_>, upper: &Layer) -> Option<(&'static str, Raw)> {
+        let is_here = |mistake: &Mistake| {
+            mistake
+                .at
+                .as_ref()
+                .is_some_and(|at| at.start == value.span().start)
+        };
+        if self.mistakes.iter().any(is_here) {
+            // The value has a syntax error.
+            return None;
+        }
+        let raw = deserialize(row.slot.shape(), value);
+        let raw = raw.map_err(|error| self.mistakes.push(error.into())).ok()?;
+        let parts = match (&raw, value.get_ref().as_array()) {
+            _ if upper.has(row.key) => Vec::new(),
+            (Raw::List(list), Some(elements)) => {
+                let alone = list.iter().map(|element| Raw::List(vec![element.clone()]));
+                elements.iter().map(Spanned::span).zip(alone).collect()
+            }
+            _ => vec![(value.span(), raw.clone())],
+        };
+        let mut scratch = Settings::default();
+        for (at, part) in parts {
+            if let Err(why) = row.slot.set(&mut scratch, &part, self.environment) {
+                self.note(at, why);
             }
         }
+        Some((row.key, raw))
     }
 }
 
-/// Returns a layer that has one value only.
-fn with_value<'t>(
-    section: &Spanned<DeString<'t>>,
-    key: &Spanned<DeString<'t>>,
-    value: Spanned<DeValue<'t>>,
-) -> Result<Layer, toml::de::Error> {
-    let at = value.span();
-    let keys = DeValue::Table(DeTable::from_iter([(key.clone(), value)]));
-    let table = DeTable::from_iter([(section.clone(), Spanned::new(at.clone(), keys))]);
-    Layer::deserialize(toml::Deserializer::from(Spanned::new(at, table)))
-}
-
-/// Returns the elements of a list, each as a list of its own; or the value, if it is none.
-fn parts<'t>(value: &Spanned<DeValue<'t>>) -> Vec<Spanned<DeValue<'t>>> {
-    let Some(list) = value.get_ref().as_array() else {
-        return vec![value.clone()];
-    };
-    let alone = |element: &Spanned<DeValue<'t>>| {
-        let list = DeArray::from_iter([element.clone()]);
-        Spanned::new(element.span(), DeValue::Array(list))
-    };
-    list.iter().map(alone).collect()
+fn deserialize(shape: Shape, value: &Value<'_>) -> Result<Raw, toml::de::Error> {
+    let value = ValueDeserializer::from(value.clone());
+    match shape {
+        Shape::Switch => Deserialize::deserialize(value).map(Raw::Switch),
+        Shape::Text => Deserialize::deserialize(value).map(Raw::Text),
+        Shape::Path => Deserialize::deserialize(value).map(Raw::Path),
+        Shape::List => Deserialize::deserialize(value).map(Raw::List),
+        Shape::Programs => Deserialize::deserialize(value).map(Raw::Programs),
+    }
 }
 
 /// Returns the replacement of a character that only looks like one of TOML's, as texts from web pages and office

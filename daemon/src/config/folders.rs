@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use p2p_sync_core::engine::FolderMode;
-use p2p_sync_folder::lock_files::Conventions;
 use p2p_sync_folder::word_file;
 use p2p_sync_proto::socket_path::folder_hash;
 
+use super::row::Row;
+use super::table::{FOLDER, STATE_DIR};
 use super::{ConfigError, Layer, PATHS, Settings};
 use crate::config::paths::{Environment, states};
 
@@ -19,20 +20,6 @@ const ALIAS: &str = "alias";
 /// The settings that concern the set of folders.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Folders {
-    /// The direction in which [`Settings::folder`] is synced.
-    pub(crate) mode: FolderMode,
-    /// Whether entries of [`Settings::folder`] are published as soon as no rule ignores them.
-    pub(crate) publishes_kept_back: bool,
-    /// `[lock] files`.
-    pub(crate) lock_files: Vec<String>,
-    /// `[versions] own_saves`, in bytes.
-    pub(crate) own_saves: u64,
-    /// `[notify] desktop`.
-    pub(crate) notifies_desktop: bool,
-    /// What the web UI calls [`Settings::folder`]; empty for its name. Only the web UI sets this and the theme.
-    pub(crate) label: String,
-    /// `light`, `dark`, or empty to follow the browser.
-    pub(crate) theme: String,
     /// Whether [`Settings::folder`] is synced. The default path is not if other folders are declared instead.
     pub(crate) has_primary: bool,
     pub(crate) declared: BTreeMap<String, Settings>,
@@ -42,13 +29,6 @@ pub(crate) struct Folders {
     pub(crate) anchor: Option<PathBuf>,
     /// The directory with the states of all further folders.
     pub(crate) states: PathBuf,
-}
-
-impl Folders {
-    pub(crate) fn conventions(&self) -> Conventions {
-        // They were validated when they were read.
-        Conventions::with(&self.lock_files).unwrap_or_default()
-    }
 }
 
 /// Checks a name that a user chose.
@@ -106,12 +86,13 @@ impl Settings {
     pub(super) fn with_folders(
         mut self,
         layer: &Layer,
+        declared: BTreeMap<String, Layer>,
         anchor: &Path,
         environment: &Environment,
     ) -> Result<Self, ConfigError> {
         // Writing the default state directory into the configuration must not hide the added folders.
         let is_elsewhere = |dir: &&PathBuf| dir.parent() != environment.states_dir().ok().as_deref();
-        let configured = layer.daemon.state_dir.as_ref().map(|_| &self.state_dir);
+        let configured = layer.has(STATE_DIR).then_some(&self.state_dir);
         (self.folders.states, self.folders.registry) = match configured.filter(is_elsewhere) {
             Some(_) => (
                 self.state_dir.join("folders"),
@@ -124,22 +105,26 @@ impl Settings {
                 (base, registry)
             }
         };
-        self.folders.has_primary = layer.folders.is_empty()
-            || layer.folder.path.is_some()
+        self.folders.has_primary = declared.is_empty()
+            || layer.has(FOLDER)
             || self.join.is_some()
             || states::id_of_state(&self.state_dir).is_some();
-        let mut inherited = layer.clone();
-        (inherited.folder.mode, inherited.daemon.state_dir) = (None, None);
-        for (name, own) in &layer.folders {
-            let mut own = own.clone();
+        let inherited = Row::in_file().filter(|row| row.is_inherited);
+        let inherited = inherited.filter_map(|row| Some((row.key, layer.0.get(row.key)?.clone())));
+        for (name, mut own) in declared {
             own.fill_from(inherited.clone());
-            let mut folder = Self::from_layer(own, None, None, environment, Some(&self.folders.states))?;
+            let mut folder = Self::from_layer(&own, environment, Some(&self.folders.states))?;
             folder.drop_primary_settings();
             let folder = folder.with_checked_hooks(environment);
-            self.check_declared(name, &folder)?;
-            self.folders.declared.insert(name.clone(), folder);
+            self.check_declared(&name, &folder)?;
+            self.folders.declared.insert(name, folder);
         }
         Ok(self)
+    }
+
+    /// Returns whether `[folder]` names no synced folder, because others are declared instead.
+    pub(super) fn lacks_primary(&self) -> bool {
+        !self.folders.has_primary && !self.folders.declared.is_empty()
     }
 
     fn check_declared(&self, name: &str, folder: &Self) -> Result<(), ConfigError> {
@@ -164,7 +149,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Returns the settings of a folder that is not in the configuration. It inherits those of `[folder]`.
+    /// Returns the settings of a folder that is not in the configuration. It inherits those of `[folder]`, but always withholds.
     pub(crate) fn for_added(
         &self,
         folder: &Path,
@@ -175,13 +160,9 @@ impl Settings {
         let mut settings = Self {
             folder: folder.to_owned(),
             state_dir: state_dir.to_owned(),
-            folders: Folders {
-                mode,
-                lock_files: self.folders.lock_files.clone(),
-                own_saves: self.folders.own_saves,
-                notifies_desktop: self.folders.notifies_desktop,
-                ..Folders::default()
-            },
+            mode,
+            withhold: true,
+            folders: Folders::default(),
             ..self.clone()
         };
         if !is_primary {

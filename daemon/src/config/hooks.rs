@@ -4,7 +4,8 @@
 
 use std::path::Path;
 
-use super::{NOTICE, Settings};
+use super::table::MERGE_WITH;
+use super::{ConfigError, NOTICE, Settings};
 use crate::config::paths::Environment;
 use p2p_sync_daemon_support::user_program::{Code, code_in, executed_files};
 
@@ -12,6 +13,23 @@ use p2p_sync_daemon_support::user_program::{Code, code_in, executed_files};
 pub(crate) const PATHS: &str = "{paths}";
 
 impl Settings {
+    /// Refuses a merge program whose path is in the folder.
+    pub(super) fn check_merge_programs(&self, environment: &Environment) -> Result<(), ConfigError> {
+        let programs = self.merge_with.values().filter_map(|line| line.first());
+        for program in programs.filter(|program| program.contains('/')) {
+            if environment
+                .real_path(Path::new(program))?
+                .starts_with(&self.folder)
+            {
+                let why = format!(
+                    "{program} is in the synced folder, where other devices can change it; move it out of the folder"
+                );
+                return Err(ConfigError::Value { key: MERGE_WITH, why });
+            }
+        }
+        Ok(())
+    }
+
     /// Expands the paths of programs and scripts, and adds warnings about unsafe hooks.
     pub(super) fn with_checked_hooks(mut self, environment: &Environment) -> Self {
         let is_code =
@@ -48,10 +66,7 @@ impl Settings {
                 if runs_in_folder { &self.folder } else { here },
             ),
         ];
-        let mergers = self
-            .merge_with
-            .values_mut()
-            .map(|line| ("folder.merge_with", line, here));
+        let mergers = self.merge_with.values_mut().map(|line| (MERGE_WITH, line, here));
         for (key, line, dir) in hooks.into_iter().chain(mergers) {
             make_absolute(line, dir, environment);
             if let Err(why) = executed_files(line, dir, &self.folder) {

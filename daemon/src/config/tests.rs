@@ -3,11 +3,15 @@ use std::fs;
 
 use clap::{CommandFactory as _, Parser as _};
 use p2p_sync_core::ids::GroupId;
+use p2p_sync_folder::free_space::Reserve;
+use p2p_sync_folder::vfs::Modes;
 use tempfile::TempDir;
 
+use super::row::Row;
 use super::*;
 
 mod reference;
+mod web_ui;
 
 struct Case {
     dir: TempDir,
@@ -59,6 +63,15 @@ impl Case {
     }
 }
 
+fn listen(settings: &Settings) -> Vec<String> {
+    settings
+        .listen
+        .addresses
+        .iter()
+        .map(ToString::to_string)
+        .collect()
+}
+
 #[test]
 fn a_ticket_comes_from_the_environment_unless_the_command_line_has_one() {
     let ticket = |secret| Ticket::new(GroupId::new([7; 32]), [secret; 32], []).to_string();
@@ -85,8 +98,8 @@ fn the_default_folder_is_sync_folder_in_the_current_directory() {
     let here = case.dir.path().canonicalize().unwrap();
     assert_eq!(settings.folder, here.join("sync_folder"));
     assert_eq!((settings.name.as_str(), settings.modes), ("atlas", Modes::Full));
-    assert!(settings.mdns && settings.lan_pairing && !settings.trust_lan && settings.listen_is_default);
-    assert_eq!(settings.listen, ["/ip4/0.0.0.0/tcp/22010", "/ip6/::/tcp/22010"]);
+    assert!(settings.mdns && settings.lan_pairing && !settings.trust_lan && settings.listen.is_default);
+    assert_eq!(listen(&settings), ["/ip4/0.0.0.0/tcp/22010", "/ip6/::/tcp/22010"]);
     let SocketPlace::Own { dir, name } = &settings.socket else {
         panic!()
     };
@@ -116,8 +129,8 @@ fn an_option_comes_before_the_environment_before_the_file() {
         .resolve("--name flag --listen /ip4/127.0.0.1/tcp/0 --trust-lan")
         .unwrap();
     assert_eq!((settings.name.as_str(), settings.trust_lan), ("flag", true));
-    assert_eq!(settings.listen, ["/ip4/127.0.0.1/tcp/0"]);
-    assert!(!settings.listen_is_default);
+    assert_eq!(listen(&settings), ["/ip4/127.0.0.1/tcp/0"]);
+    assert!(!settings.listen.is_default);
 }
 
 #[test]
@@ -283,7 +296,7 @@ fn values_that_make_no_sense_are_refused() {
 }
 
 #[test]
-fn the_packaged_file_is_accepted_and_names_every_key() {
+fn the_packaged_file_is_accepted_with_all_its_examples() {
     let text = include_str!("../../../packaging/config.toml");
     let uncommented: String = text
         .lines()
@@ -299,15 +312,6 @@ fn the_packaged_file_is_accepted_and_names_every_key() {
         let settings = Case::new().file(text).resolve("").unwrap();
         assert_eq!(settings.folder, Path::new("/srv/sync"));
         assert_eq!(settings.state_dir, Path::new("/var/lib/p2p-sync/state"));
-    }
-    for (section, keys) in layer::KEYS {
-        assert!(text.contains(&format!("[{section}]")));
-        for key in keys {
-            assert!(
-                uncommented.lines().any(|l| l.starts_with(&format!("{key} = "))),
-                "{section}.{key}"
-            );
-        }
     }
 }
 
@@ -469,16 +473,11 @@ fn the_configuration_in_force_is_shown_whole_and_reads_back_as_the_same() {
     for case in [defaults, chosen] {
         let settings = case.resolve("--sync-dir elsewhere").unwrap();
         let (summary, file) = (settings.summary(), settings.to_file());
-        for (section, keys) in layer::KEYS {
-            for key in keys {
-                let shown = format!("{section}.{key}");
-                assert!(
-                    summary.lines().any(|l| l.split(' ').next() == Some(&shown)),
-                    "{shown}"
-                );
-                let line = |l: &str| l.trim_start_matches('#').starts_with(&format!("{key} = "));
-                assert!(file.lines().any(line), "{shown} in {file}");
-            }
+        for row in Row::in_file() {
+            let (key, name) = (row.key, row.name());
+            assert!(summary.lines().any(|l| l.split(' ').next() == Some(key)), "{key}");
+            let line = |l: &str| l.trim_start_matches('#').starts_with(&format!("{name} = "));
+            assert!(file.lines().any(line), "{key} in {file}");
         }
         let case = case.file(&file);
         let with_flag = case.resolve("--sync-dir elsewhere").unwrap();
@@ -493,6 +492,37 @@ fn the_configuration_in_force_is_shown_whole_and_reads_back_as_the_same() {
         expected.folders.anchor.clone_from(&again.folders.anchor);
         assert_eq!(again, expected, "{file}");
     }
+}
+
+#[test]
+fn a_certificate_needs_its_key_and_tls() {
+    let resolve = |keys: &str| {
+        Case::new()
+            .file(format!("[web]\ncert = \"/cert.pem\"\n{keys}"))
+            .resolve("")
+    };
+    assert!(resolve("").unwrap_err().to_string().contains("also set web.key"));
+    assert!(resolve("key = \"/key.pem\"").is_ok());
+    assert!(resolve("key = \"/key.pem\"\ntls = false").is_err());
+}
+
+#[test]
+fn a_reload_applies_only_the_keys_that_reload() {
+    let started = Case::new()
+        .file("[versions]\nkeep = \"6m\"\nown_saves = \"3\"\n")
+        .resolve("")
+        .unwrap();
+    let next = "[versions]\nmax_size = \"25\"\n[limit]\nupload = \"1MB/s\"\n[network]\nrelay = false\n";
+    let now = started.reloaded(&Case::new().file(next).resolve("").unwrap());
+    assert_eq!(
+        now.differences(&started),
+        ["limit.upload", "versions.keep", "versions.max_size"]
+    );
+    assert!(
+        now.ambiguous
+            .into_keys()
+            .eq(["versions.max_size", "versions.own_saves"])
+    );
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl Device {
         defaults
             .apply(&mut edited)
             .map_err(|source| DaemonError::Overrides { path, source })?;
-        if edited.min_free != settings.min_free && edited.folders.mode != FolderMode::SendOnly {
+        if edited.min_free != settings.min_free && edited.mode != FolderMode::SendOnly {
             overrides::check_reserve(&edited).map_err(|why| {
                 FolderError::Refused(format!(
                     "{why}; change the defaults for new folders in the web UI's Device settings"

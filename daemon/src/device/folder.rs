@@ -111,10 +111,8 @@ impl Folder {
         if device.is_service() {
             p2p_sync_daemon_support::user_program::distrust(plan.path());
         }
-        if let (Some(metrics), Ok(options)) = (
-            &device.metrics,
-            crate::daemon::settings::options(&plan.settings, false),
-        ) {
+        if let Some(metrics) = &device.metrics {
+            let options = crate::daemon::settings::options(&plan.settings, false);
             metrics.attach(plan.path(), watch::channel(starting(&plan)).1, options.health());
         }
         Self {

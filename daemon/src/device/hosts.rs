@@ -79,8 +79,7 @@ impl Hosts {
             .find(|plan| plan.state_dir().join(identity::FILE).exists() || has_lost_key(plan));
         let key_dir = keyed.map_or(home, Plan::state_dir);
         let known = identity::load(key_dir).ok().flatten();
-        let options =
-            settings::options(settings, false).map_err(|error| DaemonError::Loop(error.to_string()))?;
+        let options = settings::options(settings, false);
         // `home` keeps the port and the limits, even if it is no folder's state. A sole folder can run without them.
         if plans.len() != 1 {
             make_private_dir(home)?;

@@ -15,9 +15,9 @@ use tokio::task::block_in_place;
 
 use super::plan::{Origin, Plan};
 use super::{Device, FolderError, START_PATIENCE, locked};
-use crate::config::Settings;
-use crate::config::editable::{LABEL, MIN_FREE, MODE};
 use crate::config::paths::states;
+use crate::config::table::{LABEL, MIN_FREE, MODE};
+use crate::config::{Scope, Settings};
 use crate::daemon::DaemonError;
 
 const VERSION: u64 = 1;
@@ -99,7 +99,9 @@ impl Overrides {
 
     pub(super) fn apply(&self, settings: &mut Settings) -> io::Result<()> {
         for (key, Override { value, .. }) in &self.settings {
-            settings.edit(key, value).map_err(io::Error::other)?;
+            settings
+                .edit(key, value)
+                .map_err(|why| io::Error::other(format!("{key}: {why}")))?;
             tracing::info!(key, value, "Using a setting from the web UI");
         }
         Ok(())
@@ -117,10 +119,10 @@ pub(crate) fn overridden_settings(settings: &Settings) -> Vec<String> {
     let declared = settings.folders.declared.values();
     let folders = std::iter::once(settings)
         .chain(declared)
-        .map(|it| (file(&it.state_dir), it.editable()));
+        .map(|it| (file(&it.state_dir), it.editable(Scope::Folder)));
     let mut notes = Vec::new();
     for (file, configured) in
-        folders.chain([(super::settings::file(settings), settings.editable_of_device())])
+        folders.chain([(super::settings::file(settings), settings.editable(Scope::Device))])
     {
         let place = file.display();
         match Overrides::read(&file) {
@@ -149,7 +151,7 @@ impl Plan {
     }
 
     fn overridden(&self) -> io::Result<Self> {
-        let overrides = Overrides::load(&file(self.state_dir()), &self.settings.editable())?;
+        let overrides = Overrides::load(&file(self.state_dir()), &self.settings.editable(Scope::Folder))?;
         let mut plan = self.clone();
         tracing::info_span!("folder", name = self.name).in_scope(|| overrides.apply(&mut plan.settings))?;
         plan.overrides = Some(overrides);
@@ -245,7 +247,7 @@ impl Device {
     }
 
     pub(super) fn editable_settings(&self, name: &str) -> Result<BTreeMap<String, String>, FolderError> {
-        let values = self.configured_plan(name)?.settings.editable();
+        let values = self.configured_plan(name)?.settings.editable(Scope::Folder);
         let overrides = self.folder(name)?.plan.overrides.clone().unwrap_or_default();
         Ok(overrides.over(values))
     }
@@ -264,8 +266,8 @@ impl Device {
         refuse_all(&edit_each(&mut before, &current))?;
         let mut edited = before.clone();
         let mut faults = edit_each(&mut edited, &changes);
-        if edited.folders.label != before.folders.label {
-            faults.extend(self.check_label(&folder.plan, &edited.folders.label).err());
+        if edited.label != before.label {
+            faults.extend(self.check_label(&folder.plan, &edited.label).err());
         }
         if edited.min_free != before.min_free {
             faults.extend(check_reserve(&edited).map_err(refusal(MIN_FREE)).err());
@@ -277,11 +279,11 @@ impl Device {
                     .to_owned(),
             ));
         }
-        if edited.editable() == current {
+        if edited.editable(Scope::Folder) == current {
             return Ok(());
         }
-        let mode = edited.folders.mode;
-        if mode != folder.plan.settings.folders.mode && states::is_read_only(plan.state_dir()) {
+        let mode = edited.mode;
+        if mode != folder.plan.settings.mode && states::is_read_only(plan.state_dir()) {
             return Err(FolderError::Refused(
                 "A read-only directory can only be send-only".to_owned(),
             ));
@@ -289,9 +291,12 @@ impl Device {
         // The list of folders has the mode of an added one.
         let is_listed = plan.origin == Origin::Added && !plan.is_primary;
         if is_listed {
-            plan.settings.folders.mode = mode;
+            plan.settings.mode = mode;
         }
-        let mut overrides = Overrides::between(plan.settings.editable(), edited.editable());
+        let mut overrides = Overrides::between(
+            plan.settings.editable(Scope::Folder),
+            edited.editable(Scope::Folder),
+        );
         block_in_place(|| overrides.write(&file(plan.state_dir())))
             .map_err(|error| failure(plan.state_dir(), error))?;
         self.change_registry(|contents| {

@@ -43,7 +43,7 @@ pub(crate) fn check_owner(settings: &Settings, rebind: bool) -> Result<(), Daemo
             std::fs::File::open(&journal).is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied);
         let is_unused = || {
             let is_new = states::id_of_state(&settings.state_dir).is_none();
-            settings.folders.mode == FolderMode::SendOnly
+            settings.mode == FolderMode::SendOnly
                 && (states::is_read_only(&settings.state_dir)
                     || is_new && read_only::is_unwritable(&settings.folder))
         };

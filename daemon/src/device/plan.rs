@@ -85,11 +85,7 @@ impl Plan {
     }
 
     pub(super) fn added(settings: &Settings, entry: &Entry, is_primary: bool) -> Self {
-        let mode = if is_primary {
-            settings.folders.mode
-        } else {
-            entry.mode()
-        };
+        let mode = if is_primary { settings.mode } else { entry.mode() };
         Self {
             name: entry.name.clone(),
             origin: Origin::Added,
@@ -105,14 +101,14 @@ impl Plan {
             name: self.name.clone(),
             path: self.path().to_owned(),
             state_dir: self.state_dir().to_owned(),
-            mode: self.settings.folders.mode.to_string(),
+            mode: self.settings.mode.to_string(),
             is_primary: self.is_primary,
         }
     }
 
     /// Returns what the web UI calls the folder.
     pub(super) fn label(&self) -> &str {
-        match &*self.settings.folders.label {
+        match &*self.settings.label {
             "" => {
                 let directory = self.path().file_name().and_then(|name| name.to_str());
                 directory
@@ -145,7 +141,7 @@ pub(super) fn last_mode(state_dir: &Path) -> Option<FolderMode> {
 }
 
 pub(super) fn record_mode(plan: &Plan) -> Result<(), DaemonError> {
-    let (mode, path) = (plan.settings.folders.mode, plan.state_dir().join(MODE_FILE));
+    let (mode, path) = (plan.settings.mode, plan.state_dir().join(MODE_FILE));
     if last_mode(plan.state_dir()) == Some(mode) {
         return Ok(());
     }

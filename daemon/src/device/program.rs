@@ -10,9 +10,8 @@ use tokio::task::block_in_place;
 use super::plan::Plan;
 use super::{Device, Folder, FolderError, locked, overrides, settings};
 use crate::config::paths::SocketPlace;
-use crate::config::{Cli, Settings};
+use crate::config::{Cli, Scope, Settings};
 use crate::control::ControlSocket;
-use crate::daemon::settings::options;
 use p2p_sync_daemon_support::logging::Log;
 
 /// The process around a device. An embedded device has none.
@@ -52,7 +51,7 @@ impl Device {
                 intend that, stop p2p-sync and start it again"
                 .into());
         }
-        options(&settings::overridden(&next)?, false)?;
+        settings::overridden(&next)?;
         Plan::all(&next, &locked(&self.registry))?;
         if matches!(next.socket, SocketPlace::Named(_)) && next.socket != locked(&self.settings).socket {
             // Dropping the socket removes it.
@@ -73,7 +72,7 @@ impl Device {
         let own = locked(&self.overridden).clone();
         let describe = |mut settings: Settings| {
             // These were valid when they were saved.
-            overrides::edit_each(&mut settings, &own.editable_of_device());
+            overrides::edit_each(&mut settings, &own.editable(Scope::Device));
             settings.speed_limits = self.limiter.in_effect();
             settings.listing()
         };

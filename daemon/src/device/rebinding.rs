@@ -93,7 +93,7 @@ impl Device {
         let folder = self.failed_folder(name).await?;
         let plan = folder.plan.clone();
         block_in_place(|| {
-            check_download(plan.state_dir(), plan.path(), plan.settings.folders.mode)?;
+            check_download(plan.state_dir(), plan.path(), plan.settings.mode)?;
             plan::prepare(plan.path())
         })?;
         self.stop_folder(&folder).await?;

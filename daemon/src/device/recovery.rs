@@ -211,9 +211,7 @@ fn build_state(
     }
     let config = EngineConfig {
         secret,
-        name: crate::daemon::settings::options(&plan.settings, false)
-            .map_err(failed)?
-            .name,
+        name: plan.settings.name.clone(),
         seed: identity::random32().map_err(failed)?,
         trust_lan: false,
         lan_pairing: false,

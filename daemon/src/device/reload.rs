@@ -21,7 +21,7 @@ fn continues(running: &Plan, planned: &Plan) -> bool {
         (
             plan.name.clone(),
             plan.path().to_owned(),
-            plan.settings.folders.mode,
+            plan.settings.mode,
             plan.overrides.clone(),
         )
     };
@@ -38,7 +38,7 @@ impl Device {
             tokio::task::block_in_place(|| plans.into_iter().map(Plan::with_overrides).collect());
         let overridden = tokio::task::block_in_place(|| super::settings::overridden(&next))
             .map_err(|error| error_chain(&error))?;
-        let network = options(&overridden, false).map_err(|error| error_chain(&error))?;
+        let network = options(&overridden, false);
         let (mut kept, mut ended) = (Vec::new(), Vec::new());
         for folder in self.folders() {
             match plans.iter().find(|plan| continues(&folder.plan, plan)) {

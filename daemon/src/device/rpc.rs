@@ -92,7 +92,7 @@ impl FolderRpcs {
     ) -> Result<(v1::ShareFolderResponse, bool), Status> {
         let device = self.device()?;
         let folder = device.folder(&request.name)?;
-        let is_send_only = folder.plan.settings.folders.mode == FolderMode::SendOnly;
+        let is_send_only = folder.plan.settings.mode == FolderMode::SendOnly;
         let role = match v1::Role::try_from(request.role) {
             Ok(v1::Role::Unspecified) if is_send_only => Role::Viewer,
             Ok(v1::Role::Viewer) => Role::Viewer,
@@ -121,7 +121,7 @@ impl FolderRpcs {
             .bound
             .clone()
             .or_else(|| Some(device.default_folder().ok()?.plan.name.clone()));
-        let mode = MODES.iter().find(|(mode, _)| *mode == plan.settings.folders.mode);
+        let mode = MODES.iter().find(|(mode, _)| *mode == plan.settings.mode);
         v1::Folder {
             name: plan.name.clone(),
             path: plan.path().as_os_str().as_bytes().to_vec(),

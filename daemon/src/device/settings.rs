@@ -9,8 +9,8 @@ use tokio::task::block_in_place;
 
 use super::overrides::{Overrides, refusal};
 use super::{Device, FolderError, locked, registry};
-use crate::config::Settings;
-use crate::config::editable::PORT;
+use crate::config::table::PORT;
+use crate::config::{Scope, Settings};
 use crate::daemon::DaemonError;
 use crate::daemon::settings::options;
 
@@ -21,7 +21,7 @@ pub(super) fn file(settings: &Settings) -> PathBuf {
 /// Returns the settings with the device's overrides.
 pub(super) fn overridden(configured: &Settings) -> Result<Settings, DaemonError> {
     let (mut settings, path) = (configured.clone(), file(configured));
-    Overrides::load(&path, &configured.editable_of_device())
+    Overrides::load(&path, &configured.editable(Scope::Device))
         .and_then(|overrides| overrides.apply(&mut settings))
         .map_err(|source| DaemonError::Overrides { path, source })?;
     Ok(settings)
@@ -37,8 +37,8 @@ impl Device {
         let _changing = self.begin_change().await?;
         let mut edited = locked(&self.settings).clone();
         let (configured, current) = (
-            edited.editable_of_device(),
-            locked(&self.overridden).editable_of_device(),
+            edited.editable(Scope::Device),
+            locked(&self.overridden).editable(Scope::Device),
         );
         for (key, value) in &current {
             let value = changes.get(key).unwrap_or(value);
@@ -46,8 +46,8 @@ impl Device {
                 edited.edit(key, value).map_err(refusal(key))?;
             }
         }
-        let values = edited.editable_of_device();
-        let options = options(&edited, false).map_err(|error| FolderError::Refused(error.to_string()))?;
+        let values = edited.editable(Scope::Device);
+        let options = options(&edited, false);
         if values[PORT] != current[PORT] {
             let checked = self.hosts.check_port(&options);
             checked.map_err(|error| {

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::plan::unique;
 use super::registry::{SentOffer, StoredOffer};
 use super::{Device, Folder, FolderError, locked};
-use crate::config::editable::MAX_LABEL;
+use crate::config::MAX_LABEL;
 use crate::config::folders::name_for;
 use crate::control::invite_id;
 use crate::sync::api::{ControlCommand, ControlError, Warning, other_members};

@@ -127,11 +127,9 @@ impl Supervisor {
         must_start: bool,
     ) -> Result<Self, DaemonError> {
         let settings = &folder.plan.settings;
-        let options =
-            settings::options(settings, rebind).map_err(|error| DaemonError::Loop(error.to_string()))?;
+        let options = settings::options(settings, rebind);
         Ok(Self {
-            notifier: Notifier::new(settings.notify_command.clone())
-                .or_desktop(settings.folders.notifies_desktop),
+            notifier: Notifier::new(settings.notify_command.clone()).or_desktop(settings.notifies_desktop),
             options: Options {
                 recovery_key: folder.plan.recovery_key,
                 ..options
@@ -197,7 +195,7 @@ impl Supervisor {
         }
         let keep_alive = self.keep_alive();
         self.redirect = None;
-        let mode = self.folder.plan.settings.folders.mode;
+        let mode = self.folder.plan.settings.mode;
         match block_in_place(|| read_only::place_own_dir(&self.options, mode)) {
             Ok(redirect) => self.redirect = redirect,
             Err(error) => return self.start_failed(error),

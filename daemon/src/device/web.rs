@@ -16,6 +16,7 @@ use tonic::service::Routes;
 use super::rpc::{FolderRpcs, MODES, addition};
 use super::{locked, plan};
 use crate::config::folders::{check_name, name_for};
+use crate::config::{Scope, form_fields};
 use p2p_sync_daemon_network::{Reach, is_relayed};
 use p2p_sync_daemon_support::address::host_port;
 
@@ -33,6 +34,10 @@ impl FolderSource for FolderRpcs {
             .add_service(VaultRecoveryServiceServer::new(self.clone()))
             .add_service(RecoveryReuseServiceServer::new(self.clone()))
             .add_service(EjectServiceServer::new(self.clone()))
+    }
+
+    fn fields(&self) -> Vec<p2p_sync_daemon_web::Field> {
+        form_fields()
     }
 
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, tonic::Status> {
@@ -55,7 +60,7 @@ impl FolderSource for FolderRpcs {
 
     async fn device_settings(&self) -> Result<(BTreeMap<String, String>, v1::WebAccess), tonic::Status> {
         let device = self.device()?;
-        let values = locked(&device.overridden).editable_of_device();
+        let values = locked(&device.overridden).editable(Scope::Device);
         Ok((values, device.web_access.describe().await))
     }
 
@@ -282,7 +287,7 @@ impl FolderSource for FolderRpcs {
             labels: folders
                 .map(|it| (it.plan.name.clone(), it.plan.label().to_owned()))
                 .collect(),
-            theme: locked(&device.overridden).folders.theme.clone(),
+            theme: locked(&device.overridden).theme.clone(),
             id: device.hosts.id.to_hex(),
             started_at: Some(device.started_at),
         })

@@ -215,7 +215,7 @@ async fn start_node(name: &str, place: &Path) -> Result<Node, StartError> {
     let builder = builder.listen("/ip4/127.0.0.1/tcp/0").mdns(false);
     let node = builder.start_with(|settings| {
         (settings.lan_pairing, settings.relay) = (false, false);
-        settings.folders.notifies_desktop = false;
+        settings.notifies_desktop = false;
         settings.min_free = Reserve::Bytes(0);
         // Nobody is there to confirm the deletion of the tree.
         settings.delete_guard = false;

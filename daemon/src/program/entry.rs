@@ -4,7 +4,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use crate::config::{Cli, EXIT_CONFIG, Settings, Subcommand};
-use crate::daemon::settings::options;
 use crate::daemon::{DaemonError, refuse_callers};
 use crate::program::salvage::{Salvage, command_line};
 use crate::program::vault::VaultCommand;
@@ -175,9 +174,6 @@ fn serve(cli: &Cli, settings: Settings) -> ExitCode {
     let log = logging::start(&settings.log);
     let notes = settings.notes.iter().chain(&settings.passed_over);
     notes.for_each(|note| tracing::warn!("{note}"));
-    if let Err(error) = options(&settings, cli.rebind) {
-        return fail(&error, EXIT_CONFIG);
-    }
     // Not recorded as a failure: under sudo, the runtime directory may be the user's too.
     if let Err(error) = check_owner(&settings, cli.rebind)
         && let DaemonError::OtherUser { path, .. } = &error

@@ -82,10 +82,7 @@ pub(crate) async fn run(
 /// Returns the wildcard addresses, without IPv6 if the kernel or a sandbox refuses such sockets.
 fn default_addresses(open_socket: impl Fn(Domain) -> io::Result<()>) -> Vec<Multiaddr> {
     let has_ipv6 = open_socket(Domain::IPV6).is_ok();
-    let mut addresses: Vec<Multiaddr> = listen_on(PORT)
-        .iter()
-        .filter_map(|text| text.parse().ok())
-        .collect();
+    let mut addresses = listen_on(PORT);
     addresses.retain(|address| has_ipv6 || !matches!(address.iter().next(), Some(Protocol::Ip6(_))));
     addresses
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use p2p_sync_folder::error_chain;
 use tracing::{error, info, warn};
 
-use crate::config::{CHANGEABLE, Cli, Settings};
+use crate::config::{Cli, Settings, reloads};
 use crate::device::Device;
 use p2p_sync_daemon_support::systemd;
 
@@ -64,7 +64,7 @@ impl Reloader {
         }
         self.device.reload(&next).await?;
         let mut changed = next.differences(&self.now);
-        changed.retain(|key| CHANGEABLE.contains(key));
+        changed.retain(|key| reloads(key));
         info!(changed = changed.join(" "), "The configuration was reloaded");
         self.now = next;
         Ok(())
@@ -72,7 +72,7 @@ impl Reloader {
 
     fn needing_restart(&self) -> String {
         let mut keys = self.now.differences(&self.started);
-        keys.retain(|key| !CHANGEABLE.contains(key));
+        keys.retain(|key| !reloads(key));
         keys.join(", ")
     }
 }

@@ -16,6 +16,7 @@ use tonic::{Code, Request, Status};
 
 use super::Site;
 use super::site::FolderUi;
+use crate::ui::setting::{Field, Setting};
 
 /// The start of the URL paths of one folder; its name follows.
 const PREFIX: &str = "/folder/";
@@ -28,6 +29,9 @@ pub(crate) const LABEL: &str = "folder.label";
 pub trait FolderSource: Debug + Send + Sync {
     /// Returns the gRPC services that concern the device as a whole.
     fn routes(&self) -> Routes;
+
+    /// Returns the fields of the form for a folder's options, in order.
+    fn fields(&self) -> Vec<Field>;
 
     /// Returns a folder's editable settings by their configuration keys.
     fn settings(&self, name: &str) -> Result<BTreeMap<String, String>, Status>;
@@ -118,8 +122,8 @@ pub trait FolderSource: Debug + Send + Sync {
 pub struct Configuration {
     /// The path of the configuration file, if there is one.
     pub file: Option<String>,
-    /// Each folder's name, and its keys with their values. Without folders, there is one empty name.
-    pub folders: Vec<(String, Vec<(&'static str, String)>)>,
+    /// Each folder's name, and its settings. Without folders, there is one empty name.
+    pub folders: Vec<(String, Vec<Setting>)>,
 }
 
 /// How the user wants the daemon's run to end.

@@ -1,46 +1,22 @@
 //! The forms for a folder's sync options and for the defaults of new folders. Fields are named after configuration keys.
 
-mod fields;
-mod quantity;
-
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use p2p_sync_proto::words::listed;
 use tonic::Status;
 
-use self::fields::{Field, GROUPS, Input, RETENTION};
 use crate::auth::{Visitor, as_user};
 use crate::http::{Query, Reply};
 use crate::paths::{DEVICE, SETTINGS, SYNC_SETTINGS};
 use crate::sections::{Call, Subject};
 use crate::state::folders::{FolderSource, LABEL};
+use crate::ui::setting::{Field, Group, Input};
 use crate::ui::{self, forms};
 
 pub(super) const DEFAULTS: &str = "/this-device/defaults";
 
 pub(crate) type Values = BTreeMap<String, String>;
-
-/// A setting in the words of the form.
-pub(crate) struct Described {
-    pub(crate) label: &'static str,
-    pub(crate) hint: &'static str,
-    pub(crate) value: String,
-}
-
-/// Returns `None` if the form cannot edit the key.
-pub(super) fn describe(key: &str, value: &str) -> Option<Described> {
-    let Field {
-        label, hint, input, ..
-    } = fields::all().find(|it| it.key == key)?;
-    let worded = match input {
-        Input::Choice(options) => options.iter().find(|it| it.0 == value).map(|it| it.1.to_owned()),
-        Input::Quantity(quantity) => quantity.words(value),
-        Input::Text | Input::Lines | Input::Switch => None,
-    };
-    let value = worded.unwrap_or_else(|| value.to_owned());
-    Some(Described { label, hint, value })
-}
 
 /// A form that was not saved.
 struct Refused<'a> {
@@ -53,17 +29,19 @@ struct Refused<'a> {
 
 impl<'a> Refused<'a> {
     /// A line about one setting starts with its key.
-    fn new(form: &'a Query, error: &Status) -> Self {
+    fn new(fields: &[Field], form: &'a Query, error: &Status) -> Self {
         let reason = |key| {
             error
                 .message()
                 .lines()
                 .find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))
         };
-        let faults: BTreeMap<_, _> = fields::all()
+        let faults: BTreeMap<_, _> = fields
+            .iter()
             .filter_map(|it| Some((it.key, reason(it.key)?.to_owned())))
             .collect();
-        let labels = fields::all()
+        let labels = fields
+            .iter()
             .filter(|it| faults.contains_key(it.key))
             .map(|it| format!("\"{}\"", it.label));
         let error = listed(labels.collect()).map_or_else(
@@ -81,16 +59,16 @@ pub(crate) async fn answer(subject: &Subject<'_>, call: &mut Call) -> Option<Rep
         return None;
     }
     let entered = call.form.take_if(|_| call.path == SYNC_SETTINGS);
-    let mut refused = None;
+    let (fields, mut refused) = (subject.folders.service().fields(), None);
     if let Some(form) = &entered {
-        match save(subject, form).await {
+        match save(subject, &fields, form).await {
             Ok(reply) => return Some(reply),
-            Err(error) => refused = Some(Refused::new(form, &error)),
+            Err(error) => refused = Some(Refused::new(&fields, form, &error)),
         }
     }
     call.settings = current(subject)
         .ok()
-        .map(|it| forms(subject.visitor, &it, refused.as_ref()));
+        .map(|it| forms(subject.visitor, &fields, &it, refused.as_ref()));
     if call.path == SYNC_SETTINGS {
         // Unlike the other sections, this one works while the folder cannot start.
         if subject.folders.site(&subject.folder.name).is_none() {
@@ -111,59 +89,60 @@ fn current(subject: &Subject<'_>) -> Result<Values, Status> {
     Ok(current)
 }
 
+fn groups(fields: &[Field]) -> impl Iterator<Item = &[Field]> {
+    fields.chunk_by(|a, b| a.group == b.group)
+}
+
 /// Returns the forms of the tabs General, Storage and Locking.
-fn forms(visitor: &Visitor, current: &Values, refused: Option<&Refused<'_>>) -> [Markup; 3] {
-    let [(.., general), (.., retention), (.., locking), more @ ..] = GROUPS;
-    let tabs = [
-        ("", general, &more[..]),
-        ("#tab-versions", retention, &[]),
-        ("#tab-locking", locking, &[]),
-    ];
-    let was_sent = |field: &Field| refused.is_some_and(|it| it.form.get(field.key).is_some());
-    let sent = tabs
-        .iter()
-        .find(|(_, fields, _)| fields.iter().any(was_sent))
-        .map_or("", |it| it.0);
-    tabs.map(|(tab, fields, more)| {
-        let refused = refused.filter(|_| tab == sent);
-        visitor.form(
-            &format!("{SYNC_SETTINGS}{tab}"),
-            &form(fields, more, current, refused),
-        )
+fn forms(
+    visitor: &Visitor,
+    fields: &[Field],
+    current: &Values,
+    refused: Option<&Refused<'_>>,
+) -> [Markup; 3] {
+    let tab_of = |field: &Field| match field.group {
+        Group::Versions => "#tab-versions",
+        Group::Locks => "#tab-locking",
+        _ => "",
+    };
+    let was_sent = |field: &&Field| refused.is_some_and(|it| it.form.get(field.key).is_some());
+    let sent = fields.iter().find(was_sent).map_or("", tab_of);
+    ["", "#tab-versions", "#tab-locking"].map(|tab| {
+        let fields: Vec<Field> = fields.iter().copied().filter(|it| tab_of(it) == tab).collect();
+        let form = form(&fields, current, refused.filter(|_| tab == sent));
+        visitor.form(&format!("{SYNC_SETTINGS}{tab}"), &form)
     })
 }
 
-/// The groups in `more` are collapsed, unless they have unsaved edits.
-fn form(
-    fields: &[Field],
-    more: &[(&str, &str, &[Field])],
-    current: &Values,
-    refused: Option<&Refused<'_>>,
-) -> Markup {
+/// A group with a summary is collapsed, unless it has unsaved edits.
+fn form(fields: &[Field], current: &Values, refused: Option<&Refused<'_>>) -> Markup {
     let views = |fields: &[Field]| html! { @for it in fields { @if let Some(value) = current.get(it.key) { (it.view(value, refused)) } } };
-    let is_edited =
-        |fields: &[Field]| refused.is_some_and(|it| fields.iter().any(|field| field.is_edited(it.form)));
+    let is_edited = |field: &Field| refused.is_some_and(|it| field.is_edited(it.form));
     html! {
         @if let Some(refused) = refused {
             (ui::notice(&ui::failure(&refused.error)))
-            @if refused.faults.is_empty() && is_edited(RETENTION) {
+            @if refused.faults.is_empty() && fields.iter().any(|it| it.group == Group::Versions && is_edited(it)) {
                 label.check { input type="checkbox" name="prune" value="1"; strong { "Delete the old versions beyond these limits" } }
             }
         }
-        (views(fields))
-        @for (title, contents, fields) in more {
-            details.group open[is_edited(fields)] { summary { (title) " " span.hint { (contents) } } (views(fields)) }
+        @for fields in groups(fields) {
+            @if let (title, Some(contents)) = fields[0].group.heading() {
+                details.group open[fields.iter().any(is_edited)] { summary { (title) " " span.hint { (contents) } } (views(fields)) }
+            } @else {
+                (views(fields))
+            }
         }
         div.sticky { button { "Save options" } }
     }
 }
 
-async fn save(subject: &Subject<'_>, form: &Query) -> Result<Reply, Status> {
+async fn save(subject: &Subject<'_>, fields: &[Field], form: &Query) -> Result<Reply, Status> {
     let (device, changes) = (
         subject.folders.service(),
-        as_user(subject.visitor, changes(form)?),
+        as_user(subject.visitor, changes(fields, form)?),
     );
-    let changed = fields::all()
+    let changed = fields
+        .iter()
         .filter(|it| it.is_edited(form))
         .map(|it| format!("\"{}\"", it.label));
     let notice = listed(changed.collect()).map_or_else(
@@ -183,13 +162,22 @@ pub(super) async fn defaults(
     form: Option<&Query>,
 ) -> Result<Reply, Status> {
     const TITLE: &str = "Defaults for new folders";
-    let mut refused = None;
+    let (fields, mut refused) = (device.fields(), None);
     if let Some(form) = form {
-        match async { device.edit_defaults(as_user(visitor, changes(form)?)).await }.await {
+        match async {
+            device
+                .edit_defaults(as_user(visitor, changes(&fields, form)?))
+                .await
+        }
+        .await
+        {
             Ok(()) => {
                 return Ok(Reply::done(
                     DEFAULTS,
-                    match RETENTION.iter().any(|field| form.text(field.key) == "0") {
+                    match fields
+                        .iter()
+                        .any(|field| field.group == Group::Versions && form.text(field.key) == "0")
+                    {
                         true => ui::warning(
                             "Defaults saved. With a limit of 0, new folders cannot restore old versions.",
                         ),
@@ -197,45 +185,56 @@ pub(super) async fn defaults(
                     },
                 ));
             }
-            Err(status) => refused = Some(Refused::new(form, &status)),
+            Err(status) => refused = Some(Refused::new(&fields, form, &status)),
         }
     }
-    let fields = html! {
+    let body = html! {
         p.faint { "Folders that you add or join from now on start with these. Existing folders do not change." }
-        (groups(&device.defaults()?, refused.as_ref()))
+        (defaults_view(&fields, &device.defaults()?, refused.as_ref()))
         div.sticky { (ui::submit("Save", DEVICE)) }
     };
     Ok(ui::dialog_page(
         TITLE,
         DEVICE,
         refused.as_ref().map(|it| &it.error),
-        &visitor.form(DEFAULTS, &fields),
+        &visitor.form(DEFAULTS, &body),
     ))
 }
 
 /// Returns the fields that have a current value.
-fn groups(current: &Values, refused: Option<&Refused<'_>>) -> Markup {
+fn defaults_view(fields: &[Field], current: &Values, refused: Option<&Refused<'_>>) -> Markup {
     html! {
-        @for (title, _, fields) in GROUPS {
+        @for fields in groups(fields) {
             @let shown: Vec<_> = fields.iter().filter_map(|it| Some(it.view(current.get(it.key)?, refused))).collect();
-            @if !shown.is_empty() { h2.group { (title) } @for field in shown { (field) } }
+            @if !shown.is_empty() { h2.group { (fields[0].group.heading().0) } @for field in shown { (field) } }
         }
     }
 }
 
 /// Returns only the edited fields, so that an outdated page does not undo a later change.
-fn changes(form: &Query) -> Result<Values, Status> {
+fn changes(fields: &[Field], form: &Query) -> Result<Values, Status> {
     let change = |field: &Field| match field.entered(form) {
         Ok(value) => Ok((field.key.to_owned(), value)),
         Err(why) => Err(Status::invalid_argument(format!("{}: {why}", field.key))),
     };
-    fields::all()
+    fields
+        .iter()
         .filter(|field| field.is_edited(form))
         .map(change)
         .collect()
 }
 
 impl Field {
+    /// Returns a value in the words of the form.
+    pub(super) fn words(&self, value: &str) -> String {
+        let worded = match self.input {
+            Input::Choice(options) => options.iter().find(|it| it.0 == value).map(|it| it.1.to_owned()),
+            Input::Quantity(quantity) => quantity.words(value),
+            Input::Text | Input::Lines | Input::Switch => None,
+        };
+        worded.unwrap_or_else(|| value.to_owned())
+    }
+
     fn unit_field(&self) -> String {
         format!("{}.unit", self.key)
     }
@@ -260,6 +259,7 @@ impl Field {
             label,
             hint,
             input,
+            ..
         } = self;
         let shown =
             |field: &str, current: &str| refused.map_or_else(|| current.to_owned(), |it| it.form.text(field));

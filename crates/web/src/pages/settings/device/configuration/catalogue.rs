@@ -2,12 +2,11 @@
 
 use p2p_sync_daemon_support::address::host_port;
 
-use super::REFERENCE;
 use crate::pages::settings::device::service::{self, RESTART};
 use crate::pages::settings::sync_settings;
 use crate::paths::{DEVICE, IGNORE_RULES, LOCKING, MEMBERS, SETTINGS};
-use crate::sections::manual;
 use crate::state::base_of;
+use crate::ui::setting::Setting;
 
 pub(super) struct Topic {
     pub(super) title: &'static str,
@@ -236,10 +235,8 @@ impl Entry {
 }
 
 /// Returns the settings of the device and of a folder, those that a page can change first. `folder` is empty if there is none.
-pub(super) fn entries(folder: &str, values: &[(&'static str, String)]) -> Vec<Entry> {
-    let keys = values
-        .iter()
-        .filter_map(|(key, value)| of_key(folder, key, value));
+pub(super) fn entries(folder: &str, settings: &[Setting]) -> Vec<Entry> {
+    let keys = settings.iter().filter_map(|setting| of_key(folder, setting));
     let pages = PAGES.iter().filter_map(|&(title, label, about, path)| {
         let topic = TOPICS.iter().find(|topic| topic.title == title)?;
         let base = if topic.is_of_folder {
@@ -260,23 +257,25 @@ pub(super) fn entries(folder: &str, values: &[(&'static str, String)]) -> Vec<En
     all
 }
 
-fn of_key(folder: &str, key: &'static str, value: &str) -> Option<Entry> {
+fn of_key(folder: &str, setting: &Setting) -> Option<Entry> {
+    let (key, field, description) = (setting.key, setting.field, &setting.description);
     let topic = TOPICS
         .iter()
         .find(|topic| topic.keys.iter().any(|start| key.starts_with(start)))?;
-    let (example, description) = reference(key).unwrap_or_default();
-    let field = sync_settings::describe(key, value);
     let settings = (!folder.is_empty()).then(|| base_of(folder) + SETTINGS);
     let (label, url) = match (OF_DEVICE.iter().find(|(known, ..)| *known == key), &field) {
         (Some((_, label, id)), _) => (*label, Some(format!("{DEVICE}#{id}"))),
         (_, Some(field)) => (field.label, settings.map(|page| format!("{page}#{key}"))),
         _ if key == "folder.path" => ("Location", settings.map(|page| page + "#section-folder")),
-        _ => (first_clause(&description), None),
+        _ => (first_clause(description), None),
     };
     let label = label.to_owned();
     let (value, about) = match field {
-        Some(field) => (field.value, format!("{description} {}", field.hint)),
-        None => (value.to_owned(), description),
+        Some(field) => (
+            field.words(&setting.value),
+            format!("{description} {}", field.hint),
+        ),
+        None => (setting.value.clone(), description.clone()),
     };
     let value = match &*value {
         "true" => "On".to_owned(),
@@ -294,18 +293,8 @@ fn of_key(folder: &str, key: &'static str, value: &str) -> Option<Entry> {
         label,
         about,
         setting: Some((key, value)),
-        place: url.map_or(Place::File(example), Place::Page),
+        place: url.map_or_else(|| Place::File(setting.example.clone()), Place::Page),
     })
-}
-
-/// Returns a key's example and description from the reference.
-fn reference(key: &str) -> Option<(String, String)> {
-    let (section, name) = key.split_once('.')?;
-    let (_, table) = manual::find(REFERENCE)?.split_once(&format!("## `[{section}]`"))?;
-    let (_, row) = table.split_once(&format!("\n| `{name} = "))?;
-    let (value, rest) = row.split_once("` | ")?;
-    let description = rest.split(" | ").next()?.replace(['`', '\\'], "");
-    Some((format!("[{section}]\n{name} = {value}"), description))
 }
 
 fn first_clause(description: &str) -> &str {
@@ -319,15 +308,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_described_by_its_own_section() {
-        let meaning = |key| reference(key).map(|(_, text)| first_clause(&text).to_owned());
-        assert_eq!(meaning("network.listen").unwrap(), "Addresses to listen on");
-        assert_eq!(
-            meaning("web.listen").unwrap(),
-            "Fixed IP address and port of the web UI"
-        );
-        assert_eq!(meaning("web.unknown"), None);
-        assert_eq!(reference("web.tls").unwrap().0, "[web]\ntls = true");
+    fn a_key_without_a_field_is_named_by_the_first_clause_of_its_description() {
+        let setting = Setting {
+            key: "web.tls",
+            value: "true".to_owned(),
+            description: "Serve HTTPS. Turn it off only behind a proxy.".to_owned(),
+            example: "[web]\ntls = true".to_owned(),
+            field: None,
+        };
+        let entry = of_key("photos", &setting).unwrap();
+        assert_eq!(entry.label, "Serve HTTPS");
+        assert!(matches!(entry.place, Place::File(example) if example == setting.example));
     }
 
     #[test]

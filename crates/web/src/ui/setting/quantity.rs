@@ -20,20 +20,22 @@ const UNITS: [(&str, u64, &str); 13] = [
     ("% of the disk", 1, "%"),
 ];
 
-// The first of each list is preselected if the value has no unit.
-pub(super) const SHORT_TIMES: &[&str] = &["seconds", "minutes", "hours"];
-pub(super) const LONG_TIMES: &[&str] = &["days", "hours", "weeks", "months", "years"];
-pub(super) const SIZES: &[&str] = &["GiB", "MiB", "TiB", "% of the disk"];
-
-pub(super) struct Quantity {
-    pub(super) units: &'static [&'static str],
-    pub(super) is_optional: bool,
-    /// How the configuration spells zero, if not with a unit.
-    pub(super) zero: Option<&'static str>,
+/// A number with a menu of units.
+#[derive(Debug, Clone, Copy)]
+pub struct Quantity {
+    /// The first is preselected if the value has no unit.
+    units: &'static [&'static str],
+    pub(crate) is_optional: bool,
+    zero: Option<&'static str>,
 }
 
 impl Quantity {
-    pub(super) const fn of(units: &'static [&'static str]) -> Self {
+    pub const SHORT_TIME: Self = Self::of(&["seconds", "minutes", "hours"]);
+    pub const LONG_TIME: Self = Self::of(&["days", "hours", "weeks", "months", "years"]);
+    pub const SIZE: Self = Self::of(&["GiB", "MiB", "TiB"]);
+    pub const DISK_SPACE: Self = Self::of(&["GiB", "MiB", "TiB", "% of the disk"]);
+
+    const fn of(units: &'static [&'static str]) -> Self {
         Self {
             units,
             is_optional: false,
@@ -41,8 +43,22 @@ impl Quantity {
         }
     }
 
+    /// The field may be empty.
+    #[must_use]
+    pub const fn optional(mut self) -> Self {
+        self.is_optional = true;
+        self
+    }
+
+    /// The configuration spells zero like this, without a unit.
+    #[must_use]
+    pub const fn zero(mut self, text: &'static str) -> Self {
+        self.zero = Some(text);
+        self
+    }
+
     /// Returns the number, and the name of the largest unit that divides it.
-    pub(super) fn split(&self, value: &str) -> (String, &'static str) {
+    pub(crate) fn split(&self, value: &str) -> (String, &'static str) {
         let value = if Some(value) == self.zero { "0" } else { value };
         let mut fitting = UNITS.iter().filter_map(|(name, factor, suffix)| {
             let number: u64 = value.strip_suffix(suffix)?.parse().ok()?;
@@ -54,7 +70,7 @@ impl Quantity {
     }
 
     /// Returns `30 days` for `30d`; `None` if the value has no unit.
-    pub(super) fn words(&self, value: &str) -> Option<String> {
+    pub(crate) fn words(&self, value: &str) -> Option<String> {
         let (number, unit) =
             Some(self.split(value)).filter(|(number, _)| number != value && Some(value) != self.zero)?;
         let unit = unit.strip_suffix('s').filter(|_| number == "1").unwrap_or(unit);
@@ -62,7 +78,7 @@ impl Quantity {
     }
 
     /// The inverse of [`Self::split`].
-    pub(super) fn join(&self, number: &str, unit: &str) -> Option<String> {
+    pub(crate) fn join(&self, number: &str, unit: &str) -> Option<String> {
         if number.is_empty() {
             return self.is_optional.then(String::new);
         }
@@ -80,7 +96,7 @@ impl Quantity {
     }
 
     /// Lists the usual units and the chosen one.
-    pub(super) fn options(&self, chosen: &str) -> Markup {
+    pub(crate) fn options(&self, chosen: &str) -> Markup {
         let offered = UNITS
             .iter()
             .filter(|(name, ..)| *name == chosen || self.units.contains(name));
@@ -94,11 +110,7 @@ mod tests {
 
     #[test]
     fn an_untouched_field_keeps_its_value() {
-        let quantity = Quantity {
-            units: SIZES,
-            is_optional: true,
-            zero: Some("off"),
-        };
+        let quantity = Quantity::DISK_SPACE.optional().zero("off");
         for value in ["", "off", "90m", "30d", "14d", "93d", "1500B", "3KiB", "25%"] {
             let (number, unit) = quantity.split(value);
             assert_eq!(quantity.join(&number, unit).as_deref(), Some(value));
@@ -109,7 +121,7 @@ mod tests {
     #[test]
     fn a_missing_or_invalid_number_never_means_zero() {
         for number in ["", "-1", "1e3", "18446744073709551615"] {
-            assert_eq!(Quantity::of(LONG_TIMES).join(number, "years"), None, "{number}");
+            assert_eq!(Quantity::LONG_TIME.join(number, "years"), None, "{number}");
         }
     }
 }
