@@ -148,10 +148,14 @@ async fn route(server: &Arc<Server>, peer: &Peer, request: http::Request<Body>) 
         form,
         transfer: Transfer::new(&head.headers, file),
     };
+    dispatch(server, &list, name, call).await
+}
 
+/// Answers a signed-in visitor. `name` is the folder in the URL.
+async fn dispatch(server: &Arc<Server>, list: &List, name: Option<&str>, call: Call) -> Answer {
     let answer = match name {
-        Some(_) => of_folder(server, &list, name, call).await,
-        None => of_device(server, &list, call).await,
+        Some(_) => of_folder(server, list, name, call).await,
+        None => of_device(server, list, call).await,
     };
     let mut response = answer.unwrap_or_else(|refusal| plain::refusal(&refusal));
     response.headers_mut().insert(LAYOUT, header(&list.layout())?);
