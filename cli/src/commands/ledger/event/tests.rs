@@ -132,3 +132,26 @@ fn an_event_as_json_leaves_no_key_out() {
         r#"{"id":"ab","author":{"id":null,"name":"","peer_id":null,"person":null},"author_role":null,"role_then":"viewer","void":true,"seq":3,"time":null,"hlc":"1152921504606846976","kind":"work","items_total":1,"items":[{"index":0,"type":"del","path":"x","path_hex":null,"base":["0a0a0a0a-1-0"],"moved_to":null,"void":true}],"arrival":9}"#
     );
 }
+
+#[test]
+fn an_annotation_is_worded_from_its_data_and_not_from_its_description() {
+    use v1::other_item::Annotation;
+    let purge = Annotation::Purge(v1::PurgeAnnotation {
+        path: b"a\x1b".to_vec(),
+    });
+    for (annotation, expected) in [
+        (purge, ["ordered", "a purge of a\\x1b", ""]),
+        (
+            Annotation::Marker(v1::Marker::PurgeDone.into()),
+            ["confirmed", "a purge", ""],
+        ),
+        (Annotation::Marker(999), ["item", "of kind 40", ""]),
+    ] {
+        let other = v1::OtherItem {
+            tag: 40,
+            description: "did something".to_owned(),
+            annotation: Some(annotation),
+        };
+        assert_eq!(render(&item(What::Other(other))), expected);
+    }
+}

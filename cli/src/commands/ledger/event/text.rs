@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
+use p2p_sync_proto::v1::other_item::Annotation;
 
 use crate::text::{counted, escape, hex, short, size, when};
 use crate::view::policy::{self, place_text};
@@ -120,8 +121,8 @@ fn scope_text(paths: &[Vec<u8>]) -> String {
 }
 
 fn other_text(item: &v1::OtherItem) -> (&str, String, String) {
-    match item.description.split_once(' ') {
-        Some((verb, about)) => (verb, escape(about.as_bytes()), String::new()),
+    match item.annotation.as_ref().and_then(Annotation::words) {
+        Some((verb, about)) => (verb, about, String::new()),
         None => ("item", format!("of kind {}", item.tag), String::new()),
     }
 }
