@@ -26,7 +26,10 @@ use std::time::SystemTime;
 
 use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_folder::own_dir;
+use p2p_sync_folder::scanner::ScanError;
 use p2p_sync_folder::vfs::Modes;
+use p2p_sync_folder::vfs::Root;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
@@ -41,6 +44,7 @@ use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, StatusSnapshot};
 pub(crate) use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::event_loop::{EventLoop, Inbox};
 use crate::sync::health::Health;
+use crate::sync::history::Mergers;
 pub(crate) use binding::{
     check_not_vanished, has_synced_files, is_present, make_folder_dir, make_private_dir,
 };
@@ -95,7 +99,9 @@ impl FolderRun {
             status: status_view.clone(),
             notifications: services.notifications.clone(),
         };
-        let engine = tokio::task::block_in_place(|| open_engine(options, secret, &mut opened))?;
+        let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
+        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &own_dir)?;
+        let engine = tokio::task::block_in_place(|| open_engine(options, secret, &mut opened, &mergers))?;
         let device = engine.device();
         let ends = Ends {
             control: control.downgrade(),
@@ -105,7 +111,7 @@ impl FolderRun {
             status,
             stopping: stopping.clone(),
         };
-        let running = Running::start(options, services, secret, engine, opened, ends)?;
+        let running = Running::start(options, services, secret, (engine, mergers), opened, ends)?;
         let health = running.event_loop.health();
         let documents = Arc::new(running.event_loop.documents());
         let arrivals = running.event_loop.arrivals.clone();
@@ -209,28 +215,45 @@ impl FolderRun {
     }
 }
 
-/// Loads the engine's state from the store and the journal, and configures it. Blocks.
-fn open_engine(options: &Options, secret: [u8; 32], opened: &mut Opened) -> Result<SyncEngine, DaemonError> {
+/// How long a member must have been online to become an automatic lock voter: longer than a brief visit.
+const VOTER_PROBATION: std::time::Duration = std::time::Duration::from_secs(90);
+
+/// Loads the engine's state from the store and the journal. Blocks.
+fn open_engine(
+    options: &Options,
+    secret: [u8; 32],
+    opened: &mut Opened,
+    mergers: &Mergers,
+) -> Result<SyncEngine, DaemonError> {
+    let (volume, guard) = (
+        opened.installer.volume(),
+        options.delete_guard.then_some(DELETE_GUARD),
+    );
+    let root = Root::open(&options.folder)
+        .map_err(ScanError::Io)?
+        .with_volume(volume);
     let config = EngineConfig {
         secret,
         name: options.name.clone(),
         seed: identity::random32()?,
+        mode: options.mode,
         trust_lan: options.trust_lan,
         lan_pairing: options.lan_pairing,
+        recovery_key: options.recovery_key,
         // What another folder lacks was not deleted by accident.
-        delete_guard: (options.delete_guard && opened.bound == Bound::AsLeft).then_some(DELETE_GUARD),
+        delete_guard: guard.filter(|_| opened.bound == Bound::AsLeft),
+        mass_guard: guard,
         automatic_locks: options.automatic_locks,
-        keeps_modes: options.modes == Modes::Full && opened.installer.volume().keeps_modes,
+        keeps_modes: options.modes == Modes::Full && volume.keeps_modes,
+        enforces_locks: volume.keeps_modes,
+        voter_probation: Some(VOTER_PROBATION),
+        timestamps: Some(p2p_sync_folder::scrub::timestamps(&root)),
+        scrub_interval: options.scrub_interval,
+        merge_rules: mergers.rules.clone(),
+        tracks_group_rules: true,
+        emulated_release: None,
     };
-    let mut engine = binding::engine(options, &config, &opened.journal, &mut opened.store)?;
-    engine.guard_mass_changes(options.delete_guard.then_some(DELETE_GUARD));
-    if opened.installer.volume().keeps_modes {
-        engine.enforce_locks();
-    }
-    engine.manage_voters(crate::sync::event_loop::VOTER_PROBATION);
-    engine.set_mode(options.mode);
-    engine.reuse_recovery_key(options.recovery_key);
-    Ok(engine)
+    binding::engine(options, &config, &opened.journal, &mut opened.store)
 }
 
 fn run_services(event_loop: &EventLoop) -> RunServices {

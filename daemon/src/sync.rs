@@ -17,16 +17,8 @@
 //! let store = p2p_sync_daemon_store::Store::open(&state.path().join("store.sqlite"))?;
 //! let (persisted, batches) = std::sync::mpsc::channel();
 //! let (writer, view) = (store.writer(move |batch| drop(persisted.send(batch)))?, store.view()?);
-//! let config = EngineConfig {
-//!     secret: [1; 32], // Both are random in a real program.
-//!     seed: [2; 32],
-//!     name: "atlas".to_owned(),
-//!     trust_lan: false,
-//!     lan_pairing: false,
-//!     delete_guard: None,
-//!     automatic_locks: false,
-//!     keeps_modes: true,
-//! };
+//! // The secret and the seed are random in a real program.
+//! let config = EngineConfig::passive([1; 32], [2; 32], "atlas".to_owned());
 //! let at = |ms| Now { boot: BootInstant::from_millis(ms), wall_ms: 1_800_000_000_000 + ms };
 //! let drive = |engine: &mut SyncEngine, now| -> Result<(), Box<dyn std::error::Error>> {
 //!     while let Some(output) = engine.poll_output() {
@@ -38,12 +30,12 @@
 //!             Output::Scan(number) => Input::ScanFinished(number), // The folder starts empty.
 //!             _ => continue,
 //!         };
-//!         engine.handle_input(input, now, &view);
+//!         engine.handle(input, now, &view);
 //!     }
 //!     Ok(())
 //! };
 //! let mut engine = SyncEngine::new(config, store.load()?);
-//! engine.handle_input(Input::Start { installs: Vec::new() }, at(0), &view);
+//! engine.handle(Input::Start { installs: Vec::new() }, at(0), &view);
 //! drive(&mut engine, at(0))?;
 //!
 //! let (watcher, mut hints) = FileWatcher::start(folder.path());

@@ -26,7 +26,7 @@ fn pair() -> TestGroup {
 /// Restarts the second device, whose first scan finds `a` missing.
 fn restart(peers: &mut TestGroup, mode: FolderMode) {
     peers.devices[1].next_scan.push((path("a"), None));
-    peers.restart_with(1, vec![], |engine| engine.set_mode(mode));
+    peers.restart_with(1, |config| config.mode = mode);
     peers.connect(0, 1);
     peers.pass(10_000);
 }
@@ -69,7 +69,9 @@ fn assert_downloaded(peers: &TestGroup) {
 fn one_missing_file_is_held_until_the_answer_even_without_the_guard() {
     for has_guard in [true, false] {
         let mut peers = pair();
-        peers.devices[1].config.delete_guard.take_if(|_| !has_guard);
+        let config = &mut peers.devices[1].config;
+        config.delete_guard.take_if(|_| !has_guard);
+        config.mass_guard = config.delete_guard;
         resume(&mut peers, FolderMode::SendReceive);
         restart(&mut peers, FolderMode::SendReceive);
         assert_eq!((state(&peers, 0).0, state(&peers, 1).1), ("abc".into(), 1));

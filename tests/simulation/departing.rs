@@ -2,14 +2,12 @@
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, FolderState, Input, LeaveError, LeaveReport, MembersCommand,
+    Command, CommandError, CommandId, Fact, FolderState, Input, LeaveError, LeaveReport, MembersCommand,
     MembersReply, Reply, Request, Response,
 };
 use p2p_sync_core::rel_path::RelPath;
 
 use crate::test_group::{File, TestGroup};
-
-const LEAVE: CommandId = CommandId(9_000_000);
 
 fn file(name: &str, number: u64) -> (RelPath, Option<File>) {
     let (ino, content) = (number, number);
@@ -17,13 +15,9 @@ fn file(name: &str, number: u64) -> (RelPath, Option<File>) {
 }
 
 impl TestGroup {
-    fn start_leaving(&mut self, index: usize, successor: Option<usize>) {
-        let (now, successor) = (self.now(), successor.map(|other| self.devices[other].id()));
-        let device = &mut self.devices[index];
-        device
-            .engine
-            .leave_group(LEAVE, successor, now, device.store.durable());
-        self.flush(index);
+    fn start_leaving(&mut self, index: usize, successor: Option<usize>) -> CommandId {
+        let successor = successor.map(|other| self.devices[other].id());
+        self.command(index, Command::Depart { successor })
     }
 
     /// Delivers the outputs of a call that bypassed the inbox.
@@ -38,10 +32,11 @@ impl TestGroup {
     ) -> Result<LeaveReport, LeaveError> {
         self.start_leaving(index, successor);
         self.pass(45_000);
-        self.devices[index]
-            .engine
-            .take_leave_outcome(LEAVE)
-            .expect("an outcome")
+        match self.reply(index) {
+            Ok(Reply::Departed(report)) => Ok(*report),
+            Err(CommandError::Leave(error)) => Err(*error),
+            reply => Err(reply.expect_err("a report or an error").into()),
+        }
     }
 
     /// Returns the role that one device lists for another.
@@ -202,9 +197,11 @@ fn heads_confirm_a_departure_only_if_they_include_it() {
 fn a_cancelled_leave_does_not_happen_later() {
     let mut peers = TestGroup::pair();
     peers.holds_scans = true;
-    peers.start_leaving(1, None);
+    let id = peers.start_leaving(1, None);
     peers.pass(60_000);
-    assert!(peers.devices[1].engine.cancel_leave(LEAVE));
+    assert!(peers.devices[1].engine.is_departing(id));
+    peers.tell(1, Input::Fact(Fact::Abandoned(id)));
+    assert!(!peers.devices[1].engine.is_departing(id));
     peers.scan(1, &[]);
     peers.pass(60_000);
     assert_eq!(peers.listed_role(0, 1), Some(Role::Editor));
@@ -272,11 +269,11 @@ fn an_owner_replaces_a_chosen_voter_that_left() {
 fn only_a_ledger_that_no_other_device_has_seen_can_be_reset() {
     let mut peers = TestGroup::new(2, false);
     let reset = |peers: &mut TestGroup| {
-        let (now, before) = (peers.now(), peers.devices[0].group());
-        let device = &mut peers.devices[0];
-        let expected = device.engine.can_reset_ledger();
-        device.engine.reset_ledger(LEAVE, now, device.store.durable());
-        peers.flush(0);
+        let (before, expected) = (
+            peers.devices[0].group(),
+            peers.devices[0].engine.can_reset_ledger(),
+        );
+        peers.command(0, Command::ResetLedger);
         peers.pass(10_000);
         assert_eq!(peers.devices[0].group() != before, expected);
         expected
@@ -286,9 +283,7 @@ fn only_a_ledger_that_no_other_device_has_seen_can_be_reset() {
     assert!(peers.has_file(0, "private"));
     for _ in 0..2 {
         peers.members(0, MembersCommand::ForgetRecovery).expect("stored");
-        let (now, device) = (peers.now(), &mut peers.devices[0]);
-        device.engine.renew_recovery(LEAVE, now, device.store.durable());
-        peers.flush(0);
+        peers.command(0, Command::RenewRecovery);
     }
     peers.devices[0].next_scan = vec![file("public", 2)];
     assert!(reset(&mut peers));

@@ -1,6 +1,6 @@
 //! A device holds deletions during its first sync, and asks about the deleted files that a comparison finds.
 
-use p2p_sync_core::engine::{Command, CommandId, FolderState, Input, leftovers};
+use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
 use p2p_sync_sim::world::World;
 
 use crate::losing::{assert_synced, files, played};
@@ -108,7 +108,7 @@ fn deleted_files_stay_unpublished_until_an_answer() {
             assert_eq!(files(&world, 0), HERE[..1], "{script}");
             assert_eq!(files(&world, 1), HERE, "{script}");
             let (device, status) = (&world.devices[1], world.devices[1].status());
-            assert_eq!(leftovers(device.engine.as_ref().unwrap()).len(), 3, "{script}");
+            assert_eq!(device.engine.as_ref().unwrap().leftovers().len(), 3, "{script}");
             assert_eq!((status.state, status.stuck_count), (FolderState::InSync, 0));
             world.play(&format!("1 {answer}; 1 stop; 1 start; rest")).unwrap();
             assert_synced(&world, expected);
@@ -144,7 +144,7 @@ fn work_goes_on_beside_leftovers() {
         let world = with_leftovers(script);
         assert_synced(&world, expected);
         assert!(
-            leftovers(world.devices[1].engine.as_ref().unwrap()).is_empty(),
+            world.devices[1].engine.as_ref().unwrap().leftovers().is_empty(),
             "{script}"
         );
     }

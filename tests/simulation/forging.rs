@@ -264,7 +264,7 @@ fn a_viewer_cannot_end_the_clock_of_a_group() {
 fn the_first_event_of_another_group_takes_no_place_in_a_members_log() {
     let mut peers = TestGroup::new(3, false);
     // Only a release without capabilities joins without publishing an event.
-    peers.restart_with(1, vec![], |engine| engine.emulate_release([]));
+    peers.restart_with(1, |config| config.emulated_release = Some(Vec::from([])));
     for (index, role) in [(1, Role::Viewer), (2, Role::Editor)] {
         let ticket = peers.invite(0, role);
         peers.connect(0, index);

@@ -1,7 +1,7 @@
 //! The conditions under which a device reports that it is in sync.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Command, CommandError, FolderState, Request};
+use p2p_sync_core::engine::{Command, CommandError, Fact, FolderState, Input, Request};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::store::MemoryStore;
@@ -98,7 +98,7 @@ fn a_member_that_connects_is_heard_first_but_not_waited_for_without_end() {
 #[test]
 fn who_was_turned_away_is_not_in_sync_until_its_user_has_decided() {
     let refuse = |peers: &mut TestGroup| {
-        peers.devices[0].engine.set_refused(Some(CommandError::BadTicket));
+        peers.tell(0, Input::Fact(Fact::TicketRefused(Some(CommandError::BadTicket))));
         assert_eq!(state(peers, 0), FolderState::Starting);
     };
     let mut peers = TestGroup::new(2, false);

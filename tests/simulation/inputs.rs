@@ -1,35 +1,28 @@
 //! Lists the engine's inputs that no random schedule produces, so that a search cannot be taken for evidence about them.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Write};
 use std::fs;
-use std::path::PathBuf;
 use std::rc::Rc;
 
-use p2p_sync_core::engine::{EngineInput, Input};
+use p2p_sync_core::engine::{Command, Input};
 use p2p_sync_sim::failure;
 use p2p_sync_sim::plan::{Draw, Plan};
 use p2p_sync_sim::trace::Sink;
 use p2p_sync_sim::world::{Moment, Observer, World};
 
 /// Only scripted scenarios and tests with real daemons can cover these. Prefer generating a new input to listing it.
-/// Like the daemon, the simulator sends `ScrubInput::Changes` in place of `Input::LocalChanges`. Longer searches do
-/// produce `FolderInput::DecideHeld` and `MergeInput::Cancel`.
+/// Longer searches do produce `FolderCommand::DecideHeld` and `Input::MergeCancelled`, and `Fact::OwnLog` precedes the observers.
 const NEVER_PRODUCED: &str = "
-    Command::Leave Command::Pair Command::ResolveJoin Command::Why
-    CopiesInput::Cancel CopiesInput::CheckSaves CopiesInput::CheckWithdrawn CopiesInput::Compare
-    EngineInput::Reconfigure EngineInput::Summary EngineInput::UtcOffset
-    FolderInput::DecideHeld FolderInput::FetchFirst FolderInput::Override FolderInput::PauseUntil
-    FolderInput::ReplyWhenDurable FolderInput::Withdraw
-    Input::LocalChanges Input::Parts Input::ScanFailed
-    MassInput::MovedOut MassInput::Restore MassInput::RestoreDeletions MassInput::Tracked
-    MemberInput::AutomateVoters MemberInput::CancelLeave MemberInput::Refused MemberInput::RenewRecovery MemberInput::ResetLedger
-    MergeInput::Cancel
-    PurgeInput::Finish PurgeInput::Order PurgeInput::Review
-    ScrubInput::Accept ScrubInput::Cancel
-    SelectionInput::DropMovedPatterns SelectionInput::Migrate SelectionInput::OptIn SelectionInput::Waive
-    VaultInput::Erased VaultInput::Erasure
+    Command::AutomateVoters Command::Leave Command::Pair Command::Purge Command::RenewRecovery Command::ResetLedger
+    Command::ResolveJoin Command::RestoreChanges Command::RestoreDeletions Command::ReviewPurges Command::Why
+    Fact::Abandoned Fact::FolderLost Fact::GitTracked Fact::KeptBack Fact::KeyLost Fact::NoPeersForRebuild Fact::OwnLog
+    Fact::Reconfigured Fact::StoreLost Fact::TicketRefused Fact::UtcOffset
+    FolderCommand::AcceptDamage FolderCommand::DecideHeld FolderCommand::Flush FolderCommand::Override
+    FolderCommand::PauseUntil FolderCommand::Withdraw
+    Input::Compare Input::DropMovedPatterns Input::FetchFirst Input::FormerExclusions Input::MergeCancelled Input::MovedOut
+    Input::OptIn Input::Parts Input::Purged Input::ScanFailed Input::Summary Input::VaultErased Input::WaivePattern
 ";
 
 /// The number of seeds of each kind.
@@ -38,23 +31,20 @@ const ENGINE: &str = "../../crates/core/src/engine";
 
 /// Returns the variants of the input types as `Type::Variant`, except those that only wrap another input type.
 fn declared() -> BTreeSet<String> {
-    let api = fs::read_dir(format!("{ENGINE}/api")).expect("the sources");
-    let others = ["io.rs", "io/command.rs"].map(|file| PathBuf::from(ENGINE).join(file));
-    let mut variants = BTreeMap::new();
-    for path in api.map(|entry| entry.expect("an entry").path()).chain(others) {
-        // A directory has no inputs.
-        let text = fs::read_to_string(path).unwrap_or_default();
+    let mut variants = BTreeSet::new();
+    for file in ["input", "command", "folder_command"] {
+        let text = fs::read_to_string(format!("{ENGINE}/io/{file}.rs")).expect("the source");
         for rest in text.split("\npub enum ").skip(1) {
             let (name, body) = (words(rest)[0], rest.split("\n}").next().unwrap_or(rest));
             let lines = body.lines().filter_map(|line| line.strip_prefix("    "));
             let lines = lines.filter(|line| line.starts_with(char::is_uppercase));
-            if name.ends_with("Input") || name == "Command" {
-                variants.extend(lines.map(|line| (format!("{name}::{}", words(line)[0]), line.to_owned())));
+            if ["Input", "Fact", "Command", "FolderCommand"].contains(&name) {
+                variants.extend(lines.map(|line| format!("{name}::{}", words(line)[0])));
             }
         }
     }
-    variants.retain(|name, line| !line.contains("Input") && name != "Input::Command");
-    variants.into_keys().collect()
+    variants.retain(|name| !["Input::Command", "Input::Fact", "Command::Folder"].contains(&name.as_str()));
+    variants
 }
 
 fn words(text: &str) -> Vec<&str> {
@@ -83,18 +73,21 @@ impl Observer for Recorder {
         Ok(())
     }
 
-    fn see_input(&mut self, input: &EngineInput<'_>) {
+    fn see_input(&mut self, input: &Input) {
         let (outer, value): (&str, &dyn Debug) = match input {
-            EngineInput::Basic(Input::Command { command, .. }) => ("Command", command),
-            EngineInput::Basic(input) => ("Input", input),
-            input => ("EngineInput", input),
+            Input::Command {
+                command: Command::Folder(command),
+                ..
+            } => ("FolderCommand", command),
+            Input::Command { command, .. } => ("Command", command),
+            Input::Fact(fact) => ("Fact", fact),
+            input => ("Input", input),
         };
         let mut start = Start(String::new());
         let _cut = write!(start, "{value:?}");
-        let (words, mut seen) = (words(&start.0), self.0.borrow_mut());
-        seen.insert(format!("{outer}::{}", words[0]));
-        // A feature's variant is named like the type that it wraps.
-        seen.extend(words.get(1).map(|inner| format!("{}Input::{inner}", words[0])));
+        self.0
+            .borrow_mut()
+            .insert(format!("{outer}::{}", words(&start.0)[0]));
     }
 }
 

@@ -1,6 +1,6 @@
 //! A device that has lost the only copy of its changes cancels them, and takes nothing that another device has.
 
-use p2p_sync_core::engine::{Command, CommandId, FolderState, Input};
+use p2p_sync_core::engine::{Command, CommandId, FolderCommand, FolderState, Input};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::disk::Kind;
 use p2p_sync_sim::plan::Plan;
@@ -140,9 +140,7 @@ fn a_damaged_file_is_not_replaced_by_an_older_version() {
     let mut world = played(2, "1 write x one; 0 pause; 1 write x two");
     world.devices[1].disk.rot(&RelPath::parse("x").unwrap());
     let damaged = files(&world, 1);
-    world
-        .with_engine(1, |engine, now, view| engine.start_scrub(Vec::new(), now, view))
-        .unwrap();
+    world.begin(1, FolderCommand::Scrub(Vec::new())).unwrap();
     world.play("rest; 0 resume; rest; rest").unwrap();
     assert_eq!(files(&world, 1), damaged);
     assert_eq!(world.devices[1].status().files_needed, 1);

@@ -7,7 +7,7 @@ mod moved;
 mod restoring;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Command, MassChange, Reply};
+use p2p_sync_core::engine::{Command, Fact, Input, MassChange, Reply};
 use p2p_sync_core::rel_path::RelPath;
 
 use crate::test_group::{File, TestGroup};
@@ -66,9 +66,8 @@ fn there(peers: &TestGroup, index: usize, dir: &str) -> usize {
 
 /// Tells the first device whether git tracks these files.
 fn track(peers: &mut TestGroup, files: &Found, is_tracked: bool) {
-    for (path, _) in files {
-        peers.devices[0].engine.note_tracked(path, is_tracked);
-    }
+    let files = files.iter().map(|(path, _)| (path.clone(), is_tracked));
+    peers.tell(0, Input::Fact(Fact::GitTracked(files.collect())));
 }
 
 fn asked(peers: &TestGroup, index: usize) -> Vec<MassChange> {
@@ -78,7 +77,8 @@ fn asked(peers: &TestGroup, index: usize) -> Vec<MassChange> {
 fn answer(peers: &mut TestGroup, index: usize, restore: bool) {
     let device = peers.devices[0].id();
     peers.command(index, Command::ReviewChanges { device, restore });
-    assert_eq!(peers.devices[index].replies.pop(), Some(Ok(Reply::Done)));
+    let reply = peers.reply(index).expect("accepted");
+    assert_eq!(matches!(reply, Reply::Restored(_)), restore, "{reply:?}");
     peers.pass(120_000);
     for index in 0..3 {
         assert_eq!(asked(peers, index), [], "{index}");

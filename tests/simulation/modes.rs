@@ -333,6 +333,9 @@ fn random_work_keeps_each_mode_and_an_override_ends_all_differences() {
     for seed in 0..40 {
         let mut rng = Rng::new(seed);
         let mut group = Group::new(seed, [SendReceive, SendOnly, ReceiveOnly]);
+        // An undo by the simulated users would take back the override.
+        group.0.allow_mass_changes().unwrap();
+        group.play("");
         let mut steps = Vec::new();
         for number in 0..24 {
             let (device, before) = (rng.index(3), group.fingerprints(1));
@@ -343,15 +346,6 @@ fn random_work_keeps_each_mode_and_an_override_ends_all_differences() {
                 &format!("t{number}"),
             );
             group.0.play(&step).unwrap();
-            // The simulated users would answer the guard at random, and may undo the override.
-            for engine in group
-                .0
-                .devices
-                .iter_mut()
-                .filter_map(|device| device.engine.as_mut())
-            {
-                engine.guard_mass_changes(None);
-            }
             let is_local = device == 1;
             steps.push(step);
             assert!(is_local || before == group.fingerprints(1), "{steps:?}");

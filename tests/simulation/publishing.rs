@@ -183,7 +183,7 @@ fn what_was_recorded_while_the_scanner_looked_at_its_directory_goes_with_it() {
         after: None,
         found_by: FoundBy::Look,
     };
-    peers.tell(0, Input::LocalChanges(vec![gone]));
+    peers.tell(0, Input::LocalChanges(vec![gone], None));
     peers.pass(10_000);
     assert!(!has(&peers, 0) && !has(&peers, 1));
 }

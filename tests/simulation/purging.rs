@@ -2,14 +2,11 @@
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::purging::{MAX_FILES, PurgeOutcome, PurgeStage};
-use p2p_sync_core::engine::{
-    CommandError, CommandId, Input, StateView, SyncEngine, VaultErasure, VaultInput,
-};
+use p2p_sync_core::engine::{Command, CommandError, CommandId, Input, VaultErasure};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::time::{BootInstant, Now};
 
-use crate::test_group::{EPOCH_MS, File, TestGroup};
+use crate::test_group::{File, TestGroup};
 
 const ID: CommandId = CommandId(1 << 40);
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -38,36 +35,27 @@ fn hash(content: u64) -> ContentHash {
     ContentHash::of(&content.to_be_bytes())
 }
 
-fn act(group: &mut TestGroup, index: usize, act: impl FnOnce(&mut SyncEngine, Now, &dyn StateView)) {
-    let now = Now {
-        boot: BootInstant::from_millis(group.now_ms()),
-        wall_ms: EPOCH_MS + group.now_ms(),
-    };
-    let device = &mut group.devices[index];
-    act(&mut device.engine, now, device.store.durable());
-    group.tell(index, Input::Fetched(Vec::new()));
+fn act(group: &mut TestGroup, index: usize, input: Input) {
+    group.tell(index, input);
     group.pass(2_000);
 }
 
 fn purge(group: &mut TestGroup, index: usize, file: u64) {
-    act(group, index, |engine, now, view| {
-        engine.purge(ID, &path(file), now, view);
-    });
+    let command = Command::Purge(path(file));
+    act(group, index, Input::Command { id: ID, command });
 }
 
 /// Carries out a device's jobs as if each covered the old versions of one file; returns the erased contents.
 fn erase(group: &mut TestGroup, index: usize) -> Vec<ContentHash> {
     group.pass(70_000);
     let mut erased = Vec::new();
-    while let Some(job) = group.devices[index].engine.poll_purge() {
+    while let Some(job) = group.devices[index].jobs.purge.take() {
         let mut outcome = PurgeOutcome::OverLimit;
         if job.max_files > 0 {
             erased.extend(job.contents.iter().copied());
             outcome = PurgeOutcome::Erased { files: 1 };
         }
-        act(group, index, |engine, now, view| {
-            engine.finish_purge(&job, outcome, now, view);
-        });
+        act(group, index, Input::Purged(job, outcome));
     }
     erased
 }
@@ -88,7 +76,7 @@ fn a_late_viewer_installs_then_erases_then_confirms() {
     group.holds_installs = false;
     group.let_install();
     group.pass(70_000);
-    assert!(group.devices[1].engine.poll_purge().is_some());
+    assert!(group.devices[1].jobs.purge.take().is_some());
     group.restart(1);
     group.connect(0, 1);
     assert_eq!(
@@ -115,7 +103,7 @@ fn an_editor_cannot_purge_and_an_older_release_purges_after_its_upgrade() {
         group.devices[1].replies.pop(),
         Some(Err(CommandError::NotAllowed))
     );
-    group.restart_with(1, vec![], |engine| engine.emulate_release([24]));
+    group.restart_with(1, |config| config.emulated_release = Some(Vec::from([24])));
     group.connect(0, 1);
     purge(&mut group, 0, 0);
     assert_eq!(erase(&mut group, 1), []);
@@ -146,9 +134,11 @@ fn purges_beyond_the_allowance_stay_held_until_the_user_answers() {
     let held = group.devices[1].engine.purges().split_off(MAX_FILES as usize);
     for (report, approve) in held.iter().zip([true, false]) {
         assert_eq!(report.stage, PurgeStage::Held);
-        act(&mut group, 1, |engine, now, view| {
-            engine.review_purges(ID, &[report.id], approve, now, view);
-        });
+        let command = Command::ReviewPurges {
+            purges: vec![report.id],
+            approve,
+        };
+        act(&mut group, 1, Input::Command { id: ID, command });
     }
     assert_eq!(erase(&mut group, 1), [hash(MAX_FILES * 10 + 1)]);
     assert_eq!(group.devices[1].engine.held_purges(), 0);
@@ -160,7 +150,7 @@ fn a_purge_during_a_mass_change_is_held() {
     save(&mut group, 0..300, 1);
     group.pass(2 * DAY_MS);
     // A compromised device does not guard itself.
-    group.devices[0].engine.guard_mass_changes(None);
+    group.reconfigure(0, |config| config.mass_guard = None);
     save(&mut group, 0..300, 2);
     assert!(group.devices[1].engine.needs_all_versions());
     purge(&mut group, 0, 0);
@@ -214,15 +204,7 @@ fn a_device_with_a_vault_confirms_only_after_the_vault_is_erased_or_removed() {
     );
     erase(&mut group, 0);
     erase(&mut group, 1);
-    act(&mut group, 1, |engine, now, view| {
-        engine.handle(
-            VaultInput::Erased {
-                purges: &due.due.into_keys().collect(),
-            },
-            now,
-            view,
-        );
-    });
+    act(&mut group, 1, Input::VaultErased(due.due.into_keys().collect()));
     let waiting = |group: &TestGroup| {
         Vec::from_iter(group.devices[0].engine.purges().iter().map(|it| it.waiting.len()))
     };
@@ -232,9 +214,7 @@ fn a_device_with_a_vault_confirms_only_after_the_vault_is_erased_or_removed() {
 }
 
 fn erasure(group: &mut TestGroup, index: usize) -> VaultErasure {
-    let mut result = VaultErasure::default();
-    act(group, index, |engine, now, view| {
-        engine.handle(VaultInput::Erasure { result: &mut result }, now, view);
-    });
-    result
+    group.pass(2_000);
+    let device = &group.devices[index];
+    device.engine.vault_erasure(device.store.durable())
 }

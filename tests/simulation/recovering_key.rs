@@ -2,8 +2,7 @@
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, FolderState, MembersCommand, MembersReply, Membership, RecoverySecret,
-    Reply,
+    Command, CommandError, FolderState, MembersCommand, MembersReply, Membership, RecoverySecret, Reply,
 };
 
 use crate::test_group::TestGroup;
@@ -120,12 +119,7 @@ fn whom_a_stolen_owner_removed_comes_back_by_the_words_and_removes_it() {
 impl TestGroup {
     /// Creates a replacement phrase, and backs it up.
     fn renew(&mut self, index: usize) -> Result<RecoverySecret, CommandError> {
-        let now = self.now();
-        let device = &mut self.devices[index];
-        device
-            .engine
-            .renew_recovery(CommandId(u64::MAX - 7), now, device.store.durable());
-        self.flush(index);
+        self.command(index, Command::RenewRecovery);
         self.restart(index);
         for other in (0..self.devices.len()).filter(|other| *other != index) {
             self.connect(index, other);

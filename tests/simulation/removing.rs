@@ -2,8 +2,8 @@
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{
-    Command, CommandError, Cut, FolderState, MembersCommand, MembersReply, Membership, Notification, Removal,
-    Reply, Response, StateView,
+    Command, CommandError, Cut, FolderCommand, FolderState, MembersCommand, MembersReply, Membership,
+    Notification, Removal, Reply, Response, StateView,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
@@ -163,7 +163,8 @@ fn later_work_of_a_device_that_was_removed_without_a_cut_is_held_until_a_user_de
         );
         assert_eq!(files(&world, 0), old);
         assert_eq!(files(&world, 2), new);
-        assert_eq!(world.decide_held(2, None, accept).expect("decided").len(), 3);
+        let decided = world.ask(2, FolderCommand::DecideHeld { within: None, accept });
+        assert!(matches!(decided, Ok(Reply::Paths(paths)) if paths.len() == 3));
         world.play("rest").expect("no fault");
         for device in [0, 2] {
             assert_eq!(files(&world, device), expected);

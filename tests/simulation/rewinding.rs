@@ -62,10 +62,8 @@ impl Group {
         let sink = std::env::var_os("TRACE").map_or(Sink::Drop, |_| Sink::Print);
         let mut world = World::with_plan(plan, sink, Vec::new());
         world.play("rest").unwrap();
-        // The simulated users would answer the guard at random, with undos of their own.
-        for engine in world.devices.iter_mut().flat_map(|device| &mut device.engine) {
-            engine.guard_mass_changes(None);
-        }
+        world.allow_mass_changes().unwrap();
+        world.play("rest").unwrap();
         Self {
             world,
             known: Known::default(),

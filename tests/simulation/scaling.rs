@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Command, LockCommand, Request, Summary};
+use p2p_sync_core::engine::{Command, Input, LockCommand, Request, Summary};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::store::{event_reads, version_scans};
@@ -163,7 +163,7 @@ fn a_summary_does_not_confirm_the_recipients_own_change() {
         let device = &mut group.devices[index];
         device
             .engine
-            .handle_summary(liar, &summary, now, device.store.durable());
+            .handle(Input::Summary(liar, summary.clone()), now, device.store.durable());
         assert_eq!(!unconfirmed(&group, index).contains(&9), is_believed);
     }
 }

@@ -1,6 +1,6 @@
 //! Bulk data delays nothing else, urgent files go first, and fetches that nobody needs are cancelled.
 
-use p2p_sync_core::engine::{Command, CommandId, FetchFailure, FolderState, FoundBy, Input, Remaining};
+use p2p_sync_core::engine::{Command, FetchFailure, FolderCommand, FolderState, FoundBy, Input, Remaining};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
@@ -86,33 +86,24 @@ impl Link {
 
     /// Answers the cancellations, and returns their contents.
     fn cancelled(&mut self) -> Vec<ContentHash> {
-        let cancelled = self.0.devices[1].engine.poll_fetch_changes().cancelled;
+        let cancelled = std::mem::take(&mut self.0.devices[1].jobs.fetch_changes).cancelled;
         let contents: Vec<ContentHash> = cancelled.into_iter().map(|(content, _)| content).collect();
         contents.iter().for_each(|content| self.fail(*content));
         contents
     }
 
     fn urgent(&mut self) -> Vec<ContentHash> {
-        self.0.devices[1].engine.poll_fetch_changes().urgent
+        std::mem::take(&mut self.0.devices[1].jobs.fetch_changes).urgent
     }
 
     fn fetch_first(&mut self, name: &str) -> Remaining {
-        let now = self.0.now();
-        let device = &mut self.0.devices[1];
-        device
-            .engine
-            .fetch_first(&path(name), now, device.store.durable())
+        self.0.tell(1, Input::FetchFirst(path(name)));
+        self.0.devices[1].engine.remaining(&path(name))
     }
 
     fn pause_for(&mut self, ms: u64) {
-        let now = self.0.now();
-        let device = &mut self.0.devices[1];
-        let view = device.store.durable();
-        device
-            .engine
-            .pause_until(CommandId(0), now.wall_ms + ms, now, view);
-        // Any input makes the group carry out the outputs.
-        self.0.tell(1, Input::Fetched(Vec::new()));
+        self.0
+            .command(1, FolderCommand::PauseUntil(self.0.now().wall_ms + ms));
     }
 
     fn state(&self) -> FolderState {
@@ -159,7 +150,10 @@ fn a_backlog_of_small_files_delays_neither_a_large_file_nor_a_new_save() {
     link.urgent();
     link.change(&[("z-film", Some((1, FILM))), ("z-note", Some((2, NOTE)))]);
     assert!(link.is_fetching(1) && link.is_fetching(2));
-    assert_eq!(link.0.devices[1].engine.poll_fetch_changes().recent, [content(2)]);
+    assert_eq!(
+        std::mem::take(&mut link.0.devices[1].jobs.fetch_changes).recent,
+        [content(2)]
+    );
 }
 
 #[test]

@@ -8,7 +8,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::scrub::DamageKind::{Corrupt, Uncertain, Unreadable};
 use p2p_sync_core::engine::scrub::DamageState::{AwaitingRepair, KeptBoth, Published, Repaired};
 use p2p_sync_core::engine::scrub::{DamageKind, DamageState, ScrubReport};
-use p2p_sync_core::engine::{Command, CommandId, FolderMode, FolderState, Input, LockCommand};
+use p2p_sync_core::engine::{Command, CommandId, FolderCommand, FolderMode, FolderState, Input, LockCommand};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
@@ -91,11 +91,7 @@ impl Rig {
 
     fn start_scrub(&mut self, paths: &[&str]) -> Result<(), String> {
         let paths = paths.iter().map(|name| path(name)).collect();
-        self.world
-            .with_engine(self.sick, |engine, now, view| {
-                engine.start_scrub(paths, now, view)
-            })
-            .map(drop)
+        self.world.begin(self.sick, FolderCommand::Scrub(paths)).map(drop)
     }
 
     fn report(&mut self) -> Option<ScrubReport> {
@@ -113,7 +109,7 @@ impl Rig {
     fn damage(&mut self) -> Vec<(DamageKind, DamageState)> {
         let damage = self
             .world
-            .with_engine(self.sick, |engine, now, view| Ok(engine.damage(now, view)));
+            .query(self.sick, |engine, now, view| engine.damage(now, view));
         damage
             .unwrap()
             .iter()
@@ -122,9 +118,9 @@ impl Rig {
     }
 
     fn accept(&mut self) -> Result<(), String> {
-        self.world.with_engine(self.sick, |engine, now, view| {
-            engine.accept_damage(&path(FILE), now, view)
-        })
+        self.world
+            .begin(self.sick, FolderCommand::AcceptDamage(path(FILE)))
+            .map(drop)
     }
 
     fn events(&self) -> u64 {
@@ -446,10 +442,8 @@ fn an_override_does_not_publish_damage() {
     rig.rest();
     rig.disk().rot(&path(FILE));
     assert_eq!(rig.scrub(), [(Corrupt, AwaitingRepair)]);
-    let overridden = rig.world.with_engine(1, |engine, now, view| {
-        Ok(engine.override_group(CommandId(1 << 40), now, view))
-    });
-    assert_eq!(overridden.unwrap().unwrap().len(), 1);
+    let overridden = rig.world.override_group(1);
+    assert_eq!(overridden.unwrap().len(), 1);
     rig.rest();
     rig.expect_on(0, &[(FILE, "new")]);
 }
@@ -490,7 +484,7 @@ fn an_unreadable_file_is_replaced_unless_it_recovers_first() {
 #[test]
 fn the_schedule_survives_restarts() {
     let mut rig = Rig::pair();
-    rig.world.scrub_interval = Some(Duration::from_millis(5 * REST_MS / 2));
+    rig.world.devices[rig.sick].settings.scrub_interval = Some(Duration::from_millis(5 * REST_MS / 2));
     rig.disk().rot(&path(FILE));
     for scrubs in [0, 0, 1, 0] {
         rig.restart();

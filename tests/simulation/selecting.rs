@@ -373,13 +373,13 @@ fn a_joiner_waits_for_the_group_rules_and_keeps_its_own_until_they_are_stored() 
     let mut plan = Plan::quiet(2);
     plan.devices[LAPTOP].join_ms = Some(30_000);
     let mut rig = Rig(World::with_plan(plan, Sink::Drop, Vec::new()));
+    rig.0.devices[LAPTOP].settings.tracks_group_rules = true;
     let (theirs, ours) = (".p2psyncignore=.env", ".p2psyncignore=*.own");
     rig.write(NAS, theirs);
     for file in [ours, "app/.env=secret", "app/main=m"] {
         rig.write(LAPTOP, file);
     }
     rig.0.pass(20_000).unwrap();
-    rig.engine(LAPTOP).track_group_rules();
     rig.rest();
     rig.rest();
     assert_eq!(rig.files(NAS), [theirs]);
@@ -403,10 +403,10 @@ fn a_joiner_withholds_a_file_that_was_sighted_before_it_learned_of_deleted_rules
     let mut plan = Plan::quiet(2);
     plan.devices[LAPTOP].join_ms = Some(300_000);
     let mut rig = Rig(World::with_plan(plan, Sink::Drop, Vec::new()));
+    rig.0.devices[LAPTOP].settings.tracks_group_rules = true;
     rig.write(NAS, ".p2psyncignore=.env");
     rig.write(LAPTOP, ".env=secret");
     rig.0.pass(20_000).unwrap();
-    rig.engine(LAPTOP).track_group_rules();
     let folder = tempfile::tempdir().unwrap();
     let rules = RuleSource::new(false, Vec::new(), folder.path()).read().unwrap();
     rig.0.ignore(LAPTOP, rules.into()).unwrap();
@@ -433,7 +433,9 @@ fn a_joiner_withholds_a_file_that_was_sighted_before_it_learned_of_deleted_rules
         }),
         found_by: FoundBy::Scan,
     };
-    rig.0.tell(LAPTOP, Input::LocalChanges(vec![report])).unwrap();
+    rig.0
+        .tell(LAPTOP, Input::LocalChanges(vec![report], None))
+        .unwrap();
     assert!(rig.engine(LAPTOP).is_withheld(&path(".env")));
     rig.rest();
     assert_eq!(rig.files(NAS), ["notes=n"]);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Command, CommandId, Editor, EngineInput, FolderInput, Input};
+use p2p_sync_core::engine::{Command, CommandId, Editor, Fact, FolderCommand, Input, Reply};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::device::rules;
 use p2p_sync_sim::disk::Kind;
@@ -66,7 +66,7 @@ impl Offices {
         files.iter().map(ToString::to_string).collect()
     }
 
-    fn give<'a>(&mut self, device: usize, input: impl Into<EngineInput<'a>>) -> &mut Self {
+    fn give(&mut self, device: usize, input: Input) -> &mut Self {
         self.0.give(device, input);
         self.0.tell(device, Input::Unfinished([].into())).unwrap();
         self
@@ -118,17 +118,13 @@ fn a_save_of_an_outdated_file_conflicts_and_is_writable() {
 #[test]
 fn an_unlocked_file_stays_writable_until_a_newer_version_is_known() {
     each_timing(|offices| {
-        let (top, mut files) = (path("d"), Ok(Vec::new()));
-        let input = FolderInput::UnlockOutdated {
-            path: Some(&top),
-            files: &mut files,
-        };
-        offices
-            .play(OUTDATED)
-            .give(1, input)
-            .play("")
-            .have(["new", "old", "old"]);
-        assert_eq!((files, offices.outdated(1)), (Ok(vec![path("d/a")]), vec![]));
+        let unlock = FolderCommand::UnlockOutdated(Some(path("d")));
+        let files = offices.play(OUTDATED).0.ask(1, unlock);
+        offices.play("").have(["new", "old", "old"]);
+        assert_eq!(
+            (files, offices.outdated(1)),
+            (Ok(Reply::Paths(vec![path("d/a")])), vec![])
+        );
         offices
             .play("1 stop; 1 start & 1 hold d/a; rest")
             .have(["new", "old", "old"]);
@@ -147,7 +143,7 @@ fn a_file_is_writable_again_when_nothing_is_left_to_wait_for() {
             .have(["old"; 3]);
     });
     each_timing(|offices| {
-        offices.play(OUTDATED).give(1, EngineInput::Editors(None));
+        offices.play(OUTDATED).give(1, Input::Fact(Fact::Editors(None)));
         offices.play("").have(["new", "old", "old"]);
     });
     each_timing(|offices| {
@@ -193,9 +189,9 @@ fn a_save_in_steps_is_one_version() {
 fn a_document_is_not_deleted_while_it_counts_as_open() {
     each_timing(|offices| {
         let editors = |files: &[&str]| {
-            EngineInput::Editors(Some(
+            Input::Fact(Fact::Editors(Some(
                 files.iter().map(|it| (path(it), Editor::default())).collect(),
-            ))
+            )))
         };
         offices.give(0, editors(&["d/a"])).play("0 mv d/a d/t; rest");
         assert_eq!(offices.published(), "d/a:1 d:1");

@@ -5,6 +5,7 @@ mod events;
 mod file;
 mod installed;
 mod large;
+mod restarts;
 mod time;
 
 use std::cell::Cell;
@@ -12,10 +13,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use p2p_sync_core::access::{Role, Scopes};
+use p2p_sync_core::engine::purging::PurgeJob;
+use p2p_sync_core::engine::scrub::ScrubJob;
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, DELETE_GUARD, EngineConfig, FoundBy, InboundId, Input, InstallJob,
-    InstallOutcome, InstallResult, LocalChange, Notification, Observed, Output, OwnLogSize, Recovered,
-    RecoveredInstall, Reply, Request, RequestFailed, RequestId, Response, ScanNo, SyncEngine,
+    Command, CommandError, CommandId, DELETE_GUARD, EngineConfig, FetchChanges, FoundBy, InboundId, Input,
+    InstallJob, InstallOutcome, InstallResult, LocalChange, Notification, Observed, Output, Recovered, Reply,
+    Request, RequestFailed, RequestId, Response, ScanNo, Summary, SyncEngine,
 };
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_core::ledger::Person;
@@ -40,6 +43,15 @@ type LosesAnswer = Box<dyn FnMut(usize, &Response) -> bool>;
 /// Returns what is answered in the place of who is asked, if anything: who asks, what.
 type ForgesAnswer = Box<dyn FnMut(usize, &Request) -> Option<Response>>;
 
+/// The outputs that wait until the group or the test carries them out.
+#[derive(Default)]
+pub(crate) struct Jobs {
+    summaries: VecDeque<(DeviceId, Summary)>,
+    pub(crate) scrubs: VecDeque<ScrubJob>,
+    pub(crate) purge: Option<PurgeJob>,
+    pub(crate) fetch_changes: FetchChanges,
+}
+
 /// One engine with what it asked for.
 pub(crate) struct TestDevice {
     pub(crate) config: EngineConfig,
@@ -63,6 +75,7 @@ pub(crate) struct TestDevice {
     pub(crate) dialed: Vec<String>,
     /// What it told its users.
     pub(crate) notified: Vec<Notification>,
+    pub(crate) jobs: Jobs,
     /// Paths that it wants looked at again.
     pub(crate) rescans: Vec<RelPath>,
 }
@@ -168,58 +181,9 @@ impl TestGroup {
         self.clock.clone()
     }
 
-    /// Ends an engine and starts it again from what is durable.
-    pub(crate) fn restart(&mut self, index: usize) {
-        self.restart_with(index, vec![], |_| {});
-    }
-
     /// What a device is called.
     pub(crate) fn name(&self, index: usize) -> String {
         self.devices[index].config.name.clone()
-    }
-
-    /// As [`TestGroup::restart`], with installs that recovery found.
-    pub(crate) fn restart_after(&mut self, index: usize, installs: Vec<RecoveredInstall>) {
-        self.restart_with(index, installs, |_| {});
-    }
-
-    /// As [`TestGroup::restart`], with an own log as something else than the store knows of.
-    pub(crate) fn restart_expecting(&mut self, index: usize, own_log: OwnLogSize) {
-        self.restart_with(index, vec![], |engine| engine.expect_own_log(own_log));
-    }
-
-    /// As [`TestGroup::restart`], without the store: the key is there, and what the folder's journal says of the group.
-    pub(crate) fn restart_without_store(&mut self, index: usize) {
-        let device = &mut self.devices[index];
-        let (group, own_log) = (device.group().expect("a group"), device.engine.own_log_size());
-        device.store = MemoryStore::default();
-        self.restart_with(index, vec![], |engine| {
-            engine.return_to_group(group);
-            engine.expect_own_log(own_log);
-        });
-    }
-
-    /// As [`TestGroup::restart`], in a folder that belonged to another group.
-    pub(crate) fn restart_after_finding(&mut self, index: usize, group: GroupId) {
-        self.restart_with(index, vec![], |engine| engine.was_in_group(group));
-    }
-
-    pub(crate) fn restart_with(
-        &mut self,
-        index: usize,
-        installs: Vec<RecoveredInstall>,
-        prepare: impl FnOnce(&mut SyncEngine),
-    ) {
-        for other in 0..self.devices.len() {
-            if other != index {
-                self.disconnect(index, other);
-            }
-        }
-        let device = &mut self.devices[index];
-        device.engine = SyncEngine::new(device.config.clone(), device.store.recover());
-        prepare(&mut device.engine);
-        device.announced = None;
-        self.tell(index, Input::Start { installs });
     }
 
     /// Gives an input, and everybody what follows from it at once.
@@ -232,7 +196,7 @@ impl TestGroup {
     pub(crate) fn let_install(&mut self) {
         self.holds_installs = false;
         for (index, jobs) in std::mem::take(&mut self.held_installs) {
-            self.take(index, Output::Install(jobs));
+            self.take(index, Output::Install(jobs, Box::default()));
         }
         self.settle();
     }
@@ -261,11 +225,16 @@ impl TestGroup {
         }
     }
 
-    pub(crate) fn command(&mut self, index: usize, command: Command) -> CommandId {
+    pub(crate) fn command(&mut self, index: usize, command: impl Into<Command>) -> CommandId {
         self.next += 1;
-        let id = CommandId(self.next);
+        let (id, command) = (CommandId(self.next), command.into());
         self.tell(index, Input::Command { id, command });
         id
+    }
+
+    /// Takes the newest reply of a device.
+    pub(crate) fn reply(&mut self, index: usize) -> Result<Reply, CommandError> {
+        self.devices[index].replies.pop().expect("a reply")
     }
 
     /// Makes an invite at one and returns its ticket.
@@ -365,7 +334,7 @@ impl TestGroup {
 
     pub(crate) fn found(&mut self, index: usize, found: Vec<(RelPath, Option<Observed>)>, found_by: FoundBy) {
         let changes = self.changes(index, found, found_by);
-        self.tell(index, Input::LocalChanges(changes));
+        self.tell(index, Input::LocalChanges(changes, None));
     }
 
     fn changes(
@@ -400,7 +369,7 @@ impl TestGroup {
         while let Some((index, input)) = self.inbox.pop_front() {
             let now = self.now();
             let device = &mut self.devices[index];
-            device.engine.handle_input(input, now, device.store.durable());
+            device.engine.handle(input, now, device.store.durable());
             self.drain(index);
         }
     }
@@ -445,8 +414,8 @@ impl TestGroup {
                 }
             }
             Output::Fetch(_) if self.holds_fetches => {}
-            Output::Install(jobs) if self.holds_installs => self.held_installs.push((index, jobs)),
-            Output::Install(jobs) if self.refuses.is_some() => {
+            Output::Install(jobs, _) if self.holds_installs => self.held_installs.push((index, jobs)),
+            Output::Install(jobs, _) if self.refuses.is_some() => {
                 let outcome = self.refuses.clone().into_iter().cycle();
                 let results = jobs.into_iter().zip(outcome);
                 let results = results.map(|(job, outcome)| InstallResult {
@@ -459,7 +428,7 @@ impl TestGroup {
                 let seen = std::mem::take(&mut self.glimpse).into_iter();
                 let seen = seen.map(|(path, file)| (path, file.map(File::observed)));
                 let changes = self.changes(index, seen.collect(), FoundBy::Look);
-                self.inbox.push_back((index, Input::LocalChanges(changes)));
+                self.inbox.push_back((index, Input::LocalChanges(changes, None)));
             }
             Output::Fetch(jobs) => {
                 device.fetched += jobs.len();
@@ -471,7 +440,7 @@ impl TestGroup {
                     self.inbox.push_back((index, input));
                 }
             }
-            Output::Install(jobs) => {
+            Output::Install(jobs, _) => {
                 let first = device.installs.len();
                 let results = jobs.iter().enumerate();
                 let results = results
@@ -507,7 +476,7 @@ impl TestGroup {
                 let found = found.map(|(path, file)| (path, file.map(File::observed)));
                 let found = dirs.chain(found);
                 let changes = self.changes(index, found.collect(), FoundBy::Scan);
-                self.inbox.push_back((index, Input::LocalChanges(changes)));
+                self.inbox.push_back((index, Input::LocalChanges(changes, None)));
                 self.inbox.push_back((index, Input::ScanFinished(no)));
             }
             Output::Reply { reply, .. } => device.replies.push(reply),
@@ -515,7 +484,21 @@ impl TestGroup {
             Output::Look { no, .. } => self.inbox.push_back((index, Input::Looked(no))),
             Output::Announce { group } => device.announced = Some(group),
             Output::Dial { address } => device.dialed.push(address),
-            Output::Gossip(_)
+            Output::Summary(to, summary) => device.jobs.summaries.push_back((to, summary)),
+            Output::Scrub(job) => device.jobs.scrubs.push_back(job),
+            Output::Purge(job) => device.jobs.purge = Some(job),
+            Output::FetchChanges(changes) => {
+                let all = &mut device.jobs.fetch_changes;
+                all.cancelled.extend(changes.cancelled);
+                all.urgent.extend(changes.urgent);
+                all.recent.extend(changes.recent);
+            }
+            Output::KeptBack(_)
+            | Output::Merge(_)
+            | Output::Merged(_)
+            | Output::Damage(_)
+            | Output::Scrubbed(_)
+            | Output::Gossip(_)
             | Output::Members(_)
             | Output::SeekLan
             | Output::Undial { .. }
@@ -558,14 +541,11 @@ fn observed(found: &[(RelPath, Option<File>)]) -> Vec<(RelPath, Option<Observed>
 
 fn device(seed: u8, trust_lan: bool) -> TestDevice {
     let config = EngineConfig {
-        secret: [seed; 32],
-        name: format!("device {seed}"),
-        seed: [seed; 32],
         trust_lan,
         lan_pairing: true,
         delete_guard: Some(DELETE_GUARD),
-        automatic_locks: false,
-        keeps_modes: true,
+        mass_guard: Some(DELETE_GUARD),
+        ..EngineConfig::passive([seed; 32], [seed; 32], format!("device {seed}"))
     };
     TestDevice {
         engine: SyncEngine::new(config.clone(), Recovered::default()),
@@ -580,6 +560,7 @@ fn device(seed: u8, trust_lan: bool) -> TestDevice {
         next_dirs: Vec::new(),
         scan_asked: ScanNo::default(),
         rescans: Vec::new(),
+        jobs: Jobs::default(),
         dialed: Vec::new(),
         notified: Vec::new(),
     }

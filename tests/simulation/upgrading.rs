@@ -37,7 +37,9 @@ fn critical_put(name: &str) -> Vec<Item> {
 }
 
 fn run_release(group: &mut TestGroup, index: usize, tags: impl IntoIterator<Item = u64>) {
-    group.restart_with(index, vec![], |engine| engine.emulate_release(tags));
+    group.restart_with(index, |config| {
+        config.emulated_release = Some(Vec::from_iter(tags))
+    });
     group.pass(10_000);
 }
 

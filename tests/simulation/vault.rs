@@ -4,33 +4,39 @@ use std::collections::BTreeSet;
 
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, FolderState, MembersCommand, VaultAccess, VaultInput, VaultSetting,
+    Command, CommandError, FolderCommand, FolderState, Input, MembersCommand, Reply, VaultAccess,
+    VaultSetting,
 };
 use p2p_sync_core::ids::GroupId;
+use p2p_sync_core::ledger::SignedEvent;
 
 use crate::test_group::TestGroup;
 
 impl TestGroup {
     pub(crate) fn set_vault(&mut self, index: usize, location: Option<&[u8]>) {
-        let id = CommandId(1 << 41);
-        self.tell_vault(index, VaultInput::Set { id, location });
-    }
-
-    fn tell_vault(&mut self, index: usize, input: VaultInput<'_>) {
-        let (now, device) = (self.now(), &mut self.devices[index]);
-        device.engine.handle(input, now, device.store.durable());
-        self.flush(index);
+        self.command(index, Command::SetVault(location.map(Vec::from)));
         self.pass(10_000);
     }
 
-    fn access(&mut self, index: usize, group: GroupId) -> Result<VaultAccess, CommandError> {
-        let (mut result, now, device) = (Err(CommandError::Busy), self.now(), &mut self.devices[index]);
-        let input = VaultInput::Access {
-            group,
-            result: &mut result,
-        };
-        device.engine.handle(input, now, device.store.durable());
-        result
+    fn tell_vault(&mut self, index: usize, input: Input) {
+        self.tell(index, input);
+        self.pass(10_000);
+    }
+
+    fn import(
+        &mut self,
+        index: usize,
+        group: GroupId,
+        events: Vec<SignedEvent>,
+    ) -> Result<Reply, CommandError> {
+        self.command(index, FolderCommand::ImportVault(group, events));
+        self.pass(10_000);
+        self.reply(index)
+    }
+
+    fn access(&self, index: usize, group: GroupId) -> Result<VaultAccess, CommandError> {
+        let device = &self.devices[index];
+        device.engine.vault_access(group, device.store.durable())
     }
 }
 
@@ -109,7 +115,7 @@ fn a_lone_device_with_an_old_store_waits_for_its_vault_until_that_is_read_or_rem
         peers.restart_expecting(0, log);
         peers.tell_vault(
             0,
-            VaultInput::Read {
+            Input::VaultRead {
                 group,
                 is_online: false,
             },
@@ -119,19 +125,11 @@ fn a_lone_device_with_an_old_store_waits_for_its_vault_until_that_is_read_or_rem
             peers.set_vault(0, None);
         } else {
             events.truncate(if way_out == "lacks it" { 1 } else { 2 });
-            let (events, result) = (&events[..], &mut Ok(9));
+            let result = peers.import(0, group, events);
+            assert_eq!(result, Ok(Reply::Count(0)));
             peers.tell_vault(
                 0,
-                VaultInput::Import {
-                    group,
-                    events,
-                    result,
-                },
-            );
-            assert_eq!(*result, Ok(0));
-            peers.tell_vault(
-                0,
-                VaultInput::Read {
+                Input::VaultRead {
                     group,
                     is_online: true,
                 },
@@ -173,29 +171,12 @@ fn an_import_counts_gaps_skips_forgeries_and_is_not_in_sync_until_it_ends() {
         (vec![forged, first, second], 0, 2, FolderState::Syncing),
         (vec![], 0, 2, FolderState::InSync),
     ] {
-        let (events, result) = (&events[..], &mut Ok(9));
-        peers.tell_vault(
-            1,
-            VaultInput::Import {
-                group,
-                events,
-                result,
-            },
-        );
+        let result = peers.import(1, group, events);
         let status = peers.devices[1].engine.status();
         assert_eq!(
-            (result.clone(), status.events - before, status.state),
-            (Ok(waiting), gained, state)
+            (result, status.events - before, status.state),
+            (Ok(Reply::Count(waiting)), gained, state)
         );
     }
-    let (group, events, result) = (GroupId::new([1; 32]), &[][..], &mut Ok(0));
-    peers.tell_vault(
-        1,
-        VaultInput::Import {
-            group,
-            events,
-            result,
-        },
-    );
-    assert!(result.is_err());
+    assert!(peers.import(1, GroupId::new([1; 32]), Vec::new()).is_err());
 }

@@ -4,8 +4,8 @@ mod verified;
 
 use p2p_sync_core::engine::scrub::Check;
 use p2p_sync_core::engine::{
-    CommandId, CopyDepth, CopyReport, CopyState, ExcludeRequest, FileAt, InboundId, Input, LeaveError,
-    Request, Response,
+    CopyCheck, CopyDepth, CopyReport, CopyState, ExcludeRequest, FileAt, FolderCommand, InboundId, Input,
+    LeaveError, Reply, Request, Response,
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_sim::device;
@@ -17,26 +17,36 @@ impl TestGroup {
     pub(crate) fn hash_files(&mut self, index: usize) -> bool {
         let now = self.now();
         let device = &mut self.devices[index];
-        let Some(job) = (!self.holds_scrubs).then(|| device.engine.poll_scrub()).flatten() else {
+        let Some(job) = (!self.holds_scrubs)
+            .then(|| device.jobs.scrubs.pop_front())
+            .flatten()
+        else {
             return false;
         };
         let checks = vec![Check::Intact; job.files.len()];
-        device.engine.scrubbed(job, checks, now, device.store.durable());
+        device
+            .engine
+            .handle(Input::ScrubChecked(job, checks), now, device.store.durable());
         true
     }
 
     fn start_check(&mut self, index: usize) {
-        let (now, device) = (self.now(), &mut self.devices[index]);
-        (device.engine).check_copies(CHECK, None, CopyDepth::Bytes, now, device.store.durable());
-        self.flush(index);
+        self.command(
+            index,
+            FolderCommand::CheckCopies(CopyCheck::Folder(CopyDepth::Bytes)),
+        );
     }
 
     fn check_report(&mut self, index: usize) -> Option<CopyReport> {
-        self.devices[index].engine.take_copy_report(CHECK)
+        match self.devices[index]
+            .replies
+            .pop_if(|it| matches!(it, Ok(Reply::Copies(_))))
+        {
+            Some(Ok(Reply::Copies(report))) => Some(*report),
+            _ => None,
+        }
     }
 }
-
-const CHECK: CommandId = CommandId(8_000_000);
 
 fn shared(peers: &mut TestGroup, names: &[&str]) -> Vec<FileAt> {
     let files = names.iter().zip(1..).map(|(name, number)| {
@@ -61,15 +71,8 @@ fn shared(peers: &mut TestGroup, names: &[&str]) -> Vec<FileAt> {
 /// Returns for each file whether another device has verified its copy.
 fn elsewhere(peers: &mut TestGroup, asker: usize, files: &[FileAt]) -> Vec<bool> {
     let is_verified = |file: &FileAt| {
-        let (now, device) = (peers.now(), &mut peers.devices[asker]);
-        (device.engine).check_copies(
-            CHECK,
-            Some(&file.path),
-            CopyDepth::Bytes,
-            now,
-            device.store.durable(),
-        );
-        peers.flush(asker);
+        let check = CopyCheck::File(file.path.clone(), CopyDepth::Bytes);
+        peers.command(asker, FolderCommand::CheckCopies(check));
         let report = peers.check_report(asker).expect("a result");
         report.devices.values().any(|state| *state == CopyState::Verified)
     };
@@ -174,12 +177,13 @@ fn an_answer_with_one_flag_for_each_file_permits_no_eviction_and_no_departure() 
         Request::Holds { files, .. } => Some(Response::Holds(vec![true; files.len()])),
         _ => None,
     });
-    let (now, mut request) = (peers.now(), ExcludeRequest::default());
+    let mut request = ExcludeRequest::default();
     request.dirs.extend(files[0].path.parent());
-    let device = &mut peers.devices[1];
-    (device.engine.exclude(CHECK, request, now, device.store.durable())).expect("started");
+    peers.command(1, FolderCommand::Exclude(request));
     peers.pass(300_000);
-    let eviction = peers.devices[1].engine.take_eviction_report();
+    let Ok(Reply::Excluded(eviction)) = peers.reply(1) else {
+        panic!("no report")
+    };
     assert!(eviction.removed.is_empty() && eviction.obstacles[&files[0].path].contains("did not answer"));
 
     peers.start_check(1);

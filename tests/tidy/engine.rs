@@ -28,7 +28,7 @@ const MODULES: [&[&str]; 11] = [
     &["context"],
     &["replica"],
     &["lineage"],
-    &["merging", "purging", "rewind", "scrub"],
+    &["merging", "rewind"],
     &["global"],
     &["folder"],
     &["peers"],

@@ -7,17 +7,17 @@
 //!
 //! | module | types | responsibility |
 //! |---|---|---|
-//! | `api` | [`SyncEngine`] | the public methods that are not in this file; `EngineInput` and `EngineOutput` |
+//! | `api` | [`SyncEngine`] | the queries that are not in this file |
 //! | `coordinator` | `Parts` | routing only: dispatches inputs, and passes events and results between the layers |
 //! | `membership`; `locks` | `Joining`; `Holding`, `Election`, `Voting` | joining and leaving; the lock protocol |
 //! | `peers` | `Peers` | connected devices, and the exchanges in progress with them |
 //! | `folder` | `Folder` | changes to publish, contents to fetch, versions to install |
 //! | `global` | `GlobalState` | the wanted tree, and the locks that affect it |
-//! | [`merging`], [`purging`], [`scrub`] | | plans and jobs that the shell carries out |
+//! | [`merging`], [`rewind`] | | plans that the shell carries out |
 //! | [`lineage`] | | traces files through renames |
 //! | `replica` | `Replica` | the local ledger: logs, forks, members, roles |
 //! | `context` | `Context`, `Store` | time, stored state, randomness, outbox |
-//! | `io`; `codec`; `timers` | | inputs, outputs, commands, messages and reports; the encoding of stored records; all timeouts |
+//! | `io`; `codec`; `timers` | | the configuration, inputs, outputs, commands, jobs, messages and reports; the encoding of stored records; all timeouts |
 //!
 //! A crash loses everything that no [`Input::Persisted`] covers; no output that depends on it has left the engine.
 
@@ -33,42 +33,28 @@ mod locks;
 mod membership;
 pub mod merging;
 mod peers;
-pub mod purging;
 mod replica;
 pub mod rewind;
-pub mod scrub;
 mod timers;
 
 use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use api::rewinding::Unsettled;
-pub use api::{
-    callback::Callback, copies::CopiesInput, driving::EngineInput, driving::EngineOutput,
-    folder::FolderInput, folder::held_entries, folder::leftovers, mass_changes::MassInput,
-    members::MemberInput, merges::MergeInput, purges::PurgeInput, scrub::ScrubInput,
-    selection::SelectionInput, vault::VaultInput,
-};
 pub use folder::follow::hidden::HiddenEdit;
 pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
 pub use folder::publish::lost::LostChanges;
-pub use folder::publish::overriding::{OverrideOutcome, OverrideReport};
-pub use folder::publish::withdrawing::WithdrawalReport;
 pub use folder::revived::RevivedDir;
-pub use folder::selection::SelectionError;
-pub use folder::selection::evict::{EvictionReport, ExcludeRequest};
 pub use folder::unaccepted::QUARANTINE_HELD;
 pub use folder::unpublished::gap::GAP;
-pub use folder::work::fetching::FetchChanges;
 pub use folder::work::urgent::Remaining;
-pub use global::editors::Editor;
 pub use io::*;
 pub use locks::status::{BrokenLock, LockStatus, VoterStatus};
 pub use replica::rebuild::Taken;
 pub use replica::rebuild::backup::Backup;
 pub use replica::recovery_keys::RecoveryStatus;
-pub use replica::rollback::{OwnLogName, OwnLogSize};
+pub use replica::rollback::OwnLogName;
 pub use replica::upgrade::capabilities::UpgradeStatus;
 pub use replica::vault::{VaultAccess, VaultErasure, VaultSetting};
 pub use replica::verdict::Verdict;
@@ -79,7 +65,7 @@ use self::context::pending::Pending;
 use self::context::{Context, Outbox, Random, Store};
 use self::coordinator::Parts;
 use crate::access::Role;
-use crate::ids::{ContentHash, DeviceId, Dot, GroupId, ShortId};
+use crate::ids::{ContentHash, DeviceId, Dot, ShortId};
 use crate::ledger::VerifiedEvent;
 use crate::lock::Resource;
 use crate::rel_path::RelPath;
@@ -87,9 +73,9 @@ use crate::time::{BootInstant, Now};
 
 /// Synchronises one folder of one group with its peers.
 ///
-/// Besides getters there are `handle_*` methods for inputs, and `poll_*` methods for what the caller must do next. After each
-/// `handle_*` call, drain [`poll_output`](Self::poll_output), then sleep until [`poll_timeout`](Self::poll_timeout). Time must
-/// not go backwards. The same inputs at the same times with the same seed give the same outputs.
+/// Only an [`Input`] changes it, through [`handle`](Self::handle). After each, drain [`poll_output`](Self::poll_output), then sleep
+/// until [`poll_timeout`](Self::poll_timeout). The other methods are queries. Time must not go backwards.
+/// The same inputs at the same times with the same seed give the same outputs.
 #[derive(Debug)]
 pub struct SyncEngine {
     parts: Parts,
@@ -110,25 +96,17 @@ impl SyncEngine {
         }
     }
 
-    /// Sets how many deletions and rewrites by another device are installed without a confirmation, if that is not
-    /// [`EngineConfig::delete_guard`].
-    pub const fn guard_mass_changes(&mut self, limit: Option<usize>) {
-        self.parts.folder.mass.set_limit(limit);
-    }
-
-    /// Sets by how many minutes local time is ahead of UTC, for the names of conflict copies; 0 if it is never called.
-    pub const fn set_utc_offset(&mut self, minutes: i16) {
-        self.parts.folder.utc_offset = minutes;
-    }
-
     /// Handles one input. This cannot fail: an invalid message is an input as well.
-    pub fn handle_input(&mut self, input: Input, now: Now, view: &dyn StateView) {
-        self.handle(input, now, view);
+    pub fn handle(&mut self, input: Input, now: Now, view: &dyn StateView) {
+        match input {
+            Input::Fact(fact) => self.record(fact),
+            input => self.with(now, view, |parts, cx| parts.handle_input(input, cx)),
+        }
     }
 
     /// Handles changes that the scanner found; shorthand for [`Input::LocalChanges`].
     pub fn handle_fs_event(&mut self, changes: Vec<LocalChange>, now: Now, view: &dyn StateView) {
-        self.handle_input(Input::LocalChanges(changes), now, view);
+        self.handle(Input::LocalChanges(changes, None), now, view);
     }
 
     /// Handles a peer's broadcast; shorthand for [`Input::Gossip`].
@@ -139,23 +117,39 @@ impl SyncEngine {
         now: Now,
         view: &dyn StateView,
     ) {
-        self.handle_input(Input::Gossip { from, message }, now, view);
-    }
-
-    /// Performs all actions whose deadline has passed.
-    pub fn handle_timeout(&mut self, now: Now, view: &dyn StateView) {
-        self.handle(EngineInput::Timeout, now, view);
+        self.handle(Input::Gossip { from, message }, now, view);
     }
 
     /// Returns the next output; call it until it returns `None`.
     pub fn poll_output(&mut self) -> Option<Output> {
-        self.outbox.pop()
+        let Parts {
+            folder,
+            peers,
+            purges,
+            ..
+        } = &mut self.parts;
+        let pages = folder.ignoring.take_saved_pages();
+        let fetches = |it| (it != FetchChanges::default()).then_some(Output::FetchChanges(it));
+        ((!pages.is_empty()).then_some(Output::KeptBack(pages)))
+            .or_else(|| self.outbox.pop())
+            .or_else(|| peers.next_summary().map(|(to, it)| Output::Summary(to, it)))
+            .or_else(|| fetches(folder.work.fetching_mut().take_changes()))
+            .or_else(|| Some(Output::Merge(folder.auto_merge.plans.pop_front()?.into())))
+            .or_else(|| Some(Output::Merged(folder.auto_merge.notices.pop_front()?.into())))
+            .or_else(|| folder.scrub.next_job().map(Output::Scrub))
+            .or_else(|| folder.scrub.next_news().map(Output::Damage))
+            .or_else(|| folder.scrub.next_report().map(Output::Scrubbed))
+            .or_else(|| purges.job.take().map(Output::Purge))
     }
 
     /// Returns the next deadline and its reason.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<(BootInstant, &'static str)> {
         self.parts.deadline()
+    }
+
+    fn record(&mut self, fact: Fact) {
+        self.parts.record(fact, &mut self.pending);
     }
 
     /// Runs `act` on the parts, then releases the resulting outputs.
@@ -182,14 +176,8 @@ impl SyncEngine {
     }
 }
 
-/// Queries, and changes that are not inputs.
+/// Queries.
 impl SyncEngine {
-    /// Updates the two settings of [`EngineConfig`] that can change while the engine runs.
-    pub const fn reconfigure(&mut self, lan_pairing: bool, automatic_locks: bool) {
-        self.parts.joining.lan_pairing = lan_pairing;
-        self.parts.folder.leasing.set_automatic(automatic_locks);
-    }
-
     /// Returns a snapshot of the state, for display.
     #[must_use]
     pub fn status(&self) -> Status {
@@ -310,12 +298,6 @@ impl SyncEngine {
         self.parts.voting.own_log_size(&self.parts.global)
     }
 
-    /// Sets the size that this device's log in its group is known to have had, from sources other than the store. Call it before
-    /// [`Input::Start`], and when the group has changed.
-    pub const fn expect_own_log(&mut self, size: OwnLogSize) {
-        self.parts.global.replica.expected_log = size;
-    }
-
     /// Returns the number of this device's own events that it lacks; 0 as well if it has always been the only member, since no
     /// peer could return them.
     #[must_use]
@@ -327,26 +309,5 @@ impl SyncEngine {
     #[must_use]
     pub const fn is_joining(&self) -> bool {
         self.parts.joining.is_joining()
-    }
-
-    /// Returns to a group that the store does not contain although this device was a member: the store was lost, the key was not.
-    /// The members know the device and present their own admission to it; it fetches the ledger from them, its own events
-    /// included, and compares its folder as a joiner does. Call it before [`Input::Start`], with
-    /// [`expect_own_log`](Self::expect_own_log).
-    pub fn return_to_group(&mut self, group: GroupId) {
-        self.parts
-            .joining
-            .return_to_group(group, &mut self.parts.global, &mut self.pending);
-    }
-
-    /// Records that the folder belonged to a group of which this device was never a member, because it has a new key. Call it
-    /// before [`Input::Start`].
-    pub fn was_in_group(&mut self, group: GroupId) {
-        self.parts.joining.was_in_group(group, &mut self.pending);
-    }
-
-    /// Records why the ticket that the device was started with was refused; `None` once that is resolved.
-    pub fn set_refused(&mut self, reason: Option<CommandError>) {
-        self.parts.joining.set_refused(reason);
     }
 }

@@ -286,7 +286,7 @@ impl Scanner {
     }
 
     /// Passes the topmost ignored entries, the directories on which patterns depend, and the entries of each portion of changes to `send`,
-    /// before that portion. They are for [`SelectionInput::Sightings`](p2p_sync_core::engine::SelectionInput::Sightings).
+    /// before that portion. They are for [`Input::Sightings`](p2p_sync_core::engine::Input::Sightings).
     #[must_use]
     pub fn with_sightings(self, send: impl Fn(Vec<Sighting>) + Send + Sync + 'static) -> Self {
         Self {

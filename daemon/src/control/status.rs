@@ -88,7 +88,12 @@ fn of_command(error: &CommandError) -> (Code, &'static str) {
         CommandError::NoInvite => (Code::NotFound, reason::NO_SUCH_INVITE),
         CommandError::NoRecovery => (Code::FailedPrecondition, reason::NO_RECOVERY),
         CommandError::WrongRecovery => (Code::InvalidArgument, reason::WRONG_RECOVERY),
-        CommandError::Invalid(_) => (Code::InvalidArgument, reason::INVALID_ARGUMENT),
+        CommandError::Invalid(_)
+        | CommandError::NotRestored(_)
+        | CommandError::Leave(_)
+        | CommandError::Selection(_)
+        | CommandError::Scrub(_)
+        | CommandError::Merge(_) => (Code::InvalidArgument, reason::INVALID_ARGUMENT),
         CommandError::BadTicket => (Code::InvalidArgument, reason::BAD_TICKET),
         CommandError::AlreadyInGroup => (Code::FailedPrecondition, reason::ALREADY_IN_GROUP),
         CommandError::Busy | CommandError::CatchingUp => (Code::Aborted, reason::BUSY),

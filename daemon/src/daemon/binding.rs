@@ -26,7 +26,8 @@
 
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{EngineConfig, GAP, LostChanges, OwnLogSize, SyncEngine, Write};
+use p2p_sync_core::engine::{EngineConfig, Fact, GAP, Input, OwnLogSize, SyncEngine, Write};
+use p2p_sync_folder::clock;
 use p2p_sync_folder::journal::{Age, FolderStamp, JournalService, OwnLog};
 use p2p_sync_folder::root_dir::{RootDir, fingerprint_of};
 use p2p_sync_folder::stignore;
@@ -221,27 +222,31 @@ pub(super) fn engine(
             state_dir: options.state_dir.clone(),
         });
     }
+    let view = store.view()?;
+    let tell = |engine: &mut SyncEngine, fact| engine.handle(Input::Fact(fact), clock::now(), &view);
     let mut engine = SyncEngine::new(config.clone(), recovered);
     let Some(log) = engine.own_log_name().map(OwnLog::from) else {
         if !options.rebind {
-            find_group(&mut engine, journal)?;
+            for fact in find_group(&engine, journal)? {
+                tell(&mut engine, fact);
+            }
         }
         return Ok(engine);
     };
     if options.rebind {
-        engine.rebuild_without_peers();
+        tell(&mut engine, Fact::NoPeersForRebuild);
         journal.note_own_log(log, engine.own_log_size())?;
         if let Some(wall_ms) = states::lost_at_ms(&options.state_dir) {
-            LostChanges::note_lost_folder(&mut engine, wall_ms);
+            tell(&mut engine, Fact::FolderLost(wall_ms));
         }
     }
     let made = journal.own_log(&log)?;
     if made.events <= engine.own_seq() {
         // It may still have voted since. Its events are here, and what comes after them is no business of the journal's.
-        engine.expect_own_log(OwnLogSize { events: 0, ..made });
+        tell(&mut engine, Fact::OwnLog(OwnLogSize { events: 0, ..made }));
         return Ok(engine);
     }
-    engine.expect_own_log(made);
+    tell(&mut engine, Fact::OwnLog(made));
     let missing = engine.own_events_missing();
     warn!(
         made = made.events,
@@ -255,27 +260,25 @@ pub(super) fn engine(
     store.forget_folder(compare)?;
     engine = SyncEngine::new(config.clone(), store.load()?);
     if missing > 0 {
-        engine.expect_own_log(made);
+        tell(&mut engine, Fact::OwnLog(made));
     }
     Ok(engine)
 }
 
-/// Has an engine whose store knows of no group go back into the one that the folder's journal names, or report it. A
+/// Returns the facts about the group that the folder's journal names, for an engine whose store knows of none. A
 /// group of this device alone is lost with its store.
-fn find_group(engine: &mut SyncEngine, journal: &JournalService) -> Result<(), DaemonError> {
+fn find_group(engine: &SyncEngine, journal: &JournalService) -> Result<Vec<Fact>, DaemonError> {
     let last = journal.last_own_log()?;
     let Some((log, made)) = last.filter(|(_, made)| made.members > 1) else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     if log.device == engine.device().short() {
         warn!(group = %log.group, "The database is missing; the ledger will be downloaded from other members");
-        engine.return_to_group(log.group);
-        engine.expect_own_log(made);
+        Ok(vec![Fact::StoreLost(log.group), Fact::OwnLog(made)])
     } else {
         warn!(group = %log.group, "The folder belonged to a group, but this device's state is missing; see: syncctl status");
-        engine.was_in_group(log.group);
+        Ok(vec![Fact::KeyLost(log.group)])
     }
-    Ok(())
 }
 
 fn known(options: &Options) -> Result<Option<String>, DaemonError> {

@@ -81,15 +81,16 @@ fn rebuild(options: &Options, path: &Path) -> Result<bool, DaemonError> {
     let Some((backup, has_peers)) = former_state(options, &salvage, me)? else {
         return Ok(false);
     };
+    let (limit, keeps_modes) = (
+        options.delete_guard.then_some(DELETE_GUARD),
+        options.modes == Modes::Full,
+    );
     let config = EngineConfig {
-        secret,
-        name: options.name.clone(),
-        seed: identity::random32()?,
-        trust_lan: false,
-        lan_pairing: false,
-        delete_guard: options.delete_guard.then_some(DELETE_GUARD),
-        automatic_locks: false,
-        keeps_modes: options.modes == Modes::Full,
+        delete_guard: limit,
+        mass_guard: limit,
+        keeps_modes,
+        enforces_locks: keeps_modes,
+        ..EngineConfig::passive(secret, identity::random32()?, options.name.clone())
     };
     let has_vault = backup.has_vault();
     let mut rebuilder = Rebuilder::new(config, backup);

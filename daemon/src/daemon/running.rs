@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use crate::sync::history::Mergers;
 use p2p_sync_core::engine::{Input, SyncEngine};
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::ignore_rules::Rules;
@@ -78,7 +79,7 @@ impl Running {
         options: &Options,
         device: &DeviceServices,
         secret: [u8; 32],
-        mut engine: SyncEngine,
+        (engine, mergers): (SyncEngine, Mergers),
         opened: Opened,
         ends: Ends,
     ) -> Result<Self, DaemonError> {
@@ -89,9 +90,9 @@ impl Running {
         let saves = wiring.save_checks(&engine, &rules);
         let (transfers, fetch, stale) = wiring.start_transfers(engine.device(), &network, &rules)?;
         let (scan_sender, scan) = mpsc::channel(CHANGE_BATCHES);
-        let (scanning, hints, scrubbed) = wiring.start_scanning(&mut engine, &rules, scan_sender)?;
+        let (scanning, hints, scrubbed) = wiring.start_scanning(&rules, scan_sender)?;
         let peer = peer_of(&engine.device()).map_err(|_| DaemonError::DeviceId)?;
-        let (storage, disk, asks) = wiring.start_storage(&mut engine)?;
+        let (storage, disk, asks) = wiring.start_storage(mergers)?;
         let (judge_sender, judges) = mpsc::unbounded_channel();
         let summaries = network.service.summaries();
         let (services, workers) = wiring.finish(

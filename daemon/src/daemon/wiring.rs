@@ -175,7 +175,6 @@ impl<'a> Wiring<'a> {
     /// Starts the watcher, and the scanner, which reports to `events`.
     pub(super) fn start_scanning(
         &self,
-        engine: &mut SyncEngine,
         rules: &Arc<Rules>,
         events: mpsc::Sender<ScanEvent>,
     ) -> Result<(Scanning, Hints, UnboundedReceiver<Scrubbed>), DaemonError> {
@@ -210,7 +209,6 @@ impl<'a> Wiring<'a> {
             .with_volume(opened.installer.volume());
         let root = Root::open(folder).map_err(ScanError::Io)?;
         let root = root.with_volume(opened.installer.volume());
-        engine.configure_scrub(p2p_sync_folder::scrub::timestamps(&root), options.scrub_interval);
         let (scrubber, scrubbed) = Scrubber::new(root);
         let activity = Activity::new(opened.in_use.clone(), opened.journal_recovered.clone());
         let store = Arc::new(self.store());
@@ -242,7 +240,7 @@ impl<'a> Wiring<'a> {
     /// Starts the installer, the upkeep of old versions, and the cache of merge ancestors.
     pub(super) fn start_storage(
         &self,
-        engine: &mut SyncEngine,
+        mergers: Mergers,
     ) -> Result<(Storage, UnboundedReceiver<DiskEvent>, UnboundedReceiver<Ask>), DaemonError> {
         let (options, opened, writer) = (self.options, self.opened, self.writer.clone());
         let (ask_sender, asks) = mpsc::unbounded_channel();
@@ -251,8 +249,6 @@ impl<'a> Wiring<'a> {
         let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
         let is_read_only = own_dir::redirected(&options.folder).is_some();
         let texts = AncestorCache::open(&own_dir, &options.state_dir);
-        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &own_dir)?;
-        engine.set_merge_rules(mergers.rules.clone());
         let mergers = Arc::new(mergers);
         let versions = OldVersions::new(
             installer.clone(),

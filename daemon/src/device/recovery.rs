@@ -209,16 +209,11 @@ fn build_state(
     if !events.iter().any(|it| it.id().as_group() == archive.group()) {
         return admin::refused("The vault has no backup yet, or the start of its history is lost".to_owned());
     }
-    let config = EngineConfig {
+    let config = EngineConfig::passive(
         secret,
-        name: plan.settings.name.clone(),
-        seed: identity::random32().map_err(failed)?,
-        trust_lan: false,
-        lan_pairing: false,
-        delete_guard: None,
-        automatic_locks: false,
-        keeps_modes: true,
-    };
+        identity::random32().map_err(failed)?,
+        plan.settings.name.clone(),
+    );
     let store = Store::open(&dir.join(STORE)).map_err(failed)?;
     let (mut rebuilder, view) = (
         Rebuilder::new(config, Backup::empty(archive.group())),

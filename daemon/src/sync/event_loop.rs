@@ -52,8 +52,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{
-    BatchNo, Cause, EngineInput, FolderState, Input, JoinChoice, LockReply, MassInput, OwnLogNotes, Reply,
-    RestoreReport, ScanNo, ScrubInput, SelectionInput, SyncEngine,
+    BatchNo, Cause, CommandError, Fact, FolderState, Input, JoinChoice, LockReply, OwnLogNotes, Reply,
+    RestoreReport, ScanNo, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -66,7 +66,6 @@ use tokio::sync::oneshot;
 use tracing::trace;
 
 pub(crate) use self::activity::Activity;
-pub(crate) use self::devices::VOTER_PROBATION;
 pub(crate) use self::documents::LockFiles;
 use self::driving::Callers;
 use self::echoes::Echoes;
@@ -76,7 +75,6 @@ use self::refreshing::Refreshing;
 pub(crate) use self::requests::Inbox;
 use self::rules::IgnoreState;
 pub(crate) use self::saves::SaveChecks;
-use self::scrubbing::Scrubs;
 pub(crate) use self::services::{Channels, Services};
 use self::status::Notices;
 pub(crate) use self::transfers::Transfers;
@@ -127,6 +125,10 @@ enum Waiting {
     Departure(crate::sync::api::LeaveReply),
     Pair(pairing::WaitingPair),
     Undo(ReplyTo<RestoreReport>),
+    Scrub(crate::sync::api::ScrubReply<p2p_sync_core::engine::scrub::ScrubReport>),
+    Copies,
+    Saves(Vec<p2p_sync_core::engine::FileAt>),
+    Then(Box<dyn FnOnce(Result<Reply, CommandError>) + Send>),
     AtStart,
 }
 
@@ -136,7 +138,6 @@ pub(crate) struct EventLoop {
     services: Services,
     transfers: Transfers,
     callers: Callers,
-    scrubs: Scrubs,
     refreshing: Refreshing,
     waits: waits::Waits,
     sent: ending::Sent,
@@ -187,7 +188,6 @@ impl EventLoop {
             services,
             transfers,
             callers: Callers::default(),
-            scrubs: Scrubs::default(),
             refreshing: Refreshing::default(),
             waits: waits::Waits::default(),
             sent: ending::Sent::default(),
@@ -223,7 +223,6 @@ impl EventLoop {
         first: Input,
         token: InstallToken,
     ) -> Result<(), LoopError> {
-        self.engine.track_group_rules();
         self.new_rules(rules, std::time::Instant::now())?;
         self.input(first)?;
         self.migrate_exclusions()?;
@@ -270,7 +269,7 @@ impl EventLoop {
                 }
                 Some(result) = channels.persisted.recv() => self.persisted(result)?,
                 Some(event) = channels.disk.recv() => self.disk(event)?,
-                () = tokio::time::sleep(deadline) => self.input(EngineInput::Timeout)?,
+                () = tokio::time::sleep(deadline) => self.input(Input::Timeout)?,
                 _ = measure.tick(), if stale_progress => {
                     stale_progress = self.measure()?;
                     stale_status = true;
@@ -300,10 +299,10 @@ impl EventLoop {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("network")) };
                     self.network(event)?;
                 }
-                Some((from, it)) = channels.summaries.recv(), if may_listen => self.input(EngineInput::Summary(from, &it))?,
+                Some((from, it)) = channels.summaries.recv(), if may_listen => self.input(Input::Summary(from, it))?,
                 hint = channels.hints.next() => self.hint(hint)?,
                 Some(event) = channels.scan.recv(), if may_scan => self.scan(event)?,
-                Some((job, checks)) = channels.scrubbed.recv() => self.input(ScrubInput::Checked { job, checks })?,
+                Some((job, checks)) = channels.scrubbed.recv() => self.input(Input::ScrubChecked(job, checks))?,
                 _ = rest.tick(), if has_worked => {
                     self.services.view.release_memory();
                     memory::give_back();
@@ -381,8 +380,8 @@ impl EventLoop {
     fn scan(&mut self, event: ScanEvent) -> Result<(), LoopError> {
         match event {
             ScanEvent::Changes(changes) => self.changed(changes)?,
-            ScanEvent::Committed(answers) => self.apply(MassInput::Tracked { files: answers }),
-            ScanEvent::Sighted(found) => self.input(SelectionInput::Sightings { sightings: &found })?,
+            ScanEvent::Committed(answers) => self.record(Fact::GitTracked(answers)),
+            ScanEvent::Sighted(found) => self.input(Input::Sightings(found))?,
             ScanEvent::Rules(rules, read_at) => self.new_rules(rules, read_at)?,
             ScanEvent::RulesFailed(reason) => self.ignore.reload_error = reason,
             ScanEvent::LockFiles(paths) => self.services.lock_files.report(&paths),

@@ -168,7 +168,7 @@ fn cancelled_new_files_are_not_listed_as_a_mass_deletion() {
         for device in [PLAIN, CHOOSY] {
             let reports = rig
                 .world
-                .with_engine(device, |engine, now, _| Ok(engine.mass_reports(now.wall_ms)));
+                .query(device, |engine, now, _| engine.mass_reports(now.wall_ms));
             assert_eq!(reports.unwrap(), []);
         }
     });

@@ -1,6 +1,6 @@
 //! A withdrawal changes no local file, deletes only what this device recorded, and lasts until its user shares the file again.
 
-use p2p_sync_core::engine::{CommandId, StateView as _, WithdrawalReport};
+use p2p_sync_core::engine::{FolderCommand, Reply, StateView as _, WithdrawalReport};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_sim::device;
 
@@ -25,10 +25,10 @@ impl Rig {
 
     fn withdraw_to(&mut self, names: &[&str], earlier: Option<Dot>) -> WithdrawalReport {
         let paths = names.iter().map(|name| (path(name), earlier)).collect();
-        let result = self.world.with_engine(CHOOSY, |engine, now, view| {
-            Ok(engine.withdraw_ignored(CommandId(1 << 41), &paths, now, view))
-        });
-        result.unwrap().unwrap()
+        match self.world.ask(CHOOSY, FolderCommand::Withdraw(paths)) {
+            Ok(Reply::Withdrawn(report)) => report,
+            other => panic!("no report: {other:?}"),
+        }
     }
 }
 

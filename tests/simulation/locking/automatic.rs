@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{
-    Command, CommandError, CommandId, Input, LockCommand, LockStatus, Request, VotersError,
-};
+use p2p_sync_core::engine::{Command, CommandError, Input, LockCommand, LockStatus, Request, VotersError};
 use p2p_sync_core::lock::{self, LockError, Resource, Voter};
 
 use crate::test_group::TestGroup;
@@ -19,8 +17,8 @@ impl TestGroup {
     fn automatic(roles: &[Role]) -> Self {
         let count = roles.len() + 1;
         let mut peers = Self::new(u8::try_from(count).expect("few"), false);
-        for device in &mut peers.devices {
-            device.engine.manage_voters(PROBATION);
+        for index in 0..count {
+            peers.restart_with(index, |config| config.voter_probation = Some(PROBATION));
         }
         for (index, role) in (1..).zip(roles) {
             let ticket = peers.invite(0, *role);
@@ -89,8 +87,8 @@ fn viewers_and_older_releases_are_not_made_voters() {
     assert_eq!(peers.voter_indices(0), [0]);
 
     let mut mixed = TestGroup::new(3, false);
-    mixed.devices[0].engine.manage_voters(PROBATION);
-    mixed.restart_with(2, vec![], |engine| engine.emulate_release([]));
+    mixed.restart_with(0, |config| config.voter_probation = Some(PROBATION));
+    mixed.restart_with(2, |config| config.emulated_release = Some(Vec::from([])));
     for index in [1, 2] {
         let ticket = mixed.invite(0, Role::Editor);
         mixed.connect(0, index);
@@ -115,12 +113,7 @@ fn an_owners_choice_stays_until_it_returns_to_automatic() {
     peers.pass(HOUR);
     assert!(peers.voter_indices(2) == [0] && !peers.lock_status(2).is_automatic);
     for (by, is_allowed) in [(1, false), (0, true), (0, true)] {
-        let now = peers.now();
-        let device = &mut peers.devices[by];
-        device
-            .engine
-            .set_automatic_voters(CommandId(9_000_000), false, now, device.store.durable());
-        peers.flush(by);
+        peers.command(by, Command::AutomateVoters { is_forced: false });
         assert_eq!(
             peers.devices[by].replies.pop().expect("a reply").is_ok(),
             is_allowed
@@ -152,7 +145,7 @@ fn a_voter_is_replaced_after_three_days_of_absence_even_across_restarts() {
     peers.pass(64 * HOUR);
     assert_eq!(peers.voter_indices(0), [0, 1, 2], "a weekend");
     peers.tell(0, Input::Stop);
-    peers.restart_with(0, vec![], |engine| engine.manage_voters(PROBATION));
+    peers.restart_with(0, |config| config.voter_probation = Some(PROBATION));
     peers.connect(0, 2);
     peers.connect(0, 3);
     peers.pass(10 * HOUR);

@@ -1,6 +1,7 @@
 //! Writes under another device's directory lock.
 
 use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{Fact, Input};
 use p2p_sync_core::ledger::{EndReason, Item, LockEnd};
 
 use super::{OTHER, VOTER, path};
@@ -60,7 +61,7 @@ fn a_new_file_stays_a_copy_if_the_holder_has_used_its_name() {
 fn the_newest_of_a_file_servers_saves_gets_the_name() {
     let mut peers = TestGroup::locked(Role::Editor);
     peers.report_dirs(OTHER, &[path("docs")]);
-    peers.devices[OTHER].engine.set_editors(Some([].into()));
+    peers.tell(OTHER, Input::Fact(Fact::Editors(Some([].into()))));
     let grant = peers.lock("docs/", 1);
     peers.edit("docs/new", 2);
     peers.edit("docs/new", 3);

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{CommandError, Editor, LockCommand, LockReply, LockReport, StateView as _};
+use p2p_sync_core::engine::{
+    CommandError, Editor, Fact, Input, LockCommand, LockReply, LockReport, StateView as _,
+};
 use p2p_sync_core::ledger::Policy;
 
 use super::{OTHER, VOTER, path, resource};
@@ -121,9 +123,10 @@ fn on_a_file_server_each_fenced_save_stays_under_its_users_name() {
             user: Some(user.to_owned()),
             ..Editor::default()
         };
-        peers.devices[OTHER]
-            .engine
-            .set_editors(Some([(path("a"), editor)].into()));
+        peers.tell(
+            OTHER,
+            Input::Fact(Fact::Editors(Some([(path("a"), editor)].into()))),
+        );
         peers.edit("a", number);
     }
     peers.expect("a", Some(1), &[2, 3]);

@@ -113,7 +113,7 @@ fn what_the_scanner_saw_before_an_install_was_over_takes_no_lock() {
     peers.pass(40_000);
     assert_eq!(peers.leases(OTHER), vec![], "the lock of the save is over");
     // What stood there before looks like an edit of what stands there now.
-    peers.tell(OTHER, Input::LocalChanges(vec![before]));
+    peers.tell(OTHER, Input::LocalChanges(vec![before], None));
     peers.pass(1_000);
     assert_eq!(peers.grants(OTHER), 0);
     peers.expect("a", Some(2), &[]);

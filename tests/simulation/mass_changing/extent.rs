@@ -1,6 +1,6 @@
 //! An undo restores the damaged files where they last were, and leaves other work alone.
 
-use p2p_sync_core::engine::{CommandId, FoundBy, Reply};
+use p2p_sync_core::engine::{Command, FoundBy, Reply};
 use p2p_sync_core::tree::Node;
 
 use super::listing::{assert_listed, listed, locked, undo};
@@ -92,13 +92,10 @@ fn an_undo_of_one_directory_leaves_the_rest_to_decide() {
             answer(&mut peers, 1, false);
         }
         let number = listed(&peers, index).pop().and_then(|it| Some(it.listed?.0));
-        let (change, now) = ((peers.devices[0].id(), number), peers.now());
-        let (device, within) = (&mut peers.devices[index], Some(path("photos")));
-        device
-            .engine
-            .restore_changes(CommandId(1 << 40), change, within, now, device.store.durable());
+        let (change, within) = ((peers.devices[0].id(), number), Some([path("photos")].into()));
+        peers.command(index, Command::RestoreChanges { change, within });
         peers.pass(120_000);
-        assert_eq!(peers.devices[index].replies.pop(), Some(Ok(Reply::Done)));
+        std::assert_matches!(peers.reply(index), Ok(Reply::Restored(_)));
         assert_everywhere(&peers, &files("photos", 130, 1));
         peers.restart(2);
         reconnect(&mut peers, 2);

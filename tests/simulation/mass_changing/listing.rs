@@ -1,6 +1,6 @@
 //! However many contents vanish, the change is held or listed, and one command undoes it.
 
-use p2p_sync_core::engine::{CommandId, FolderMode, FoundBy, MassReport, Reply};
+use p2p_sync_core::engine::{Command, FolderMode, FoundBy, MassReport, Reply};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::restoring::{assert_everywhere, change, counts, one, reconnect};
@@ -31,14 +31,11 @@ pub(super) fn assert_listed(peers: &TestGroup, sizes: &[u64]) {
 
 /// Undoes the listed change at a position.
 pub(super) fn undo(peers: &mut TestGroup, index: usize, at: usize) {
-    let (report, now) = (listed(peers, index).remove(at), peers.now());
-    let change = (report.device, report.listed.expect("listed").0);
-    let device = &mut peers.devices[index];
-    device
-        .engine
-        .restore_listed(CommandId(1 << 40), change, now, device.store.durable());
+    let report = listed(peers, index).remove(at);
+    let change = (report.device, Some(report.listed.expect("listed").0));
+    peers.command(index, Command::RestoreChanges { change, within: None });
     peers.pass(120_000);
-    assert_eq!(peers.devices[index].replies.pop(), Some(Ok(Reply::Done)));
+    std::assert_matches!(peers.reply(index), Ok(Reply::Restored(_)));
 }
 
 pub(super) fn locked(found: Found) -> Found {
@@ -300,7 +297,7 @@ fn a_directory_is_unguarded_until_ten_minutes_after_its_marker_is_deleted() {
 #[test]
 fn a_send_only_device_may_empty_itself_and_can_undo() {
     let mut peers = group(&files("d", 150, 1));
-    peers.devices[0].engine.set_mode(FolderMode::SendOnly);
+    peers.reconfigure(0, |config| config.mode = FolderMode::SendOnly);
     change(&mut peers, &gone("d", 150));
     assert_listed(&peers, &[150]);
     undo(&mut peers, 0, 0);
@@ -313,10 +310,9 @@ fn a_send_only_device_may_empty_itself_and_can_undo() {
 #[test]
 fn a_device_without_the_guard_still_lists() {
     let mut peers = group(&files("d", 150, 1));
-    peers
-        .devices
-        .iter_mut()
-        .for_each(|it| it.engine.guard_mass_changes(None));
+    for index in 0..3 {
+        peers.reconfigure(index, |config| config.mass_guard = None);
+    }
     change(&mut peers, &gone("d", 150));
     assert_listed(&peers, &[150]);
 }

@@ -1,8 +1,8 @@
 //! A restore is the inverse of exactly the mass change, whoever answers and whenever.
 
 use p2p_sync_core::engine::{
-    Command, CommandId, FetchFailure, FoundBy, Input, InstallOutcome, RestoreFailure, RestoreOutcome,
-    RestoreReport,
+    Command, CommandError, FetchFailure, FoundBy, Input, InstallOutcome, Reply, RestoreFailure,
+    RestoreOutcome, RestoreReport,
 };
 use p2p_sync_core::ledger::{EventKind, Item};
 use p2p_sync_core::tree::Node;
@@ -56,6 +56,13 @@ fn preview(peers: &TestGroup, index: usize) -> RestoreReport {
         .engine
         .preview_restore(&peers.devices[0].id(), device.store.durable())
         .expect("a question")
+}
+
+fn report(peers: &mut TestGroup, index: usize) -> RestoreReport {
+    match peers.reply(index) {
+        Ok(Reply::Restored(report)) | Err(CommandError::NotRestored(report)) => report,
+        other => panic!("no report: {other:?}"),
+    }
 }
 
 fn restore_command(peers: &TestGroup) -> Command {
@@ -223,7 +230,7 @@ fn files_that_cannot_be_fetched_are_reported_and_stay_held() {
     change(&mut peers, &gone("d", 150));
     peers.holds_fetches = true;
     let events = peers.devices[0].engine.own_seq();
-    let id = peers.command(0, restore_command(&peers));
+    peers.command(0, restore_command(&peers));
     peers.pass(5_000);
     assert_eq!(
         peers.devices[0].engine.own_seq(),
@@ -246,8 +253,9 @@ fn files_that_cannot_be_fetched_are_reported_and_stay_held() {
     }
     peers.tell(0, Input::Fetched(contents));
     peers.pass(60_000);
-    assert!(matches!(peers.devices[0].replies.pop(), Some(Err(_))));
-    let report = peers.devices[0].engine.take_restore_report(id).expect("a report");
+    let Err(CommandError::NotRestored(report)) = peers.reply(0) else {
+        panic!("no failure")
+    };
     assert_eq!(
         report[148].1,
         RestoreOutcome::Failed(RestoreFailure::Disk("full".into()))
@@ -270,9 +278,9 @@ fn a_locked_file_is_reported_and_restored_after_the_unlock() {
     let mut peers = group(&files("d", 150, 1));
     change(&mut peers, &files("d", 150, 2));
     peers.acquire(0, "d/f00149").expect("a lock");
-    let id = peers.command(1, restore_command(&peers));
+    peers.command(1, restore_command(&peers));
     peers.pass(60_000);
-    let report = peers.devices[1].engine.take_restore_report(id).expect("a report");
+    let report = report(&mut peers, 1);
     assert_eq!(report[149].1, RestoreOutcome::Failed(RestoreFailure::Locked));
     assert_eq!(counts(&peers), [1; 3]);
     peers.release(0, "d/f00149").expect("released");
@@ -472,9 +480,9 @@ fn nothing_is_restored_before_its_content_is_durable() {
     change(&mut peers, &gone("d", 150));
     let events = peers.devices[0].engine.own_seq();
     peers.refuses = Some(InstallOutcome::Failed("fsync".into()));
-    let id = peers.command(0, restore_command(&peers));
+    peers.command(0, restore_command(&peers));
     peers.pass(60_000);
-    let report = peers.devices[0].engine.take_restore_report(id).expect("a report");
+    let report = report(&mut peers, 0);
     assert_eq!(
         report[0].1,
         RestoreOutcome::Failed(RestoreFailure::Disk("fsync".into()))
@@ -490,16 +498,14 @@ fn nothing_is_restored_before_its_content_is_durable() {
 
 #[test]
 fn a_restore_of_unpublished_deletions_replies_when_the_files_are_back() {
-    let (photos, id) = (files("d", 150, 1), CommandId(1 << 40));
+    let photos = files("d", 150, 1);
     let mut peers = group(&photos);
     peers.scan(1, &gone("d", 150));
     peers.holds_fetches = true;
-    let (now, device) = (peers.now(), &mut peers.devices[1]);
+    let device = &mut peers.devices[1];
     device.replies.clear();
     let needed = device.engine.contents_to_restore(None, device.store.durable());
-    device
-        .engine
-        .restore_held_deletions(id, now, device.store.durable());
+    peers.command(1, Command::RestoreDeletions);
     peers.pass(120_000);
     assert_eq!(peers.devices[1].replies, []);
     let mut contents: Vec<_> = needed.into_values().map(|(content, _)| content).collect();
@@ -507,8 +513,9 @@ fn a_restore_of_unpublished_deletions_replies_when_the_files_are_back() {
     peers.tell(1, Input::Fetched(contents));
     peers.tell(1, Input::FetchFailed { content, reason });
     peers.pass(3_000);
-    assert!(matches!(peers.devices[1].replies.pop(), Some(Err(_))));
-    let report = peers.devices[1].engine.take_restore_report(id).expect("a report");
+    let Err(CommandError::NotRestored(report)) = peers.reply(1) else {
+        panic!("no failure")
+    };
     assert_eq!(report[148].1, RestoreOutcome::Undeleted);
     assert_eq!(report[149].1, RestoreOutcome::Failed(RestoreFailure::NoSource));
     peers.holds_fetches = false;
@@ -537,9 +544,9 @@ fn an_ignored_file_is_skipped_and_stays_pending() {
     peers.tell(1, Input::IgnoreRules(p2p_sync_sim::device::rules(&["f00149"])));
     peers.pass(5_000);
     assert_eq!(preview(&peers, 1)[149].1, RestoreOutcome::Ignored);
-    let id = peers.command(1, restore_command(&peers));
+    peers.command(1, restore_command(&peers));
     peers.pass(60_000);
-    let report = peers.devices[1].engine.take_restore_report(id).expect("a report");
+    let report = report(&mut peers, 1);
     assert_eq!(report[149].1, RestoreOutcome::Ignored);
     assert_eq!(counts(&peers), [1; 3]);
     answer(&mut peers, 2, true);

@@ -59,10 +59,8 @@ impl Rig {
         self.write(LAPTOP, ".env=secret");
         self.rest();
         self.set_group_rules(".env", &[WITH_LOGS]);
-        let now = self.0.devices[LAPTOP].now(self.0.time_ms());
-        let laptop = &mut self.0.devices[LAPTOP];
         let pattern = Arc::new(Rules::of("*.log").unwrap());
-        (laptop.engine.as_mut().unwrap()).waive_pattern(pattern, now, laptop.store.durable());
+        self.0.give(LAPTOP, Input::WaivePattern(pattern));
     }
 
     #[track_caller]

@@ -1,11 +1,13 @@
 //! A simulated device: its engine (while running), disk, store and pending service work.
 
+mod config;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    BatchNo, EngineConfig, FolderMode, InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange,
-    OwnLogName, OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
+    BatchNo, InstallAction, InstallJob, InstallOutcome, InstallResult, LocalChange, Output, OwnLogName,
+    OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
@@ -14,16 +16,16 @@ use p2p_sync_core::time::{BootInstant, Now};
 use p2p_sync_core::tree::{Fingerprint, Installed, Node};
 use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
 use p2p_sync_folder::installer::{InstallToken, Recovery};
-use p2p_sync_folder::journal::{JournalService, OwnLog};
+use p2p_sync_folder::journal::OwnLog;
+use p2p_sync_folder::scrub::timestamps;
 
+pub use self::config::Settings;
 use super::disk::{Disk, Inode, Tree};
 use super::plan::Plan;
 use super::rng::Rng;
 use super::services::{self, NotStarted, Services};
 use super::store::{MemoryStore, Tables};
 
-/// Deletions of one scan that are published without asking; folders are small here.
-const DELETE_GUARD: usize = 2;
 /// Of a hundred turns of a daemon's thread, those in which it pauses: a run takes twice as long if all do.
 const PAUSES: u64 = 20;
 /// Milliseconds since 1970 at the start of each run; any date would do.
@@ -39,8 +41,8 @@ pub struct Device {
     /// The keys that it has lost.
     pub(crate) former_ids: Vec<DeviceId>,
     secret: [u8; 32],
-    trust_lan: bool,
-    automatic_locks: bool,
+    /// Its settings from the next start on.
+    pub settings: Settings,
     /// The engine; `None` while the daemon is down.
     pub engine: Option<SyncEngine>,
     /// Counts starts of the daemon; what belongs to an earlier one is dropped.
@@ -51,8 +53,8 @@ pub struct Device {
     pub disk: Disk,
     /// Which paths it leaves alone.
     pub rules: Arc<Rules>,
-    /// The folder's mode from the next start on.
-    pub mode: FolderMode,
+    /// Outputs that were taken from the engine and are not carried out yet.
+    pub(super) polled: VecDeque<Output>,
     /// What of the daemon works on the folder; `None` while it is down.
     pub services: Option<Services>,
     /// How many events this device has made, by its logs. A note in the journal that a crash takes counts only if an old
@@ -171,14 +173,13 @@ impl Device {
             id: DeviceId::new(key_pair(&secret).verifying_key().to_bytes()),
             former_ids: Vec::new(),
             secret,
-            trust_lan: plan.trust_lan,
-            automatic_locks: plan.automatic_locks,
+            settings: Settings::of(plan),
             engine: None,
             run: 0,
             store: MemoryStore::default(),
             disk: Disk::new(plan.devices[index].disk, rng.bits()),
             rules: rules(&[]),
-            mode: FolderMode::default(),
+            polled: VecDeque::new(),
             services: None,
             noted: BTreeMap::new(),
             members: BTreeSet::new(),
@@ -261,60 +262,20 @@ impl Device {
         self.last_batch = BatchNo(0);
         self.durable_batch = BatchNo(0);
         let seed = self.dice.bytes32();
-        let config = self.config(seed);
-        let mut engine = self.bound(config, &journal);
-        engine.set_mode(self.mode);
-        // Shorter than the daemon's, so that the voters change while faults still happen.
-        engine.manage_voters(std::time::Duration::from_secs(20));
-        self.engine = Some(engine);
+        let timestamps = self
+            .root()
+            .map(|root| timestamps(&root))
+            .map_err(NotStarted::Refused)?;
+        let config = self.config(seed, timestamps);
+        self.engine = Some(self.bound(config, &journal));
         Ok(recovery)
-    }
-
-    fn config(&self, seed: [u8; 32]) -> EngineConfig {
-        EngineConfig {
-            secret: self.secret,
-            name: format!("device {}", self.index),
-            seed,
-            trust_lan: self.trust_lan,
-            lan_pairing: true,
-            delete_guard: Some(DELETE_GUARD),
-            automatic_locks: self.automatic_locks,
-            keeps_modes: self.disk.habits().keeps_modes,
-        }
     }
 
     /// Returns the group that the store knows.
     #[must_use]
     pub fn group_in_store(&self) -> Option<GroupId> {
-        let engine = SyncEngine::new(self.config([0; 32]), self.store.recover());
+        let engine = SyncEngine::new(self.passive(), self.store.recover());
         engine.own_log_name().map(|(group, _)| group)
-    }
-
-    /// Makes the engine as the daemon does: if the journal knows of more own events than the store, the store is an old
-    /// copy that was put back.
-    fn bound(&mut self, config: EngineConfig, journal: &JournalService) -> SyncEngine {
-        let mut engine = SyncEngine::new(config.clone(), self.store.recover());
-        let log = engine.own_log_name();
-        self.own_notes = OwnLogNotes::new(log);
-        let made = log.and_then(|log| journal.own_log(&OwnLog::from(log)).ok());
-        let made = made.unwrap_or_default();
-        if made.events <= engine.own_seq() {
-            engine.expect_own_log(OwnLogSize { events: 0, ..made });
-            return engine;
-        }
-        engine.expect_own_log(made);
-        let missing = engine.own_events_missing();
-        let old = self.store.durable().clone();
-        if missing > 0 {
-            self.store.put_back(old);
-        } else {
-            self.store.put_back_alone(old);
-        }
-        engine = SyncEngine::new(config, self.store.recover());
-        if missing > 0 {
-            engine.expect_own_log(made);
-        }
-        engine
     }
 
     /// Returns what the journal is to remember of the own events that are durable, as the daemon's event loop does.
@@ -337,6 +298,7 @@ impl Device {
     /// The daemon dies; `survivors` of the batches on their way became durable.
     pub fn crash(&mut self, survivors: usize) {
         self.engine = None;
+        self.polled.clear();
         self.services = None;
         self.run += 1;
         self.store.crash(survivors);
@@ -443,7 +405,7 @@ impl Device {
 
     /// Takes the folder as it is, with the log as it is in the store; what the option `--rebind` does at a start.
     pub fn rebind(&mut self) {
-        let engine = SyncEngine::new(self.config([0; 32]), self.store.recover());
+        let engine = SyncEngine::new(self.passive(), self.store.recover());
         if let Some(log) = engine.own_log_name() {
             self.noted.insert(log, engine.own_log_size());
         }

@@ -398,7 +398,7 @@ fn scan(scanner: &mut Scanner, found: &Found, task: ScanTask) -> ScanDone {
                 change.found_by = FoundBy::Watcher;
             }
         }
-        push(found, Input::LocalChanges(changes).into());
+        push(found, Input::LocalChanges(changes, None).into());
     };
     let report = match &task {
         ScanTask::Full(_) => scanner

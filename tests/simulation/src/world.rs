@@ -31,7 +31,7 @@ use std::fmt::Write as _;
 use p2p_sync_core::engine::merging::MergePlan;
 use p2p_sync_core::engine::scrub::{ScrubJob, ScrubReport};
 use p2p_sync_core::engine::{
-    Command, CommandId, EngineInput, FetchJob, FoundBy, Input, LookNo, Output, RequestId,
+    Command, CommandError, CommandId, FetchJob, FoundBy, Input, LookNo, Output, Reply, RequestId,
 };
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
@@ -166,7 +166,7 @@ pub trait Observer {
     fn see(&mut self, moment: &Moment<'_>) -> Result<(), String>;
 
     /// Is shown each input, before the engine handles it.
-    fn see_input(&mut self, _input: &EngineInput<'_>) {}
+    fn see_input(&mut self, _input: &Input) {}
 }
 
 /// A group of simulated devices.
@@ -185,8 +185,6 @@ pub struct World {
     pub stranger: StrangerSaw,
     /// When something was last changed, sent or installed, milliseconds.
     pub last_activity_ms: u64,
-    /// The interval of scheduled scrubs on devices that start from now on.
-    pub scrub_interval: Option<std::time::Duration>,
     /// The reports of the scrubs that each device has finished since its start.
     pub scrub_reports: BTreeMap<usize, VecDeque<ScrubReport>>,
     /// Whether users answer questions about held deletions and mass changes by themselves.
@@ -215,6 +213,8 @@ pub struct World {
     /// The files that each device ignored or withheld when all patterns were dropped.
     pub ignored_at_end: BTreeSet<(usize, RelPath, Vec<u8>)>,
     next_command: u64,
+    /// The command that [`Self::ask`] waits for, and its reply.
+    awaited: Option<(CommandId, Option<Result<Reply, CommandError>>)>,
     tickets: BTreeMap<usize, String>,
     invite_asked: BTreeMap<CommandId, usize>,
     healed: bool,
@@ -252,7 +252,6 @@ impl World {
             claims: Claims::default(),
             stranger: StrangerSaw::default(),
             last_activity_ms: 0,
-            scrub_interval: None,
             scrub_reports: BTreeMap::new(),
             answers_holds: true,
             trace: Trace::new(sink, plan.seed),
@@ -270,6 +269,7 @@ impl World {
             secrets: Vec::new(),
             ignored_at_end: BTreeSet::new(),
             next_command: 0,
+            awaited: None,
             tickets: BTreeMap::new(),
             invite_asked: BTreeMap::new(),
             healed: false,

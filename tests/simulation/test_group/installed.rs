@@ -1,7 +1,6 @@
 //! The results of scripted installs.
 
-use p2p_sync_core::engine::{CommandId, FolderInput};
-use p2p_sync_core::engine::{InstallAction, InstallJob};
+use p2p_sync_core::engine::{FolderCommand, InstallAction, InstallJob, Reply};
 use p2p_sync_core::tree::Fingerprint;
 
 /// What an install leaves at its path.
@@ -27,13 +26,10 @@ pub(super) fn fingerprint_after(job: &InstallJob, ino: usize) -> Option<Fingerpr
 impl super::TestGroup {
     /// Discards the leftovers of a device; returns their number.
     pub(crate) fn discard_leftovers(&mut self, index: usize) -> u64 {
-        let (now, device) = (self.now(), &mut self.devices[index]);
-        let (id, keep, mut count) = (CommandId(u64::MAX - 1), false, Ok(0));
-        let result = &mut count;
-        let input = FolderInput::ResolveLeftovers { id, keep, result };
-        device.engine.handle(input, now, device.store.durable());
-        self.drain(index);
-        self.settle();
-        count.unwrap_or(0)
+        self.command(index, FolderCommand::ResolveLeftovers { keep: false });
+        match self.reply(index) {
+            Ok(Reply::Count(count)) => count,
+            _ => 0,
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Builds large groups without the cost of joining one by one, and delivers summaries.
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
-use p2p_sync_core::engine::{Input, SyncEngine};
+use p2p_sync_core::engine::{EngineConfig, Input, SyncEngine};
 use p2p_sync_core::ledger::{EventKind, Grant, GrantVia, Item};
 
 use super::{TestDevice, TestGroup, device};
@@ -36,9 +36,12 @@ impl TestGroup {
         assert_eq!(group.devices[1].engine.status().peers.len(), count + 2);
         for new in &mut devices {
             new.store.restore(group.devices[1].store.durable().clone());
-            new.engine = SyncEngine::new(new.config.clone(), new.store.recover());
             // Otherwise each device would first advertise its capabilities in an event, which all others verify.
-            new.engine.emulate_release([]);
+            let config = EngineConfig {
+                emulated_release: Some(vec![]),
+                ..new.config.clone()
+            };
+            new.engine = SyncEngine::new(config, new.store.recover());
         }
         group.devices = devices;
         for index in 0..count {
@@ -62,14 +65,14 @@ impl TestGroup {
     }
 
     pub(super) fn deliver_summaries(&mut self, sender: usize) {
-        while let Some((to, summary)) = self.devices[sender].engine.poll_summary() {
+        while let Some((to, summary)) = self.devices[sender].jobs.summaries.pop_front() {
             let (from, now) = (self.devices[sender].id(), self.now());
             let recipient = self.devices.iter().position(|device| device.id() == to);
             if let Some(index) = recipient.filter(|index| !(self.loses_summary)(sender, *index)) {
                 let device = &mut self.devices[index];
                 device
                     .engine
-                    .handle_summary(from, &summary, now, device.store.durable());
+                    .handle(Input::Summary(from, summary), now, device.store.durable());
                 self.drain(index);
             }
         }

@@ -1,5 +1,7 @@
 //! Advances the clock from one deadline to the next.
 
+use p2p_sync_core::engine::Input;
+
 use super::TestGroup;
 
 impl TestGroup {
@@ -23,7 +25,7 @@ impl TestGroup {
             self.clock.set(self.now_ms().max(at));
             let now = self.now();
             let device = &mut self.devices[index];
-            device.engine.handle_timeout(now, device.store.durable());
+            device.engine.handle(Input::Timeout, now, device.store.durable());
             self.drain(index);
             self.settle();
         }

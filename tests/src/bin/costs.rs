@@ -102,16 +102,7 @@ struct Pair {
 
 impl Side {
     fn new(seed: u8) -> Self {
-        let config = EngineConfig {
-            secret: [seed; 32],
-            name: format!("device {seed}"),
-            seed: [seed; 32],
-            trust_lan: false,
-            lan_pairing: false,
-            delete_guard: None,
-            automatic_locks: false,
-            keeps_modes: true,
-        };
+        let config = EngineConfig::passive([seed; 32], [seed; 32], format!("device {seed}"));
         Self {
             engine: SyncEngine::new(config, Recovered::default()),
             store: MemoryStore::default(),
@@ -195,7 +186,7 @@ impl Pair {
             let now = self.now();
             for side in 0..2 {
                 let Side { engine, store, .. } = &mut self.sides[side];
-                engine.handle_timeout(now, store.durable());
+                engine.handle(Input::Timeout, now, store.durable());
                 self.drain(side);
             }
             self.settle();
@@ -219,7 +210,7 @@ impl Pair {
             );
             let Side { engine, store, .. } = &mut self.sides[side];
             let start = (self.clock)();
-            engine.handle_input(input, now, store.durable());
+            engine.handle(input, now, store.durable());
             if is_page && side == 1 {
                 self.spent += (self.clock)().saturating_sub(start);
             }
@@ -278,7 +269,7 @@ impl Pair {
             })
         };
         let changes = numbers.map(change).collect::<Result<Vec<_>>>()?;
-        self.tell(0, Input::LocalChanges(changes));
+        self.tell(0, Input::LocalChanges(changes, None));
         Ok(())
     }
 

@@ -1,75 +1,45 @@
-//! The daemon and the simulator change a running engine only through `SyncEngine::handle`.
+//! Only an input changes the engine: `SyncEngine` has no setter or wrapper besides those that the manual shows.
 
 use anyhow::Result;
 
 use super::ENGINE;
 use crate::source::{self, none};
 
-/// The methods that they may call besides, apart from those that start with `take_` and collect a result.
-const ALLOWED: [&str; 7] = [
-    "handle",
-    "poll",
-    "poll_kept_back_pages",
-    // Set-up, before the first input.
-    "configure_scrub",
-    "restore_kept_back",
-    "set_merge_rules",
-    "track_group_rules",
-];
+const ALLOWED: [&str; 4] = ["handle", "handle_fs_event", "handle_network_event", "poll_output"];
 
-fn without_spaces(text: &str) -> String {
-    text.lines()
+/// Returns the public methods of `SyncEngine` that take `&mut self`.
+fn mutators(text: &str) -> Vec<String> {
+    let blocks = text
+        .split("\nimpl SyncEngine {")
+        .skip(1)
+        .filter_map(|rest| rest.split("\n}").next());
+    let code: String = blocks
+        .flat_map(str::lines)
         .map(source::code)
         .flat_map(str::split_whitespace)
-        .collect()
-}
-
-/// Returns the public methods that take `&mut self` and are not allowed.
-fn bypasses(text: &str) -> Vec<String> {
-    let text = without_spaces(&text.replace("pub const fn", "pub fn"));
-    let signatures = text
+        .collect();
+    let code = code.replace("pubconstfn", "pubfn");
+    let signatures = code
         .split("pubfn")
         .skip(1)
         .filter_map(|rest| rest.split_once('('));
     let mutating = signatures.filter(|(_, rest)| rest.starts_with("&mutself"));
-    let names = mutating.filter_map(|(name, _)| name.split('<').next());
-    let names = names.filter(|name| !ALLOWED.contains(name) && !name.starts_with("take_"));
-    names.map(str::to_owned).collect()
-}
-
-fn calls(text: &str, method: &str) -> bool {
-    let text = without_spaces(text).replace(").", ".");
-    text.contains(&format!("engine.{method}(")) || text.contains(&format!("SyncEngine::{method})"))
+    mutating.map(|(name, _)| name.to_owned()).collect()
 }
 
 #[test]
-fn the_daemon_and_the_simulator_use_one_way_into_the_engine() -> Result<()> {
-    let mut methods = bypasses(&source::read(format!("{ENGINE}.rs").as_ref())?);
+fn there_is_one_way_into_the_engine() -> Result<()> {
+    let mut methods = mutators(&source::read(format!("{ENGINE}.rs").as_ref())?);
     for path in source::rust_files(&format!("{ENGINE}/api"))? {
-        methods.extend(bypasses(&source::read(&path)?));
+        methods.extend(mutators(&source::read(&path)?));
     }
-    assert!(methods.iter().any(|name| name == "handle_input"));
-    let mut findings = Vec::new();
-    for dir in ["daemon/src/sync", "tests/simulation/src/world"] {
-        for path in source::rust_files(dir)? {
-            let text = source::read(&path)?;
-            let called = methods.iter().filter(|method| calls(&text, method));
-            findings.extend(called.map(|method| format!("{}: {method}", path.display())));
-        }
-    }
-    none("Pass an EngineInput to SyncEngine::handle", &findings)
+    assert!(methods.iter().any(|name| name == "handle"));
+    methods.retain(|name| !ALLOWED.contains(&name.as_str()));
+    none("Add an Input, or a field of EngineConfig", &methods)
 }
 
 #[test]
-fn a_bypass_is_found() {
-    let api = "pub const fn pause(\n&mut self) {}\npub fn status(&self) {}\npub fn handle<'a>(&mut self) {}";
-    assert_eq!(bypasses(api), ["pause"]);
-    for call in [
-        "self.engine\n.pause()",
-        "(self.engine).pause()",
-        "it.map(SyncEngine::pause)",
-    ] {
-        assert!(calls(call, "pause"), "{call}");
-    }
-    assert!(!calls("self.pause()", "pause"));
+fn a_setter_is_found() {
+    let api = "\nimpl SyncEngine {\npub const fn pause(\n&mut self) {}\npub fn status(&self) {}\n}\nimpl Other {\npub fn set(&mut self) {}";
+    assert_eq!(mutators(api), ["pause"]);
 }

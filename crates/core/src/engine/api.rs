@@ -1,17 +1,14 @@
-//! The inputs and methods of [`SyncEngine`](crate::engine::SyncEngine), by feature. `driving` joins them.
+//! The queries of [`SyncEngine`](crate::engine::SyncEngine), by feature.
 
-pub(super) mod callback;
-pub(super) mod copies;
-pub(super) mod driving;
-pub(super) mod folder;
+mod copies;
+mod folder;
 mod locks;
-pub(super) mod mass_changes;
-pub(super) mod members;
-pub(super) mod merges;
-pub(super) mod purges;
+mod mass_changes;
+mod members;
+mod merges;
+mod purges;
 pub(super) mod recovery;
 mod repositories;
 pub(super) mod rewinding;
-pub(super) mod scrub;
-pub(super) mod selection;
-pub(super) mod vault;
+mod selection;
+mod vault;

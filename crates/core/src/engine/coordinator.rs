@@ -8,6 +8,9 @@ mod admission;
 mod commands;
 mod events;
 mod exchange;
+mod facts;
+mod folder_commands;
+mod inputs;
 mod joining;
 mod leaving;
 mod lock_events;
@@ -26,20 +29,20 @@ use crate::engine::folder::drafts::draft_orphans;
 use crate::engine::folder::purges::Purges;
 use crate::engine::folder::reconcile::schedule::Scheduler;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::folder::scrub::screen::evidence::Evidence;
 use crate::engine::folder::unpublished::WaitsFor;
 use crate::engine::folder::work::explain::MAX_STUCK;
 use crate::engine::global::GlobalState;
 use crate::engine::global::locks::Locks;
-use crate::engine::io::{CopyDepth, EngineConfig, Input, Recovered, Status};
+use crate::engine::io::{CopyDepth, EngineConfig, Recovered, Status};
 use crate::engine::locks::election::Election;
 use crate::engine::locks::holding::Holding;
 use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::Joining;
 use crate::engine::membership::leaving::Leaving;
+use crate::engine::peers::Peers;
 use crate::engine::peers::holders::Scope;
-use crate::engine::peers::{Locality, Peers};
+use crate::engine::peers::holders::commands::CheckCommands;
 use crate::engine::replica::Replica;
 use crate::ledger::{EventKind, LogState};
 use crate::time::BootInstant;
@@ -57,13 +60,15 @@ pub(super) struct Parts {
     pub(super) leaving: Leaving,
     pub(super) breaks: Breaks,
     pub(super) purges: Purges,
+    check_commands: CheckCommands,
 }
 
 impl Parts {
     /// Creates the layers from the recovered durable state.
     pub(super) fn new(config: EngineConfig, recovered: Recovered) -> Self {
         let replica = Replica::recover(&config, &recovered);
-        Self {
+        let mut parts = Self {
+            check_commands: CheckCommands::default(),
             folder: Folder::recover(&config, &recovered),
             peers: Peers::default(),
             voting: Voting::recover(&recovered, replica.group.is_some()),
@@ -78,77 +83,16 @@ impl Parts {
                 replica,
                 locks: Locks::recover(&recovered),
                 keeps_modes: config.keeps_modes,
-                enforces_locks: config.keeps_modes,
+                enforces_locks: config.enforces_locks,
                 editors: None,
             },
-        }
-    }
-
-    /// Handles one input. This cannot fail: an invalid message is an input as well.
-    pub(super) fn handle_input(&mut self, input: Input, cx: &mut Context<'_>) {
-        if matches!(input, Input::Connected { .. } | Input::Disconnected { .. }) {
-            self.election.connections_changing(&self.global, &self.peers, cx);
-        }
-        if matches!(input, Input::Connected { .. }) {
-            self.leaving.connected(cx.now.boot);
-        }
-        match input {
-            Input::IgnoreRules(rules) => {
-                (self.folder.ignoring).replace_rules(rules, &mut self.folder.work, cx);
-                // Members may be waiting for a file that this device has not served so far.
-                self.peers.announce_again();
-            }
-            Input::Start { installs } => {
-                self.start(installs, cx);
-                self.replay(cx);
-            }
-            Input::LocalChanges(changes) => self.folder.local_changes(changes, Evidence::NONE, cx),
-            // Only the newest requested scan counts: an older one may have missed what the newest is to find.
-            Input::ScanFinished(no) if no < self.folder.scan_no => {}
-            Input::ScanFinished(_) => {
-                self.scan_finished(cx);
-                self.leaving.scan_ended();
-            }
-            Input::Looked(no) if no.is_for_names() => self.folder.looked(no),
-            Input::Looked(no) => self.holding.looked(no),
-            Input::ScanFailed => {
-                self.folder.unpublished.scan_failed();
-                self.leaving.scan_ended();
-            }
-            Input::Connected {
-                device,
-                address,
-                local,
-                near,
-            } => self.connected(device, address, Locality { local, near }, cx),
-            Input::Disconnected { device } => self.peers.disconnected(device, &self.global, cx),
-            Input::LanPeer { device, group } => {
-                self.joining
-                    .lan_peer(device, group, &mut self.global, &self.folder, &mut self.peers, cx);
-            }
-            Input::Request { from, id, request } => self.request(from, id, request, cx),
-            Input::Response { id, result } => self.response(id, result, cx),
-            Input::Gossip { from, message } => self.peers.gossip(from, &message, &self.global, cx),
-            Input::Persisted(no) => {
-                let no = cx.outbox.persisted(no);
-                let installed = cx.pending.persisted(no);
-                self.folder.pace.persisted(no);
-                self.folder.unpublished.persisted(installed, cx.now.boot);
-            }
-            Input::Fetched(contents) => self.folder.fetched(&contents, &self.global, cx),
-            Input::FetchFailed { content, reason } => {
-                self.folder.fetch_failed(content, reason, &self.global, cx);
-            }
-            Input::Parts(parts) => self.folder.work.set_parts(parts),
-            Input::Unfinished(paths) => self.folder.unpublished.set_unfinished(paths),
-            Input::Installed(results) => self.folder.installs_done(results, &self.global, cx),
-            Input::Command { id, command } => self.command(id, command, cx),
-            Input::Stop => self.stop(cx),
-        }
+        };
+        parts.configure(config);
+        parts
     }
 
     /// Performs all actions whose deadline has passed.
-    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.peers.sync_timeout(
             self.joining.is_about_to_compare(&self.folder),
             &self.global,
@@ -300,6 +244,7 @@ impl Parts {
         self.peers.announce_in_sync(&self.global, &self.folder, cx);
         self.peers.note_lacking(cx.now, &self.global, &self.folder);
         self.settle_leaving(cx);
+        self.check_commands.settle(&mut self.peers, cx);
         if self.folder.work.is_empty() && self.folder.is_all_published() {
             cx.pending.forget_recent();
         }

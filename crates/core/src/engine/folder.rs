@@ -134,7 +134,7 @@ impl Folder {
             vanished: Vanished::default(),
             local_only: LocalOnly::default(),
             join: JoinProgress::recover(settings),
-            mass: MassChanges::new(config.delete_guard, settings),
+            mass: MassChanges::new(config.mass_guard, settings),
             work: Work::default(),
             reconciler: Reconciler::new(recovered.needs.clone()),
             outdated: OutdatedFiles::recover(settings),

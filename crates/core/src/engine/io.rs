@@ -1,24 +1,39 @@
-//! The contract with the shell: inputs and outputs here; commands, peer messages, reports and the stored state in the submodules.
+//! The contract with the shell: the parts of inputs and outputs here; those two, commands, peer messages, reports and the stored
+//! state in the submodules.
 
 mod command;
+mod config;
 mod copies;
 mod error;
+mod folder_command;
+mod input;
 mod install_context;
 pub(super) mod locks;
 mod members;
+pub(super) mod merge_rules;
+pub(super) mod merges;
 mod message;
 mod mode;
+mod output;
 mod pairing;
+pub mod purging;
+pub mod scrub;
 mod settings;
 mod status;
 pub(super) mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use self::command::{Command, JoinChoice, Reply};
+pub use self::config::{DELETE_GUARD, EngineConfig};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
 pub use self::error::{CommandError, RefusedBy};
+pub use self::folder_command::{
+    CopyCheck, EvictionReport, ExcludeRequest, FolderCommand, OverrideOutcome, OverrideReport,
+    SelectionError, WithdrawalReport,
+};
+pub use self::input::{Editor, Fact, Input, OwnLogSize, WriteEvidence};
 pub use self::install_context::{InstallContext, LocalCopy};
 pub use self::locks::{LockCommand, LockReply, LockReport, VoterReport, VotersError, VotersReport};
 pub use self::members::{
@@ -30,6 +45,7 @@ pub use self::message::{
     MAX_PUSH_BYTES, Redeem, RefuseReason, Request, Response, Summary,
 };
 pub use self::mode::{FolderMode, ParseModeError, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
+pub use self::output::{FetchChanges, Output};
 pub use self::pairing::{JoinRequest, LanDevice, PairCode, PairCommand, PairError, PairReply};
 pub use self::settings::is_known_setting;
 pub use self::status::{
@@ -40,8 +56,7 @@ pub use self::view::StateView;
 use crate::access::Role;
 use crate::content::Manifest;
 use crate::fold::{PathState, Version};
-use crate::ids::{ContentHash, DeviceId, Dot, EventId, GroupId, ShortId};
-use crate::ignore::IgnoreRules;
+use crate::ids::{ContentHash, DeviceId, Dot, EventId, ShortId};
 use crate::ledger::{LogState, SignedEvent};
 use crate::rel_path::RelPath;
 use crate::time::{BootInstant, Hlc};
@@ -70,105 +85,6 @@ pub struct ScanNo(pub u64);
 /// The number of an [`Output::Look`], unique within one run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct LookNo(pub u64);
-
-/// All inputs of the engine.
-#[derive(Debug)]
-pub enum Input {
-    /// The shell is ready. Sent once, before any other input except [`Input::IgnoreRules`]. `installs` are those that
-    /// recovery found in the journal and that the store has not recorded.
-    Start {
-        /// In the order in which they happened.
-        installs: Vec<RecoveredInstall>,
-    },
-    /// The ignore rules that apply from now on. Sent before [`Input::Start`], and again when they change. The scanner applies
-    /// the same rules before it reports any change under them.
-    IgnoreRules(Arc<dyn IgnoreRules>),
-    /// Paths at which the scanner found something other than [`StateView::installed`]. A change may
-    /// also repeat what is installed.
-    LocalChanges(Vec<LocalChange>),
-    /// A full scan has sent its last [`Input::LocalChanges`]. It began after the request with this number, and before the
-    /// next one.
-    ScanFinished(ScanNo),
-    /// The paths of an [`Output::Look`] were examined: all changes made there before the request have been reported.
-    Looked(LookNo),
-    /// A full scan failed: paths that it did not report may still exist.
-    ScanFailed,
-    /// A connection to a device is up; the first of possibly several.
-    Connected {
-        /// The peer.
-        device: DeviceId,
-        /// How it was reached, a multiaddress, for display.
-        address: String,
-        /// Whether it was found on the local network (by mDNS).
-        local: bool,
-        /// Whether `local` holds, or its address is in a local network or on this machine.
-        near: bool,
-    },
-    /// The last connection to a device was closed.
-    Disconnected {
-        /// The peer.
-        device: DeviceId,
-    },
-    /// A device on the local network, connected or not, is willing to share a group (with `--trust-lan`).
-    LanPeer {
-        /// The device that was found.
-        device: DeviceId,
-        /// The group it is in; `None` while it waits for one.
-        group: Option<GroupId>,
-    },
-    /// A peer sent a request.
-    Request {
-        /// The sender, authenticated by the transport.
-        from: DeviceId,
-        /// The id to use in [`Output::Respond`].
-        id: InboundId,
-        /// The request.
-        request: Request,
-    },
-    /// A peer responded, or the request failed (connection lost, time-out, protocol not supported).
-    Response {
-        /// Which request.
-        id: RequestId,
-        /// The answer.
-        result: Result<Response, RequestFailed>,
-    },
-    /// A member's broadcast arrived.
-    Gossip {
-        /// The neighbour that passed it on.
-        from: DeviceId,
-        /// The message.
-        message: GossipMessage,
-    },
-    /// Batches up to and including this one are durable.
-    Persisted(BatchNo),
-    /// Contents are complete and verified in the temporary directory, ready to install.
-    Fetched(Vec<ContentHash>),
-    /// A content could not be fetched.
-    FetchFailed {
-        /// The content that is missing.
-        content: ContentHash,
-        /// The reason.
-        reason: FetchFailure,
-    },
-    /// The number of bytes already received of each incomplete content; replaces the previous report. Only for display: no
-    /// decision depends on it.
-    Parts(BTreeMap<ContentHash, u64>),
-    /// All new files that a program is still writing; replaces the previous set. A file is published only after it leaves the
-    /// set, so that other devices do not get half of a copy.
-    Unfinished(BTreeSet<RelPath>),
-    /// The outcome of an [`Output::Install`], in the same order.
-    Installed(Vec<InstallResult>),
-    /// A user's command.
-    Command {
-        /// The id to use in [`Output::Reply`].
-        id: CommandId,
-        /// The command.
-        command: Command,
-    },
-    /// The daemon is about to stop: nothing more is published or installed, and automatic locks are released. Peers have
-    /// received these events once [`SyncEngine::is_telling`](crate::engine::SyncEngine::is_telling) returns `false`.
-    Stop,
-}
 
 /// An install that reached the disk before a crash but was not yet recorded in the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -229,79 +145,6 @@ pub struct Observed {
     pub fingerprint: Fingerprint,
     /// The chunks, for a file of more than one chunk.
     pub manifest: Option<Arc<Manifest>>,
-}
-
-/// All outputs of the engine: what the shell has to do.
-#[derive(Debug)]
-pub enum Output {
-    /// Make these writes durable, atomically and in the order of batches; then send [`Input::Persisted`].
-    Persist(Batch),
-    /// Send a request to a peer; the result is an [`Input::Response`].
-    Request {
-        /// The recipient.
-        to: DeviceId,
-        /// The id that the response contains.
-        id: RequestId,
-        /// The request.
-        request: Request,
-    },
-    /// Send a response to a peer.
-    Respond {
-        /// Which request.
-        id: InboundId,
-        /// The answer.
-        response: Response,
-    },
-    /// Broadcast to the group.
-    Gossip(GossipMessage),
-    /// The devices that may use the members' protocols from now on, without this one; all others can use only the join
-    /// protocol. Connections to devices whose membership changed must be reopened.
-    Members(BTreeSet<DeviceId>),
-    /// What to announce on the local network (with `--trust-lan`): this device's group, or that it has none.
-    Announce {
-        /// `None` while waiting for a group.
-        group: Option<GroupId>,
-    },
-    /// Dial every known device of the local network now, members or not, to find one that can let this device in.
-    SeekLan,
-    /// Keep dialling this address (from a ticket or a command).
-    Dial {
-        /// A multiaddress.
-        address: String,
-    },
-    /// Do not dial this address any more.
-    Undial {
-        /// A multiaddress.
-        address: String,
-    },
-    /// Fetch these contents into the temporary directory: from this device's own files if possible, else from the listed
-    /// peers in turn. Each content results in exactly one [`Input::Fetched`] or [`Input::FetchFailed`].
-    Fetch(Vec<FetchJob>),
-    /// Delete these complete temporary files; they are no longer needed.
-    DropContent(Vec<ContentHash>),
-    /// Bring these paths into the given state, in this order; results in one [`Input::Installed`].
-    Install(Vec<InstallJob>),
-    /// Scan the whole folder from its beginning, then send [`Input::ScanFinished`] with this number.
-    Scan(ScanNo),
-    /// Examine these paths, and everything below them, again.
-    Rescan(Vec<RelPath>),
-    /// Examine these paths, and everything below them, again; then send [`Input::Looked`], but not while one of them is due
-    /// to be examined once more.
-    Look {
-        /// The number to use in the input.
-        no: LookNo,
-        /// The paths to examine.
-        paths: Vec<RelPath>,
-    },
-    /// Answer a user's command.
-    Reply {
-        /// Which command.
-        id: CommandId,
-        /// The answer.
-        reply: Result<Reply, CommandError>,
-    },
-    /// Report something in the log and in `watch`.
-    Notify(Notification),
 }
 
 /// Writes that become durable together.
@@ -564,30 +407,3 @@ pub struct Recovered {
     /// Conflict copies that are installed.
     pub copies_count: u64,
 }
-
-/// The configuration of the engine.
-#[derive(Debug, Clone)]
-pub struct EngineConfig {
-    /// The device's Ed25519 secret key.
-    pub secret: [u8; 32],
-    /// The device's name, for display; cut to 256 bytes.
-    pub name: String,
-    /// The seed of all randomness in this run; fresh at each start.
-    pub seed: [u8; 32],
-    /// Whether devices of the local network are admitted without asking.
-    pub trust_lan: bool,
-    /// Whether devices on the local network can learn the names of this device and its group, and ask to join.
-    pub lan_pairing: bool,
-    /// The number of deletions found by one scan that are published without confirmation, and of deletions and rewrites by
-    /// another device within minutes that are installed without, even if they are more than half of the folder's entries;
-    /// [`DELETE_GUARD`] by default. `None`: no limit.
-    pub delete_guard: Option<usize>,
-    /// Whether a file is locked for as long as it is being changed, before the change is published.
-    pub automatic_locks: bool,
-    /// Whether file modes are synced and kept by the folder's file system, so that files locked by other devices can be made
-    /// read-only.
-    pub keeps_modes: bool,
-}
-
-/// The default of [`EngineConfig::delete_guard`]: fewer deletions are easily undone by hand.
-pub const DELETE_GUARD: usize = 100;

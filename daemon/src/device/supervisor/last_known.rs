@@ -15,16 +15,11 @@ pub(super) fn read(options: &Options) -> Option<LastKnown> {
     let path = Some(options.state_dir.join(STORE)).filter(|path| path.exists())?;
     let store = Store::open(&path).ok()?;
     // This engine gets no input, so only its key matters.
-    let config = EngineConfig {
-        secret: identity::load(&options.state_dir).ok()??,
-        name: options.name.clone(),
-        seed: [0; 32],
-        trust_lan: false,
-        lan_pairing: false,
-        delete_guard: None,
-        automatic_locks: false,
-        keeps_modes: true,
-    };
+    let config = EngineConfig::passive(
+        identity::load(&options.state_dir).ok()??,
+        [0; 32],
+        options.name.clone(),
+    );
     let status = SyncEngine::new(config, store.load().ok().filter(Recovered::is_readable)?).status();
     let member = |peer: &PeerStatus| {
         let device = v1::Device {

@@ -87,16 +87,7 @@ impl Ledger {
             Ok::<_, ExportError>((Store::open(&dir.path().join("store.sqlite"))?, dir))
         };
         let (store, dir) = open(dir).or_else(|_| open(&std::env::temp_dir()))?;
-        let config = EngineConfig {
-            secret: identity::random32()?,
-            name: String::new(),
-            seed: identity::random32()?,
-            trust_lan: false,
-            lan_pairing: false,
-            delete_guard: None,
-            automatic_locks: false,
-            keeps_modes: true,
-        };
+        let config = EngineConfig::passive(identity::random32()?, identity::random32()?, String::new());
         let (mut rebuilder, view) = (Rebuilder::new(config, Backup::empty(group)), store.view()?);
         let skipped = replay(&mut rebuilder, (&store, &view), &mut events)?;
         let refused = events.iter().filter(|it| !view.has_event(it.id()));

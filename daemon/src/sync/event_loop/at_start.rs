@@ -3,7 +3,7 @@
 //! It is redeemed as a ticket given to `syncctl join` is. While no device of the ticket can be reached, the attempt is
 //! repeated, and commands of users take precedence; a refusal is shown by `status` until the user has decided.
 
-use p2p_sync_core::engine::{Command, CommandError, MemberInput, PairCommand, PairReply, Reply};
+use p2p_sync_core::engine::{Command, CommandError, Fact, PairCommand, PairReply, Reply};
 use p2p_sync_core::ticket::Ticket;
 use tracing::{error, info};
 
@@ -37,9 +37,7 @@ impl EventLoop {
             return Ok(());
         };
         if self.engine.status().refused.is_none() {
-            self.apply(MemberInput::Refused {
-                reason: Some(CommandError::Unreachable),
-            });
+            self.record(Fact::TicketRefused(Some(CommandError::Unreachable)));
         }
         self.submit_unawaited(Command::Pair(PairCommand::Cancel { join }))
     }
@@ -62,7 +60,7 @@ impl EventLoop {
         if !error.is_passing() {
             self.ticket = None;
         }
-        self.apply(MemberInput::Refused { reason: Some(error) });
+        self.record(Fact::TicketRefused(Some(error)));
     }
 
     /// A user's decision about the group replaces the ticket that the daemon was started with.
@@ -71,12 +69,13 @@ impl EventLoop {
             reply,
             Reply::Joined { .. }
                 | Reply::Left { .. }
+                | Reply::Departed(_)
                 | Reply::Invited { .. }
                 | Reply::Pair(PairReply::Approved { .. })
         );
         if is_settled {
             self.ticket = None;
-            self.apply(MemberInput::Refused { reason: None });
+            self.record(Fact::TicketRefused(None));
         }
     }
 }

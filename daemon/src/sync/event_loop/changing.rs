@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use p2p_sync_core::engine::{EngineInput, SyncEngine};
+use p2p_sync_core::engine::{Fact, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::{Reserve, SharedReserve};
 use p2p_sync_folder::ignore_rules::RuleSource;
@@ -104,7 +104,7 @@ impl Transfers {
 impl EventLoop {
     pub(super) fn change(&mut self, change: Change) {
         let Change { to, done } = change;
-        self.apply(EngineInput::Reconfigure {
+        self.record(Fact::Reconfigured {
             lan_pairing: to.lan_pairing,
             automatic_locks: to.automatic_locks,
         });

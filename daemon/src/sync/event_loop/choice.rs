@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{
-    Command, CommandError, FolderMode, SelectionError, SelectionInput, StateView as _, SyncEngine,
+    Command, CommandError, FolderCommand, FolderMode, Input, Reply, SelectionError, StateView as _,
+    SyncEngine,
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::pattern_of;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, IgnoreState, LoopError, Waiting};
-use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members, warning};
+use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members, own_reply, warning};
 use crate::sync::history::choice::{Selection, SelectionAsk};
 use crate::sync::history::tree::live_children;
 use p2p_sync_daemon_store::StoreView;
@@ -20,7 +21,10 @@ const MAX_LISTED: usize = 20;
 /// The number of entries that each status looks at to find those that opt-in mode excludes.
 const MAX_VISITED: usize = 200;
 
-fn refusal(error: SelectionError) -> ControlError {
+fn refusal(error: CommandError) -> ControlError {
+    let CommandError::Selection(error) = error else {
+        return error.into();
+    };
     match error {
         SelectionError::Busy => ControlError::Choosing,
         SelectionError::NoDirectory(path) => ControlError::NoDirectory { path: Some(path) },
@@ -84,36 +88,43 @@ impl EventLoop {
     }
 
     pub(super) fn selection_asked(&mut self, ask: SelectionAsk) -> Result<(), LoopError> {
-        let mut result = Ok(());
         match ask {
-            SelectionAsk::Exclude(request, reply) => {
-                let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(SelectionInput::Exclude {
-                    id,
-                    request,
-                    result: &mut result,
-                })?;
-                if let Err(error) = result
-                    && let Some(Waiting::Done(reply)) = self.callers.waiting.remove(&id)
-                {
-                    let _ = reply.send(Err(refusal(error)));
-                }
+            SelectionAsk::Exclude(request, to) => {
+                let report = |reply| match reply {
+                    Reply::Excluded(report) => Some(report),
+                    _ => None,
+                };
+                let send = move |reply: Result<Reply, _>| {
+                    drop(to.send(reply.map_err(refusal).and_then(|it| own_reply(it, report))))
+                };
+                self.submit(
+                    FolderCommand::Exclude(request).into(),
+                    Waiting::Then(Box::new(send)),
+                )?;
             }
             SelectionAsk::Include(dirs, reply) => {
-                let patterns: Vec<String> = dirs.iter().filter_map(pattern_of).collect();
-                self.input(SelectionInput::Include {
-                    dirs: &dirs,
-                    result: &mut result,
-                })?;
-                match result {
-                    Ok(()) => {
-                        self.input(SelectionInput::DropMovedPatterns { texts: &patterns })?;
-                        self.rescan_when_stored(reply)?;
-                    }
-                    Err(error) => drop(reply.send(Err(refusal(error)))),
+                let patterns = dirs.iter().filter_map(pattern_of).collect();
+                let (to, mut answered) = oneshot::channel();
+                self.submit(
+                    FolderCommand::Include(dirs).into(),
+                    Waiting::Then(Box::new(|it| drop(to.send(it)))),
+                )?;
+                // A refusal does not wait for the store.
+                if let Ok(Err(error)) = answered.try_recv() {
+                    drop(reply.send(Err(refusal(error))));
+                    return Ok(());
                 }
+                self.input(Input::DropMovedPatterns(patterns))?;
+                self.rescan_when_stored(reply)?;
             }
-            SelectionAsk::Report(reply) => drop(reply.send(self.engine.take_eviction_report())),
+            SelectionAsk::Progress(reply) => {
+                let sizes = self
+                    .engine
+                    .evicted()
+                    .iter()
+                    .map(|(.., fingerprint)| fingerprint.size);
+                let _ = reply.send(sizes.fold((0, 0), |(files, bytes), size| (files + 1, bytes + size)));
+            }
             SelectionAsk::ReloadRules => self.ignore.reload(&self.services),
             SelectionAsk::GroupRulesMissing(reason) => self.ignore.missing = reason,
         }
@@ -130,7 +141,7 @@ impl EventLoop {
             let _ = reply.send(Err(CommandError::AlreadyInGroup.into()));
             return Ok(());
         }
-        self.input(SelectionInput::OptIn { is_opt_in })?;
+        self.input(Input::OptIn(is_opt_in))?;
         if self.may_not_choose().is_some() {
             // There can be no scan yet. A join that follows is stored after this setting.
             let _ = reply.send(Ok(true));
@@ -153,8 +164,8 @@ impl EventLoop {
     /// hand-written one looks the same, and keeps files private.
     pub(super) fn migrate_exclusions(&mut self) -> Result<(), LoopError> {
         let rules = self.ignore.rules.iter();
-        let mut named = rules.flat_map(|rules| rules.whole_dirs()).collect();
-        self.input(SelectionInput::Migrate { dirs: &mut named })
+        let named = rules.flat_map(|rules| rules.whole_dirs()).collect();
+        self.input(Input::FormerExclusions(named))
     }
 
     pub(super) fn local_only_warning(&self) -> Option<Warning> {

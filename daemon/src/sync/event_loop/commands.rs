@@ -251,7 +251,10 @@ impl EventLoop {
         if let Ok(reply) = &reply {
             self.settle_ticket(reply);
         }
-        if matches!(reply, Ok(Reply::Joined { .. } | Reply::Left { .. })) {
+        if matches!(
+            reply,
+            Ok(Reply::Joined { .. } | Reply::Left { .. } | Reply::Departed(_))
+        ) {
             // Who reads this answer must not find the state of the group that was left.
             self.publish_status();
         }
@@ -289,9 +292,13 @@ impl EventLoop {
                 });
                 let _ = to.send(group);
             }
-            Some(Waiting::Departure(to)) => self.answer_departure(id, to, reply),
+            Some(Waiting::Departure(to)) => self.answer_departure(to, reply),
             Some(Waiting::Pair(waiting)) => self.answer_pairing(id, waiting, reply),
-            Some(Waiting::Undo(to)) => self.answer_undo(id, to, reply),
+            Some(Waiting::Undo(to)) => super::undo::answer_undo(to, reply),
+            Some(Waiting::Scrub(to)) => super::scrubbing::answer_scrub(to, reply),
+            Some(Waiting::Copies) => self.waits.end_check(id, reply),
+            Some(Waiting::Saves(files)) => self.services.saves.collect(&files, reply),
+            Some(Waiting::Then(send)) => send(reply),
             Some(Waiting::AtStart) => self.answered_at_start(reply),
             None => {}
         }

@@ -1,9 +1,7 @@
 //! Passes commands about leaving and automatic voters to the engine, and reports problems with locks.
 
-use std::time::Duration;
-
 use p2p_sync_core::engine::{
-    BrokenLock, CommandError, CommandId, FolderInput, LeaveError, MemberInput, Reply, Status,
+    BrokenLock, Command, CommandError, CommandId, Fact, FolderCommand, LeaveError, Reply, Status,
 };
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
@@ -11,9 +9,6 @@ use p2p_sync_proto::words::escape;
 
 use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters, other_members, warning};
-
-/// How long a member must have been online to become an automatic lock voter: longer than a brief visit.
-pub(crate) const VOTER_PROBATION: Duration = Duration::from_secs(90);
 
 impl EventLoop {
     pub(super) fn device_command(&mut self, command: DeviceCommand) -> Result<(), LoopError> {
@@ -28,30 +23,23 @@ impl EventLoop {
                 self.let_users_join()?;
                 // The ticket from the command line must not be tried again before the answer is out.
                 self.ticket = None;
-                let id = self.callers.await_reply(Waiting::Departure(reply));
-                self.input(MemberInput::Leave { id, successor })?;
+                self.submit(Command::Depart { successor }, Waiting::Departure(reply))?;
             }
             DeviceCommand::AutomateVoters { is_forced, reply } => {
-                let id = self.callers.await_reply(Waiting::Lock(reply));
-                self.input(MemberInput::AutomateVoters { id, is_forced })?;
+                self.submit(Command::AutomateVoters { is_forced }, Waiting::Lock(reply))?;
             }
             DeviceCommand::RenewRecovery(reply) => {
-                let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(MemberInput::RenewRecovery { id })?;
+                self.submit(Command::RenewRecovery, Waiting::Done(reply))?;
             }
             DeviceCommand::ResetLedger(reply) => {
                 self.services.monitor.forget_omissions();
-                let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(MemberInput::ResetLedger { id })?;
+                self.submit(Command::ResetLedger, Waiting::Done(reply))?;
             }
             DeviceCommand::Withdraw(paths, reply) => {
                 self.services.monitor.forget_omissions();
-                self.report_when_durable(reply, |this, id, result| {
-                    this.input(FolderInput::Withdraw {
-                        id,
-                        paths: &paths,
-                        result,
-                    })
+                self.submit_for(FolderCommand::Withdraw(paths), reply, |it| match it {
+                    Reply::Withdrawn(report) => Some(report),
+                    _ => None,
                 })?;
             }
             DeviceCommand::LockStatus(reply) => {
@@ -61,17 +49,15 @@ impl EventLoop {
         Ok(())
     }
 
-    pub(super) fn answer_departure(
-        &mut self,
-        id: CommandId,
-        to: LeaveReply,
-        reply: Result<Reply, CommandError>,
-    ) {
+    pub(super) fn answer_departure(&mut self, to: LeaveReply, reply: Result<Reply, CommandError>) {
         if reply.is_ok() {
             self.join_choice = None;
         }
-        let outcome = self.engine.take_leave_outcome(id);
-        let _ = to.send(outcome.unwrap_or_else(|| Err(reply.err().unwrap_or(CommandError::NoGroup).into())));
+        let _ = to.send(match reply {
+            Ok(Reply::Departed(report)) => Ok(*report),
+            Err(CommandError::Leave(error)) => Err(*error),
+            reply => Err(reply.err().unwrap_or(CommandError::NoGroup).into()),
+        });
     }
 
     /// Cancels a leave whose caller has gone, so that it cannot take effect hours after a Ctrl-C.
@@ -84,12 +70,10 @@ impl EventLoop {
 
     /// Cancels a leave unless the departure is recorded already; if it did, returns the caller that waited.
     pub(super) fn cancel_leave(&mut self, id: CommandId) -> Option<Waiting> {
-        let mut is_cancelled = false;
-        self.apply(MemberInput::CancelLeave {
-            id,
-            is_cancelled: &mut is_cancelled,
-        });
-        is_cancelled.then(|| self.callers.waiting.remove(&id))?
+        self.engine
+            .is_departing(id)
+            .then(|| self.record(Fact::Abandoned(id)))?;
+        (!self.engine.is_departing(id)).then(|| self.callers.waiting.remove(&id))?
     }
 
     pub(super) fn device_warnings(&self, status: &Status) -> Vec<Warning> {

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use p2p_sync_core::engine::{Command, CommandId, EngineInput, EngineOutput, Input, Output};
+use p2p_sync_core::engine::{Command, CommandId, Fact, Input, Output, Reply};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_folder::clock;
 
+use super::commands::answer;
 use super::{EventLoop, LoopError, Waiting, scrubbing};
+use crate::sync::api::ReplyTo;
 use crate::sync::tasks::install::DiskCommand;
 use crate::sync::tasks::scan::ScanCommand;
 use p2p_sync_daemon_network::NetworkCommand;
@@ -42,12 +44,12 @@ impl Callers {
 
 impl EventLoop {
     /// Handles an input, and carries out the outputs.
-    pub(super) fn input<'a>(&mut self, input: impl Into<EngineInput<'a>>) -> Result<(), LoopError> {
+    pub(super) fn input(&mut self, input: Input) -> Result<(), LoopError> {
         let was_paused = self.engine.is_paused();
         let mut editors = None;
         (self.services.lock_files.documents.samba).pass_editors(|files| editors = Some(files));
         if let Some(files) = editors {
-            self.apply(EngineInput::Editors(files));
+            self.record(Fact::Editors(files));
         }
         self.apply(input);
         self.check_restore(was_paused)?;
@@ -60,6 +62,21 @@ impl EventLoop {
         self.input(Input::Command { id, command })
     }
 
+    /// Passes a command to the engine, and sends the caller the part of the reply that `own` takes.
+    pub(super) fn submit_for<T: Send + 'static>(
+        &mut self,
+        command: impl Into<Command>,
+        to: ReplyTo<T>,
+        own: fn(Reply) -> Option<T>,
+    ) -> Result<(), LoopError> {
+        let send = move |reply| drop(to.send(answer(reply, own)));
+        self.submit(command.into(), Waiting::Then(Box::new(send)))
+    }
+
+    pub(super) fn record(&mut self, fact: Fact) {
+        self.apply(Input::Fact(fact));
+    }
+
     /// Passes a command to the engine, and discards its reply.
     pub(super) fn submit_unawaited(&mut self, command: Command) -> Result<(), LoopError> {
         let id = self.callers.new_command();
@@ -67,37 +84,25 @@ impl EventLoop {
     }
 
     /// Handles an input with one snapshot of the store. Any outputs wait for the next [`Self::drain`].
-    pub(super) fn apply<'a>(&mut self, input: impl Into<EngineInput<'a>>) {
+    fn apply(&mut self, input: Input) {
         (self.services.view).together(|view| self.engine.handle(input, clock::now(), view));
     }
 
     /// Carries out the engine's outputs.
-    #[deny(clippy::wildcard_enum_match_arm, reason = "a new output needs an arm")]
     pub(super) fn drain(&mut self) -> Result<(), LoopError> {
         if self.services.view.any_failed() {
             return Err(LoopError::View);
         }
-        self.ignore.feed(&mut self.engine, &self.services);
-        self.scrubs
-            .cancel_abandoned(&mut self.engine, &self.services.view);
+        self.ignore.feed(&self.engine, &self.services);
+        self.cancel_abandoned_scrubs();
         self.transfers.provider.set_paused(self.engine.is_paused());
-        while let Some(output) = self.engine.poll() {
-            match output {
-                EngineOutput::Basic(output) => self.output(output)?,
-                // Summaries are hints.
-                EngineOutput::Summary(to, summary) => drop(self.services.summaries.try_send((to, summary))),
-                EngineOutput::FetchChanges(changes) => self.transfers.steer(&self.engine, changes),
-                EngineOutput::Merge(plan) => self.services.history.merges.start(plan),
-                EngineOutput::Merged(record) => self.services.log_merge(&record),
-                EngineOutput::Scrub(job) => self.services.scrubber.start(job),
-                EngineOutput::Damage(damage) => scrubbing::log_damage(&damage),
-                EngineOutput::Scrubbed(id, report) => self.scrubs.report(id, report),
-                EngineOutput::Purge(job) => self.services.versions.start_purge(job),
-            }
+        while let Some(output) = self.engine.poll_output() {
+            self.output(output)?;
         }
         self.release_abandoned_locks()
     }
 
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new output needs an arm")]
     fn output(&mut self, output: Output) -> Result<(), LoopError> {
         match output {
             Output::Persist(batch) => {
@@ -123,10 +128,9 @@ impl EventLoop {
             Output::Undial { address } => self.services.send(NetworkCommand::Forget { address }),
             Output::Fetch(jobs) => self.transfers.start_fetches(&self.engine, jobs),
             Output::DropContent(contents) => self.drop_content(contents),
-            Output::Install(jobs) => {
+            Output::Install(jobs, context) => {
                 self.echoes.begin(&jobs);
-                let context = self.engine.take_install_context();
-                self.services.to_disk(DiskCommand::Install(jobs, context));
+                self.services.to_disk(DiskCommand::Install(jobs, *context));
             }
             Output::Scan(no) => {
                 self.scan_asked = no;
@@ -144,6 +148,16 @@ impl EventLoop {
                 self.services.saves.note(&notification);
                 self.services.notify(notification);
             }
+            Output::KeptBack(pages) => self.ignore.copy_kept_back(pages, &self.engine, &self.services),
+            // Summaries are hints.
+            Output::Summary(to, summary) => drop(self.services.summaries.try_send((to, summary))),
+            Output::FetchChanges(changes) => self.transfers.steer(&self.engine, changes),
+            Output::Merge(plan) => self.services.history.merges.start(*plan),
+            Output::Merged(record) => self.services.log_merge(&record),
+            Output::Scrub(job) => self.services.scrubber.start(job),
+            Output::Damage(damage) => scrubbing::log_damage(&damage),
+            Output::Scrubbed(report) => scrubbing::log_report(&report),
+            Output::Purge(job) => self.services.versions.start_purge(job),
         }
         Ok(())
     }

@@ -109,7 +109,6 @@ impl EventLoop {
         self.publish_status();
         // Callers that wait find the reason in the status.
         self.callers.waiting.clear();
-        self.scrubs = super::Scrubs::default();
         self.refreshing = super::Refreshing::default();
         self.waits = super::waits::Waits::default();
     }

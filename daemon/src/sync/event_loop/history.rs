@@ -1,6 +1,8 @@
 //! Handles requests from the tasks that read and restore versions.
 
-use p2p_sync_core::engine::{Command, CommandError, FolderInput, FolderState, PurgeInput, StateView as _};
+use p2p_sync_core::engine::{
+    Command, CommandError, FolderCommand, FolderState, Input, Reply, StateView as _,
+};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -34,7 +36,7 @@ impl EventLoop {
             }
             Ask::Rewind(ask) => return super::rewinding::answer(self, ask),
             Ask::Purge(command) => return self.purge_command(command),
-            Ask::Purged(job, outcome) => return self.input(PurgeInput::Finish { job: &job, outcome }),
+            Ask::Purged(job, outcome) => return self.input(Input::Purged(*job, outcome)),
             Ask::Merge(ask) => return self.answer_merge(*ask),
             Ask::Release(content) => {
                 let is_awaited = self.transfers.wanted.is_awaited(&content);
@@ -50,7 +52,7 @@ impl EventLoop {
             Ask::Drop(content) => self.drop_content(vec![content]),
             Ask::Restore { jobs, reply } => self.services.to_disk(DiskCommand::Restore { jobs, reply }),
             Ask::Change { jobs, reply } => self.services.to_disk(DiskCommand::Change { jobs, reply }),
-            Ask::DecideHeld(decision, reply) => return self.decide_held(&decision, reply),
+            Ask::DecideHeld(decision, reply) => return self.decide_held(decision, reply),
             Ask::Rescan(paths) => self.services.rescan(paths),
             Ask::Selection(ask) => return self.selection_asked(ask),
             Ask::Roles { events, reply } => {
@@ -82,17 +84,17 @@ impl EventLoop {
 
     fn decide_held(
         &mut self,
-        decision: &HeldDecision,
+        HeldDecision { within, accept }: HeldDecision,
         reply: ReplyTo<Vec<RelPath>>,
     ) -> Result<(), LoopError> {
-        self.report_when_durable(reply, |this, id, result| {
-            this.input(FolderInput::DecideHeld {
-                id,
-                within: decision.within.as_ref(),
-                accept: decision.accept,
-                result,
-            })
-        })
+        self.submit_for(
+            FolderCommand::DecideHeld { within, accept },
+            reply,
+            |it| match it {
+                Reply::Paths(paths) => Some(paths),
+                _ => None,
+            },
+        )
     }
 
     /// Returns why versions cannot be restored on this device; `None` if they can.

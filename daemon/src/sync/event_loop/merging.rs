@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, Weak};
 
-use p2p_sync_core::engine::merging::{MergeError, MergeRecord};
-use p2p_sync_core::engine::{MergeInput, SyncEngine};
+use p2p_sync_core::engine::merging::MergeRecord;
+use p2p_sync_core::engine::{FolderCommand, Input, Reply, SyncEngine};
 use p2p_sync_folder::clock;
 
-use super::{EventLoop, LoopError, Services, Waiting};
+use super::{EventLoop, LoopError, Services};
 use crate::sync::api::MergeBackend;
 use crate::sync::history::{History, MergeAsk};
 
@@ -33,26 +33,14 @@ impl EventLoop {
     /// Answers a task; one that has ended needs no reply.
     pub(super) fn answer_merge(&mut self, ask: MergeAsk) -> Result<(), LoopError> {
         match ask {
-            MergeAsk::Begin {
-                change,
-                reply,
-                durable,
-            } => {
-                let id = self.callers.new_command();
-                let mut write = Err(MergeError::Busy);
-                self.apply(MergeInput::Begin {
-                    id,
-                    change,
-                    result: &mut write,
-                });
-                if write.is_ok() {
-                    self.callers.waiting.insert(id, Waiting::Done(durable));
-                }
-                let _ = reply.send(write);
-                self.drain()?;
+            MergeAsk::Begin { change, reply } => {
+                self.submit_for(FolderCommand::BeginMerge(change), reply, |it| match it {
+                    Reply::MergeBegun(write) => Some(*write),
+                    _ => None,
+                })?
             }
-            MergeAsk::Cancel(path) => self.input(MergeInput::Cancel { path: &path })?,
-            MergeAsk::Finish(plan, result) => self.input(MergeInput::Finish { plan: &plan, result })?,
+            MergeAsk::Cancel(path) => self.input(Input::MergeCancelled(path))?,
+            MergeAsk::Finish(plan, result) => self.input(Input::MergeFinished(plan.into(), result))?,
             MergeAsk::PathOf(version, reply) => {
                 let _ = reply.send(self.engine.path_of_merge(&version, &self.services.view));
             }

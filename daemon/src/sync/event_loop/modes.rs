@@ -1,12 +1,11 @@
 //! Send-only and receive-only folders: their warnings, and the override.
 
 use p2p_sync_core::engine::{
-    CommandError, CommandId, FolderInput, FolderMode, FolderState, OverrideReport, Status, SyncEngine,
+    FolderCommand, FolderMode, FolderState, OverrideReport, Reply, Status, SyncEngine,
 };
 use p2p_sync_proto::words::counted;
-use tokio::sync::oneshot;
 
-use super::{EventLoop, LoopError, Notices, Waiting};
+use super::{EventLoop, LoopError, Notices};
 use crate::sync::api::{ControlError, ReplyTo, Warning, rejected_by_role, warning};
 
 impl EventLoop {
@@ -24,35 +23,10 @@ impl EventLoop {
             let _ = reply.send(report.map_err(ControlError::from));
             return Ok(());
         }
-        self.report_when_durable(reply, |this, id, result| {
-            this.input(FolderInput::Override { id, result })
+        self.submit_for(FolderCommand::Override, reply, |it| match it {
+            Reply::Overridden(report) => Some(report),
+            _ => None,
         })
-    }
-
-    /// Runs a command that returns its report at once, and passes that on when its events are durable.
-    pub(super) fn report_when_durable<T: Default + Send + 'static>(
-        &mut self,
-        reply: ReplyTo<T>,
-        command: impl FnOnce(&mut Self, CommandId, &mut Result<T, CommandError>) -> Result<(), LoopError>,
-    ) -> Result<(), LoopError> {
-        let (done, stored) = oneshot::channel();
-        let id = self.callers.await_reply(Waiting::Done(done));
-        let mut result = Ok(T::default());
-        command(self, id, &mut result)?;
-        match result {
-            Ok(report) => {
-                tokio::spawn(async move {
-                    if let Ok(stored) = stored.await {
-                        let _ = reply.send(stored.map(|()| report));
-                    }
-                });
-            }
-            Err(error) => {
-                self.callers.waiting.remove(&id);
-                let _ = reply.send(Err(error.into()));
-            }
-        }
-        Ok(())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::{Arc, Weak};
 
-use p2p_sync_core::engine::PurgeInput;
+use p2p_sync_core::engine::Command;
 use p2p_sync_proto::words::counted;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -30,17 +30,13 @@ impl EventLoop {
             PurgeCommand::List(reply) => {
                 let _ = reply.send(Ok(self.engine.purges()));
             }
-            PurgeCommand::Order(path, reply) => {
-                let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(PurgeInput::Order { id, path: &path })?;
-            }
-            PurgeCommand::Review { ids, approve, reply } => {
-                let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(PurgeInput::Review {
-                    id,
-                    purges: &ids,
-                    approve,
-                })?;
+            PurgeCommand::Order(path, reply) => self.submit(Command::Purge(path), Waiting::Done(reply))?,
+            PurgeCommand::Review {
+                ids: purges,
+                approve,
+                reply,
+            } => {
+                self.submit(Command::ReviewPurges { purges, approve }, Waiting::Done(reply))?;
             }
         }
         Ok(())

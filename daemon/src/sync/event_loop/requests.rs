@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use p2p_sync_core::engine::FolderInput;
+use p2p_sync_core::engine::{FolderCommand, Reply};
 use tokio::sync::mpsc;
 
 use super::{EventLoop, LoopError, Waiting};
@@ -47,12 +47,10 @@ impl EventLoop {
             LoopRequest::Vault(command) => super::vault::command(self, command)?,
             LoopRequest::OwnLockFiles(paths, reply) => drop(reply.send(self.own_lock_files(paths))),
             LoopRequest::UnlockOutdated(path, reply) => {
-                let (path, mut files) = (path.as_ref(), Ok(Vec::new()));
-                self.input(FolderInput::UnlockOutdated {
-                    path,
-                    files: &mut files,
-                })?;
-                drop(reply.send(files.map(|files| files.len()).map_err(Into::into)));
+                self.submit_for(FolderCommand::UnlockOutdated(path), reply, |it| match it {
+                    Reply::Paths(paths) => Some(paths.len()),
+                    _ => None,
+                })?
             }
             LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
             LoopRequest::Files(command) => self.services.history.browse(command),
@@ -71,8 +69,7 @@ impl EventLoop {
             }
             LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,
             LoopRequest::PauseUntil(wall_ms, reply) => {
-                let id = self.callers.await_reply(Waiting::Done(reply));
-                self.input(FolderInput::PauseUntil { id, wall_ms })?;
+                self.submit(FolderCommand::PauseUntil(wall_ms).into(), Waiting::Done(reply))?;
             }
             LoopRequest::PauseEnd(reply) => drop(reply.send(Ok(self.engine.paused_until()))),
             LoopRequest::Fetch(path, reply) => match self.may_not_choose() {

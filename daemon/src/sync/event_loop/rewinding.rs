@@ -1,7 +1,7 @@
 //! Handles the requests of a rewind.
 
 use p2p_sync_core::engine::rewind::Reason;
-use p2p_sync_core::engine::{Cause, MassInput, WhyReport};
+use p2p_sync_core::engine::{Cause, Command, Fact, WhyReport};
 use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::clock;
@@ -39,14 +39,10 @@ pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), L
             drop(reply.send(Ok(reasons.collect())));
             event_loop.drain()?;
         }
-        RewindAsk::SetRewinding(rewind) => event_loop.apply(MassInput::Rewinding(rewind)),
+        RewindAsk::SetRewinding(rewind) => event_loop.record(Fact::Rewinding(rewind)),
         RewindAsk::RestoreHeld(device, paths, reply) => {
-            let id = event_loop.callers.await_reply(Waiting::Undo(reply));
-            event_loop.input(MassInput::Restore {
-                id,
-                change: (device, None),
-                within: Some(paths),
-            })?;
+            let (change, within) = ((device, None), Some(paths));
+            event_loop.submit(Command::RestoreChanges { change, within }, Waiting::Undo(reply))?;
         }
         RewindAsk::Settle(reply) if event_loop.engine.is_paused() => drop(reply.send(Ok(None))),
         RewindAsk::Settle(reply) => {

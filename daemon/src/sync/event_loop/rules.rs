@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use p2p_sync_core::engine::{CommandError, FolderInput, Input, SelectionInput, SyncEngine};
+use p2p_sync_core::engine::{CommandError, Fact, FolderCommand, Input, SyncEngine};
 use p2p_sync_core::ignore::{IgnoreRules as _, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
@@ -13,7 +13,8 @@ use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
 use tokio::sync::{mpsc, watch};
 use tracing::info;
 
-use super::{EventLoop, LoopError, Services};
+use super::withheld::send_private_files;
+use super::{EventLoop, LoopError, Services, Waiting};
 use crate::sync::api::{RulesCommand, Warning, warning};
 use crate::sync::history::group_rules::CurrentRules;
 use crate::sync::tasks::install::DiskCommand;
@@ -93,14 +94,12 @@ impl EventLoop {
             } => {
                 self.new_rules(rules, read_at)?;
                 for pattern in waived {
-                    self.input(SelectionInput::Waive { pattern })?;
+                    self.input(Input::WaivePattern(pattern))?;
                 }
                 // The caller reads the problems of its patterns from the status.
                 self.publish_status();
                 // It also reads from the store which files are still shared.
-                self.report_when_durable(reply, |this, id, _| {
-                    this.input(FolderInput::ReplyWhenDurable { id })
-                })?;
+                self.submit(FolderCommand::Flush.into(), Waiting::Done(reply))?;
             }
             RulesCommand::CheckWritable(path, reply) => {
                 let is_barred = self.engine.status().role.is_some() && !self.engine.may_write(&path);
@@ -127,7 +126,9 @@ impl EventLoop {
                 info!("The ignore patterns have changed");
                 self.services.to_disk(DiskCommand::RulesChanged);
             }
-            None => self.ignore.restore_kept_back(&mut self.engine),
+            None => {
+                (self.ignore.read_kept_back().into_iter()).for_each(|page| self.record(Fact::KeptBack(page)))
+            }
         }
         self.ignore.rules = Some(rules.clone());
         self.services.saves.set_rules(&rules);
@@ -161,10 +162,11 @@ impl IgnoreState {
     }
 
     /// Passes on what the last input changed, before any scan that the engine requests.
-    pub(super) fn feed(&mut self, engine: &mut SyncEngine, services: &Services) {
-        self.copy_kept_back(engine, services);
+    pub(super) fn feed(&mut self, engine: &SyncEngine, services: &Services) {
         if self.moved != engine.moved_patterns() {
             self.moved = engine.moved_patterns().to_vec();
+            // New rules start a scan, which must know the private files.
+            send_private_files(engine, services);
             self.reload(services);
         }
         let Some(versions) = engine.group_rule_versions() else {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use p2p_sync_core::engine::{
-    BatchNo, Callback, CommandId, CopiesInput, CopyState, FileAt, Notification, Status, SyncEngine,
+    BatchNo, CommandError, CopyCheck, CopyState, FileAt, FolderCommand, Notification, Reply, Status,
+    SyncEngine,
 };
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ignore::IgnoreRules as _;
@@ -16,7 +17,7 @@ use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
 use p2p_sync_proto::words::{counted, escape};
 
-use super::{EventLoop, LoopError};
+use super::{EventLoop, LoopError, Waiting};
 use crate::sync::adapters::SharedStore;
 use crate::sync::api::{Warning, warning};
 
@@ -32,7 +33,7 @@ pub(crate) struct SaveChecks {
     connected: BTreeSet<DeviceId>,
     listed_at: Instant,
     pending: BTreeSet<RelPath>,
-    running: Option<(CommandId, Vec<FileAt>)>,
+    is_running: bool,
     /// The paths that a member may yet download.
     deferred: Vec<RelPath>,
     /// The members that had finished downloading at the last check, and the last write to the store.
@@ -47,7 +48,7 @@ impl SaveChecks {
             connected: BTreeSet::new(),
             listed_at: Instant::now(),
             pending: BTreeSet::new(),
-            running: None,
+            is_running: false,
             deferred: Vec::new(),
             asked_at: (Vec::new(), BatchNo(0)),
         };
@@ -104,16 +105,11 @@ impl SaveChecks {
         ))
     }
 
-    /// Applies the result of a check that has ended; returns whether there was one.
-    fn collect(&mut self, engine: &mut SyncEngine) -> bool {
-        let Some((id, files)) = self.running.take() else {
-            return false;
-        };
-        let Some(report) = engine.take_copy_report(id) else {
-            // Leaving the group cancels the check.
-            self.running = engine.copy_progress(id).map(|_| (id, files));
-            return false;
-        };
+    /// Applies the result of a check of these files.
+    pub(super) fn collect(&mut self, files: &[FileAt], reply: Result<Reply, CommandError>) {
+        self.is_running = false;
+        // Leaving the group cancels the check.
+        let Ok(Reply::Copies(report)) = reply else { return };
         let held = files
             .iter()
             .filter(|file| !report.lacking.contains_key(&file.path));
@@ -125,7 +121,6 @@ impl SaveChecks {
             .into_iter()
             .filter(|(_, state)| *state != CopyState::LeftOut);
         self.deferred.extend(lacking.map(|(path, _)| path));
-        true
     }
 
     /// Returns the paths to ask about now.
@@ -143,7 +138,7 @@ impl SaveChecks {
         self.connected = connected;
         let finished = members.filter(|peer| peer.in_sync || engine.paths_lacked_by(&peer.device).is_some());
         let now = (finished.map(|peer| peer.device).collect::<Vec<_>>(), written);
-        if self.running.is_some() {
+        if self.is_running {
             return Vec::new();
         }
         if now != self.asked_at {
@@ -166,19 +161,21 @@ pub(super) fn check(event_loop: &mut EventLoop) -> Result<bool, LoopError> {
         ..
     } = event_loop;
     let (checks, status) = (&mut services.saves, Arc::clone(&services.status.borrow()));
-    let has_ended = checks.collect(engine);
     let paths = checks.take_due(&status.engine, engine, *submitted);
     if paths.is_empty() {
-        return Ok(has_ended);
+        return Ok(false);
     }
-    let saves = Arc::clone(&checks.saves);
-    let (id, mut files) = (event_loop.callers.new_command(), Vec::new());
-    event_loop.input(CopiesInput::CheckSaves {
-        id,
-        paths: &paths,
-        filter: Callback(&|content| saves.is_unheld(content)),
-        asked: &mut files,
-    })?;
-    event_loop.services.saves.running = Some((id, files));
+    let files: Vec<_> = services.view.together(|view| {
+        let files = paths.iter().filter_map(|path| engine.synced_file(path, view));
+        files
+            .filter(|(file, _)| checks.saves.is_unheld(&file.content))
+            .collect()
+    });
+    checks.is_running = true;
+    let waiting = Waiting::Saves(files.iter().map(|(file, _)| file.clone()).collect());
+    event_loop.submit(
+        FolderCommand::CheckCopies(CopyCheck::Saves(files)).into(),
+        waiting,
+    )?;
     Ok(true)
 }

@@ -1,39 +1,37 @@
 //! Passes scrubs between the control service, the engine and the scrubber, and reports damage.
 
-use std::collections::BTreeMap;
-
-use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubId, ScrubReport};
-use p2p_sync_core::engine::{ScrubInput, SyncEngine};
+use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubReport};
+use p2p_sync_core::engine::{CommandError, Fact, FolderCommand, Reply};
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 use tracing::{info, warn};
 
-use super::{EventLoop, LoopError};
+use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::{ScrubCommand, ScrubReply, Warning};
-use p2p_sync_daemon_store::StoreView;
 
-/// The callers that wait for the report of a scrub.
-#[derive(Default)]
-pub(super) struct Scrubs(BTreeMap<ScrubId, ScrubReply<ScrubReport>>);
-
-impl Scrubs {
-    pub(super) fn cancel_abandoned(&mut self, engine: &mut SyncEngine, view: &StoreView) {
-        for (id, _) in self.0.extract_if(.., |_, reply| reply.is_closed()) {
-            engine.handle(ScrubInput::Cancel { id }, clock::now(), view);
-        }
+pub(super) fn log_report(report: &ScrubReport) {
+    let (files, bytes, skipped, damaged) = (report.files, report.bytes, report.skipped, report.damage.len());
+    info!(files, bytes, skipped, damaged, "Scrub finished");
+    if let Some((path, error)) = report.failures.first() {
+        warn!(count = report.failed, %path, error, "Cannot scrub some files");
     }
+}
 
-    pub(super) fn report(&mut self, id: ScrubId, report: ScrubReport) {
-        let (files, bytes, skipped, damaged) =
-            (report.files, report.bytes, report.skipped, report.damage.len());
-        info!(files, bytes, skipped, damaged, "Scrub finished");
-        if let Some((path, error)) = report.failures.first() {
-            warn!(count = report.failed, %path, error, "Cannot scrub some files");
+fn refusal(error: CommandError) -> ScrubError {
+    match error {
+        CommandError::Scrub(error) => error,
+        _ => ScrubError::NotReady,
+    }
+}
+
+pub(super) fn answer_scrub(to: ScrubReply<ScrubReport>, reply: Result<Reply, CommandError>) {
+    match reply {
+        Ok(Reply::Scrubbed(report)) => {
+            log_report(&report);
+            let _ = to.send(Ok(*report));
         }
-        if let Some(reply) = self.0.remove(&id) {
-            let _ = reply.send(Ok(report));
-        }
+        reply => drop(to.send(Err(reply.err().map_or(ScrubError::NotReady, refusal)))),
     }
 }
 
@@ -42,27 +40,28 @@ impl EventLoop {
     pub(super) fn scrub_command(&mut self, command: ScrubCommand) -> Result<(), LoopError> {
         match command {
             ScrubCommand::Scrub(paths, reply) => {
-                let mut result = Err(ScrubError::NotReady);
-                self.apply(ScrubInput::Start {
-                    paths,
-                    result: &mut result,
-                });
-                match result {
-                    Ok(id) => drop(self.scrubs.0.insert(id, reply)),
-                    Err(error) => drop(reply.send(Err(error))),
-                }
+                self.submit(FolderCommand::Scrub(paths).into(), Waiting::Scrub(reply))
             }
-            ScrubCommand::Accept(path, reply) => {
-                let mut result = Ok(());
-                self.apply(ScrubInput::Accept {
-                    path: &path,
-                    result: &mut result,
-                });
-                let _ = reply.send(result);
+            ScrubCommand::Accept(path, to) => {
+                let send = move |reply: Result<Reply, _>| drop(to.send(reply.map(drop).map_err(refusal)));
+                self.submit(
+                    FolderCommand::AcceptDamage(path).into(),
+                    Waiting::Then(Box::new(send)),
+                )?;
                 self.begin_look();
+                Ok(())
             }
         }
-        self.drain()
+    }
+
+    pub(super) fn cancel_abandoned_scrubs(&mut self) {
+        for id in self
+            .callers
+            .find(|it| matches!(it, Waiting::Scrub(to) if to.is_closed()))
+        {
+            self.callers.waiting.remove(&id);
+            self.record(Fact::Abandoned(id));
+        }
     }
 
     pub(super) fn damage_warnings(&self) -> Vec<Warning> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use p2p_sync_core::engine::MassInput;
+use p2p_sync_core::engine::Input;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -61,7 +61,7 @@ pub(super) fn confirm_moves(event_loop: &mut EventLoop) -> Result<bool, LoopErro
         is_moved.then(|| path.clone())
     });
     match moved.collect::<Option<BTreeSet<_>>>() {
-        Some(paths) if !paths.is_empty() => event_loop.input(MassInput::MovedOut { paths }).map(|()| true),
+        Some(paths) if !paths.is_empty() => event_loop.input(Input::MovedOut(paths)).map(|()| true),
         _ => Ok(false),
     }
 }

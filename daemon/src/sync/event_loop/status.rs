@@ -279,7 +279,7 @@ impl EventLoop {
                 .engine
                 .local_only()
                 .chain(self.engine.withheld())
-                .chain(p2p_sync_core::engine::leftovers(&self.engine))
+                .chain(self.engine.leftovers())
                 .next()
                 .is_some(),
             held: status.join_held,

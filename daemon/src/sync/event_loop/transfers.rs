@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    FetchChanges, FetchFailure, FetchJob, FolderInput, Input, Notification, Remaining, StateView as _,
-    SyncEngine,
+    FetchChanges, FetchFailure, FetchJob, Input, Notification, StateView as _, SyncEngine,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
@@ -156,11 +155,8 @@ impl EventLoop {
         if self.engine.is_paused() {
             return Ok(FetchState::Paused);
         }
-        let mut remaining = Remaining::default();
-        self.input(FolderInput::FetchFirst {
-            path,
-            remaining: &mut remaining,
-        })?;
+        self.input(Input::FetchFirst(path.clone()))?;
+        let remaining = self.engine.remaining(path);
         if remaining.files > 0 || self.engine.is_installed(path, &self.services.view) {
             return Ok(FetchState::Known(remaining));
         }

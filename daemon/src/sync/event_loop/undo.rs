@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use p2p_sync_core::engine::{
-    CommandError, CommandId, FolderInput, MassInput, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
-    leftovers,
+    Command, CommandError, FolderCommand, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
 };
 
 use super::{EventLoop, LoopError, Waiting};
@@ -25,16 +24,18 @@ impl EventLoop {
             UndoCommand::Restore { target, reply, .. } => self.begin_undo(target, reply)?,
             UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply)?,
             UndoCommand::Leftovers(reply) => {
-                let all = leftovers(&self.engine);
+                let all = self.engine.leftovers();
                 let _ = reply.send(Ok((
                     all.iter().take(MAX_LISTED).cloned().collect(),
                     all.len() as u64,
                 )));
             }
-            UndoCommand::ResolveLeftovers { keep, reply } => self
-                .report_when_durable(reply, |this, id, result| {
-                    this.input(FolderInput::ResolveLeftovers { id, keep, result })
-                })?,
+            UndoCommand::ResolveLeftovers { keep, reply } => {
+                self.submit_for(FolderCommand::ResolveLeftovers { keep }, reply, |it| match it {
+                    Reply::Count(count) => Some(count),
+                    _ => None,
+                })?
+            }
             UndoCommand::Mode(reply) => drop(reply.send(Ok(self.engine.mode()))),
         }
         Ok(())
@@ -45,15 +46,11 @@ impl EventLoop {
         target: Option<UndoTarget>,
         reply: ReplyTo<RestoreReport>,
     ) -> Result<(), LoopError> {
-        let id = self.callers.await_reply(Waiting::Undo(reply));
-        self.input(match target {
-            Some(it) => MassInput::Restore {
-                id,
-                change: (it.device, it.listed),
-                within: it.within.map(|dir| [dir].into()),
-            },
-            None => MassInput::RestoreDeletions { id },
-        })
+        let command = target.map_or(Command::RestoreDeletions, |it| Command::RestoreChanges {
+            change: (it.device, it.listed),
+            within: it.within.map(|dir| [dir].into()),
+        });
+        self.submit(command, Waiting::Undo(reply))
     }
 
     /// Replies with the expected outcomes, once the connected members have said which contents they have.
@@ -114,15 +111,11 @@ impl EventLoop {
             let _ = reply.send(report.map_err(ControlError::from));
         });
     }
+}
 
-    pub(super) fn answer_undo(
-        &mut self,
-        id: CommandId,
-        to: ReplyTo<RestoreReport>,
-        reply: Result<Reply, CommandError>,
-    ) {
-        let report = self.engine.take_restore_report(id);
-        let report = report.map_or_else(|| reply.map(|_| Vec::new()), Ok);
-        let _ = to.send(report.map_err(ControlError::from));
-    }
+pub(super) fn answer_undo(to: ReplyTo<RestoreReport>, reply: Result<Reply, CommandError>) {
+    let _ = to.send(match reply {
+        Ok(Reply::Restored(report)) | Err(CommandError::NotRestored(report)) => Ok(report),
+        reply => reply.map(|_| Vec::new()).map_err(ControlError::from),
+    });
 }

@@ -3,11 +3,30 @@
 //! The watcher tracks these files. The scanner still reads them, but the engine does not publish them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use p2p_sync_core::engine::{Callback, EngineInput, Input, LocalChange, ScrubInput, StateView as _};
+use p2p_sync_core::engine::{Fact, Input, LocalChange, StateView as _, WriteEvidence};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{EventLoop, LoopError, time_zone};
+use crate::watcher::FileWatcher;
+
+/// Answers the engine's questions about suspect files from the watcher's events.
+struct Witness(Arc<FileWatcher>);
+
+impl WriteEvidence for Witness {
+    fn written_at(&self, path: &RelPath, recorded_at: &RelPath) -> Option<i64> {
+        self.0.written_at(path, recorded_at)
+    }
+
+    fn touched_at(&self, path: &RelPath, since: i64) -> Option<i64> {
+        self.0.touched_at(path, since)
+    }
+
+    fn is_linked(&self, path: &RelPath) -> bool {
+        self.0.is_linked(path)
+    }
+}
 
 impl EventLoop {
     /// Passes the scanner's changes to the engine. Unfinished files are marked before their changes and finished ones
@@ -33,14 +52,9 @@ impl EventLoop {
             }
         }
         self.set_unfinished(now.union(&self.unfinished).cloned().collect())?;
-        let watcher = self.services.watcher.clone();
-        self.apply(EngineInput::UtcOffset(time_zone::utc_offset()));
-        self.input(ScrubInput::Changes {
-            changes,
-            written_at: Callback(&|path, from| watcher.written_at(path, from)),
-            touched_at: Callback(&|path, since| watcher.touched_at(path, since)),
-            is_linked: Callback(&|path| watcher.is_linked(path)),
-        })?;
+        self.record(Fact::UtcOffset(time_zone::utc_offset()));
+        let evidence = Box::new(Witness(self.services.watcher.clone()));
+        self.input(Input::LocalChanges(changes, Some(evidence)))?;
         self.set_unfinished(now)
     }
 

@@ -3,7 +3,9 @@
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::purging::{PurgeReport, PurgeStage};
-use p2p_sync_core::engine::{CommandError, FolderState, PeerStatus, Status, VaultErasure, VaultInput};
+use p2p_sync_core::engine::{
+    Command, CommandError, FolderCommand, FolderState, Input, PeerStatus, Reply, Status,
+};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::words::escape;
 
@@ -22,37 +24,37 @@ impl EventLoop {
 pub(super) fn command(this: &mut EventLoop, command: VaultCommand) -> Result<(), LoopError> {
     match command {
         VaultCommand::Set(location, reply) => {
-            let id = this.callers.await_reply(Waiting::Done(reply));
-            this.input(VaultInput::Set {
-                id,
-                location: location.as_deref(),
-            })?;
+            this.submit(Command::SetVault(location.map(Into::into)), Waiting::Done(reply))?
         }
         VaultCommand::Access(group, reply) => {
-            let mut result = Err(CommandError::NoGroup);
-            this.apply(VaultInput::Access {
-                group,
-                result: &mut result,
-            });
-            let _ = reply.send(result);
+            let _ = reply.send(
+                this.services
+                    .view
+                    .together(|view| this.engine.vault_access(group, view)),
+            );
         }
-        VaultCommand::Import(group, events, reply) => {
-            let mut result = Err(CommandError::NoGroup);
-            this.input(VaultInput::Import {
-                group,
-                events: &events,
-                result: &mut result,
-            })?;
-            let _ = reply.send(result);
+        VaultCommand::Import(group, events, to) => {
+            let count = |reply| match reply {
+                Reply::Count(count) => count,
+                _ => 0,
+            };
+            let send = move |reply: Result<Reply, CommandError>| drop(to.send(reply.map(count)));
+            this.submit(
+                FolderCommand::ImportVault(group, events).into(),
+                Waiting::Then(Box::new(send)),
+            )?;
         }
-        VaultCommand::Read(group, is_online) => this.input(VaultInput::Read { group, is_online })?,
+        VaultCommand::Read(group, is_online) => this.input(Input::VaultRead { group, is_online })?,
         VaultCommand::Erasure(reply) => {
-            let mut result = VaultErasure::default();
-            // A failed read is fatal, so the answer is never incomplete.
-            this.input(VaultInput::Erasure { result: &mut result })?;
-            let _ = reply.send(Ok(result));
+            let erasure = this
+                .services
+                .view
+                .together(|view| this.engine.vault_erasure(view));
+            // A failed read ends the loop here, so the answer is never incomplete.
+            this.drain()?;
+            let _ = reply.send(Ok(erasure));
         }
-        VaultCommand::Erased(purges) => this.input(VaultInput::Erased { purges: &purges })?,
+        VaultCommand::Erased(purges) => this.input(Input::VaultErased(purges))?,
     }
     Ok(())
 }

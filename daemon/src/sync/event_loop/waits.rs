@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{BatchNo, CommandId, CopiesInput, CopyDepth, CopyReport, StateView as _};
-use p2p_sync_folder::clock;
+use p2p_sync_core::engine::{
+    BatchNo, CommandError, CommandId, CopyCheck, CopyDepth, CopyReport, Fact, FolderCommand, Input, Reply,
+    StateView as _,
+};
 use tokio::sync::watch;
 
-use super::{EventLoop, LoopError};
+use super::{EventLoop, LoopError, Waiting};
 use crate::sync::api::ReplyTo;
 use crate::sync::api::waiting::{CopyStep, WaitCommand};
 use crate::watcher::Hint;
@@ -20,6 +22,16 @@ const MAX_POLLED_BYTES: u64 = 64 << 20;
 pub(super) struct Waits {
     settling: Vec<(Stage, ReplyTo<Option<String>>)>,
     checks: BTreeMap<CommandId, watch::Sender<CopyStep>>,
+}
+
+impl Waits {
+    /// Sends the report of a check that has ended. Without one, the caller finds its channel closed.
+    pub(super) fn end_check(&mut self, id: CommandId, reply: Result<Reply, CommandError>) {
+        if let (Some(steps), Ok(Reply::Copies(report))) = (self.checks.remove(&id), reply) {
+            let (report, is_done) = (report.into(), true);
+            steps.send_replace(CopyStep { report, is_done });
+        }
+    }
 }
 
 /// What a caller waits for, in this order.
@@ -56,24 +68,26 @@ impl EventLoop {
                 let _ = reply.send(self.outgoing());
             }
             WaitCommand::CheckWithdrawn(paths, steps) => {
-                let id = self.callers.new_command();
-                self.waits.checks.insert(id, steps);
-                self.input(CopiesInput::CheckWithdrawn { id, paths: &paths })?;
+                self.check_copies(CopyCheck::Withdrawn(paths), steps)?
             }
             WaitCommand::CheckCopies { path, depth, steps } => {
                 let row = path.as_ref().and_then(|path| self.services.view.installed(path));
                 let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);
                 let depth = if is_large { CopyDepth::Records } else { depth };
-                let id = self.callers.new_command();
-                self.waits.checks.insert(id, steps);
-                self.input(CopiesInput::Check {
-                    id,
-                    path: path.as_ref(),
-                    depth,
-                })?;
+                let check = path.map_or(CopyCheck::Folder(depth), |path| CopyCheck::File(path, depth));
+                self.check_copies(check, steps)?;
             }
         }
         Ok(())
+    }
+
+    fn check_copies(&mut self, check: CopyCheck, steps: watch::Sender<CopyStep>) -> Result<(), LoopError> {
+        let (id, command) = (
+            self.callers.await_reply(Waiting::Copies),
+            FolderCommand::CheckCopies(check).into(),
+        );
+        self.waits.checks.insert(id, steps);
+        self.input(Input::Command { id, command })
     }
 
     /// Answers the callers whose wait is over. It runs after every event.
@@ -88,16 +102,13 @@ impl EventLoop {
                 let _ = reply.send(Ok(self.scan_problems.unread(&self.engine)));
             }
         }
-        let engine = &mut self.engine;
-        self.waits.checks.retain(|id, steps| {
-            if let Some(report) = engine.take_copy_report(*id) {
-                let (report, is_done) = (Arc::new(report), true);
-                steps.send_replace(CopyStep { report, is_done });
-                return false;
-            }
-            let Some(now) = engine.copy_progress(*id).filter(|_| !steps.is_closed()) else {
-                engine.handle(CopiesInput::Cancel { id: *id }, clock::now(), &self.services.view);
-                return false;
+        for (id, _) in Vec::from_iter(self.waits.checks.extract_if(.., |_, steps| steps.is_closed())) {
+            self.callers.waiting.remove(&id);
+            self.record(Fact::Abandoned(id));
+        }
+        for (id, steps) in &self.waits.checks {
+            let Some(now) = self.engine.copy_progress(*id) else {
+                continue;
             };
             steps.send_if_modified(|step| {
                 let is_news = step.report.files != now.files || step.report.devices != now.devices;
@@ -109,8 +120,7 @@ impl EventLoop {
                 }
                 is_news
             });
-            true
-        });
+        }
         Ok(())
     }
 
@@ -123,7 +133,7 @@ impl EventLoop {
                 Stage::Scanned { .. } if self.has_unscanned_changes() => return Ok(Some(stage)),
                 Stage::Scanned { until_synced: false } => return Ok(None),
                 Stage::Scanned { until_synced: true } => {
-                    self.input(CopiesInput::Compare)?;
+                    self.input(Input::Compare)?;
                     Stage::Synced
                 }
                 Stage::Synced if self.engine.is_syncing() => return Ok(Some(stage)),

@@ -6,7 +6,7 @@ use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use p2p_sync_core::engine::{SelectionInput, SyncEngine};
+use p2p_sync_core::engine::{Input, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::{own_dir, word_file};
 use p2p_sync_platform::ext::OsStrExt as _;
@@ -50,29 +50,32 @@ impl IgnoreState {
         ))
     }
 
-    pub(super) fn restore_kept_back(&self, engine: &mut SyncEngine) {
+    /// Reads the pages of the copy.
+    pub(super) fn read_kept_back(&self) -> Vec<Vec<u8>> {
         let last = if own_dir::resolve(&self.folder, PAGES).exists() {
             u8::MAX
         } else {
             0
         };
-        for page in 0..=last {
+        let pages = (0..=last).filter_map(|page| {
             // Damage withholds every new file until the user releases it, so one failed read is not enough.
             let read = || std::fs::read(page_path(&self.folder, page));
             match read().or_else(|_| read()) {
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) if error.kind() == ErrorKind::NotFound => None,
                 // An unreadable page counts as damaged.
-                copy => engine.restore_kept_back(&copy.unwrap_or_default()),
+                copy => Some(copy.unwrap_or_default()),
             }
-        }
+        });
+        pages.collect()
     }
 
-    pub(super) fn copy_kept_back(&mut self, engine: &mut SyncEngine, services: &Services) {
-        let pages = engine.poll_kept_back_pages();
-        if pages.is_empty() {
-            return;
-        }
-        services.to_scan(ScanCommand::Private(engine.private_files().cloned().collect()));
+    pub(super) fn copy_kept_back(
+        &mut self,
+        pages: BTreeMap<u8, Vec<u8>>,
+        engine: &SyncEngine,
+        services: &Services,
+    ) {
+        send_private_files(engine, services);
         let folder = self.folder.clone();
         let start = || {
             let (sender, receiver) = mpsc::unbounded_channel();
@@ -102,12 +105,14 @@ impl EventLoop {
                 .flatten()
                 .filter(|path| self.engine.is_withheld(path)),
         );
-        self.input(SelectionInput::Release {
-            paths: &released,
-            count: &mut 0,
-        })?;
+        self.input(Input::ReleaseWithheld(released.clone()))?;
         Ok(released.into_iter().collect())
     }
+}
+
+/// Tells the scanner with which files to compare new ones.
+pub(super) fn send_private_files(engine: &SyncEngine, services: &Services) {
+    services.to_scan(ScanCommand::Private(engine.private_files().cloned().collect()));
 }
 
 async fn copy_pages(folder: PathBuf, mut changes: mpsc::UnboundedReceiver<BTreeMap<u8, Vec<u8>>>) {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::sync::api::selection::Amount;
 use p2p_sync_core::engine::{EvictionReport, ExcludeRequest};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -38,9 +39,9 @@ type Steps = mpsc::Sender<Result<LeaveStep, ControlError>>;
 #[derive(Debug)]
 pub(crate) enum SelectionAsk {
     /// Exclude directories; answered when the eviction has ended.
-    Exclude(ExcludeRequest, ReplyTo<()>),
-    /// Return the eviction's results since the last such request.
-    Report(oneshot::Sender<EvictionReport>),
+    Exclude(ExcludeRequest, ReplyTo<EvictionReport>),
+    /// Return the files and bytes that the eviction has removed so far.
+    Progress(oneshot::Sender<(u64, u64)>),
     /// End exclusions; answered when that is durable.
     Include(Vec<RelPath>, ReplyTo<()>),
     /// Read the ignore patterns again.
@@ -133,31 +134,33 @@ impl SelectiveSync {
         self.source
             .ask(Ask::Selection(SelectionAsk::Exclude(request, reply)))?;
         let (mut total, mut removed) = (LeaveStep::default(), Vec::new());
-        loop {
-            let end = timeout(REPORT_INTERVAL, &mut ended).await;
-            let (reply, report) = oneshot::channel();
-            self.source.ask(Ask::Selection(SelectionAsk::Report(reply)))?;
-            let report = report.await.map_err(|_| ControlError::Stopping)?;
-            for (path, node, fingerprint) in report.removed {
-                total.removed.add(fingerprint.size);
-                removed.push(KnownFile {
-                    path,
-                    content: node.content(),
-                    fingerprint,
-                });
+        let report = loop {
+            if let Ok(end) = timeout(REPORT_INTERVAL, &mut ended).await {
+                break end.map_err(|_| ControlError::Stopping)??;
             }
-            total.obstacles_total += report.obstacles.len() as u64;
-            let named = report.obstacles.into_iter().take(MAX_NAMED);
-            total
-                .obstacles
-                .extend(named.map(|(path, reason)| Obstacle { path, reason }));
-            if let Ok(end) = end {
-                end.map_err(|_| ControlError::Stopping)??;
-                return Ok((total, removed));
+            let (reply, progress) = oneshot::channel();
+            self.source.ask(Ask::Selection(SelectionAsk::Progress(reply)))?;
+            let (files, bytes) = progress.await.map_err(|_| ControlError::Stopping)?;
+            // There are none before the first removal, and again after the last.
+            if files > 0 {
+                total.removed = Amount { files, bytes };
             }
             // The caller may have gone, or be slow.
             let _ = steps.try_send(Ok(total.clone()));
+        };
+        total.removed = Amount::default();
+        for (path, node, fingerprint) in report.removed {
+            total.removed.add(fingerprint.size);
+            removed.push(KnownFile {
+                path,
+                content: node.content(),
+                fingerprint,
+            });
         }
+        total.obstacles_total = report.obstacles.len() as u64;
+        let named = report.obstacles.into_iter().take(MAX_NAMED);
+        total.obstacles = named.map(|(path, reason)| Obstacle { path, reason }).collect();
+        Ok((total, removed))
     }
 
     /// Includes directories again.

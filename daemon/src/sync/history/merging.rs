@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use p2p_sync_core::engine::InstallJob;
 use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeWrite};
+use p2p_sync_core::engine::{CommandError, InstallJob};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
@@ -22,11 +22,10 @@ use crate::sync::api::{ControlError, ReplyTo};
 /// A merge task's request to the engine.
 #[derive(Debug)]
 pub(crate) enum MergeAsk {
-    /// Approve a change; `durable` is answered when it may be written.
+    /// Approve a change; answered when it may be written.
     Begin {
         change: MergeChange,
-        reply: oneshot::Sender<Result<MergeWrite, MergeError>>,
-        durable: ReplyTo<()>,
+        reply: ReplyTo<MergeWrite>,
     },
     /// The approved change of this file was not written.
     Cancel(RelPath),
@@ -189,16 +188,11 @@ impl Merges {
         first: Vec<InstallJob>,
     ) -> Result<(), ControlError> {
         let path = change.path().clone();
-        let (durable, is_durable) = oneshot::channel();
-        let write = self
-            .ask_engine(|reply| MergeAsk::Begin {
-                change,
-                reply,
-                durable,
-            })
-            .await?;
-        let MergeWrite { copies, job, .. } = write.map_err(|error| refusal(&path, error))?;
-        is_durable.await.map_err(|_| ControlError::Stopping)??;
+        let write = self.ask_engine(|reply| MergeAsk::Begin { change, reply }).await?;
+        let MergeWrite { copies, job, .. } = write.map_err(|error| match error {
+            ControlError::Command(CommandError::Merge(error)) => refusal(&path, error),
+            other => other,
+        })?;
         let written = async {
             let unchanged = move |source: &Source| {
                 copies

@@ -7,9 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::engine::scrub::ScrubError;
 use p2p_sync_core::engine::{
-    Batch, CommandId, CopiesInput, CopyDepth, LeaveReport, MemberInput, Output, ScrubInput, Write,
+    Batch, Command, CommandId, CopyCheck, CopyDepth, CopyReport, FolderCommand, Input, Output, Reply, Write,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
@@ -60,6 +59,8 @@ struct Claim {
     files: BTreeMap<RelPath, ContentHash>,
     /// The files that other devices have had since the start.
     elsewhere: BTreeSet<(RelPath, ContentHash)>,
+    /// The reply to a check, until the outputs that came with it are carried out.
+    reply: Option<CopyReport>,
 }
 
 impl Claim {
@@ -112,14 +113,8 @@ impl World {
     /// What an observer found in the outputs, or that the command succeeded wrongly.
     pub fn wait_for_others(&mut self, device: usize) -> Result<(), String> {
         let id = self.begin_claim(Reliance::Wait, device);
-        self.give(
-            device,
-            CopiesInput::Check {
-                id,
-                path: None,
-                depth: CopyDepth::Bytes,
-            },
-        );
+        let command = FolderCommand::CheckCopies(CopyCheck::Folder(CopyDepth::Bytes)).into();
+        self.give(device, Input::Command { id, command });
         self.drain(device)
     }
 
@@ -130,7 +125,8 @@ impl World {
     pub fn leave(&mut self, device: usize, successor: Option<usize>) -> Result<(), String> {
         let id = self.begin_claim(Reliance::Leave, device);
         let successor = successor.map(|other| self.devices[other].id);
-        self.give(device, MemberInput::Leave { id, successor });
+        let command = Command::Depart { successor };
+        self.give(device, Input::Command { id, command });
         self.drain(device)
     }
 
@@ -220,8 +216,8 @@ impl World {
         self.pass(REST_MS)?;
         for device in 0..self.devices.len() {
             // A device that is not a member refuses.
-            let (paths, result) = (Vec::new(), &mut Err(ScrubError::NotReady));
-            self.run_input(device, ScrubInput::Start { paths, result })?;
+            let _refused = self.submit(device, CommandId(1 << 44), FolderCommand::Scrub(Vec::new()));
+            self.drain(device)?;
         }
         self.pass(REST_MS)
     }
@@ -238,6 +234,7 @@ impl World {
             id,
             files: synced_files(here),
             elsewhere: BTreeSet::new(),
+            reply: None,
         };
         here.store.pending().for_each(|batch| claim.drop_changed(batch));
         self.claims.open.extend(here.engine.is_some().then_some(claim));
@@ -274,29 +271,34 @@ impl World {
             .iter_mut()
             .filter(|claim| (claim.device, claim.run) == (device, here.run))
         {
-            let Some(engine) = &mut here.engine else { break };
+            let Some(engine) = &here.engine else { break };
             if let Some(Output::Persist(batch)) = output
                 && !batch.writes.contains(&Write::Forget)
             {
                 claim.drop_changed(batch);
             }
-            let outcome = match claim.kind {
-                Reliance::Wait if output.is_none() => {
-                    let report = engine.take_copy_report(claim.id);
-                    report.map(|report| report.describe_lacking().map_or(Ok(None), Err))
+            let reply = match output {
+                Some(Output::Reply { id, reply }) if *id == claim.id => Some(reply.clone()),
+                _ => None,
+            };
+            let outcome = match (claim.kind, reply) {
+                (_, Some(Ok(Reply::Copies(report)))) => {
+                    claim.reply = Some(*report);
+                    None
+                }
+                (Reliance::Wait, None) if output.is_none() => {
+                    (claim.reply.take()).map(|report| report.describe_lacking().map_or(Ok(None), Err))
                 }
                 // The input that completes the check may also outdate files, which only its batch shows.
-                Reliance::Leave if engine.is_leave_unfinished() => {
+                (Reliance::Leave, _) if engine.is_leave_unfinished() => {
                     matches!(output, None | Some(Output::Persist(_))).then_some(Ok(None))
                 }
-                Reliance::Leave => {
-                    let outcome = engine.take_leave_outcome(claim.id);
-                    // A device that is no longer a member cannot ask, and says that it has verified nothing.
-                    let claimed = |report: LeaveReport| report.unverified.map(|_| BTreeMap::new());
-                    outcome.map(|outcome| outcome.map(claimed).map_err(|error| error.to_string()))
+                // A device that is no longer a member cannot ask, and says that it has verified nothing.
+                (_, Some(Ok(Reply::Departed(report)))) => {
+                    Some(Ok(report.unverified.map(|_| BTreeMap::new())))
                 }
-                Reliance::Exclude if matches!(output, Some(Output::Reply { id, .. }) if *id == claim.id) => {
-                    let report = engine.take_eviction_report();
+                (_, Some(Err(error))) => Some(Err(error.to_string())),
+                (_, Some(Ok(Reply::Excluded(report)))) => {
                     let removed = report.removed.into_iter();
                     let removed = removed.filter_map(|(path, node, _)| Some((path, node.content()?)));
                     let obstacles = report.obstacles;
@@ -309,7 +311,7 @@ impl World {
                         Err(format!("{obstacles:?}"))
                     })
                 }
-                Reliance::Wait | Reliance::Exclude => None,
+                _ => None,
             };
             ended.extend(outcome.map(|outcome| (claim.id, outcome)));
         }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::disk::Disk;
 use p2p_sync_core::engine::{
-    Callback, Command, CommandId, EngineInput, EngineOutput, FetchJob, FoundBy, Input, Output, Request,
-    Response, ScrubInput, Write,
+    Command, CommandError, CommandId, Fact, FetchJob, FolderCommand, FoundBy, Input, Output, Reply, Request,
+    Response, StateView, SyncEngine, Write, WriteEvidence,
 };
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::time::Now;
 use p2p_sync_folder::ignore_rules::Rules;
 
 use super::{Event, Moment, OUTPUTS_MAX, Work, World};
@@ -18,6 +20,14 @@ use crate::ticket;
 const CALLS_MAX: u64 = 120;
 /// How long a scrub job takes, in milliseconds.
 const SCRUB_JOB_MS: u64 = 50;
+
+/// Like the daemon, the simulator offers birth times as evidence that a file with a reused inode is new.
+impl WriteEvidence for Disk {
+    fn written_at(&self, path: &RelPath, _: &RelPath) -> Option<i64> {
+        let inode = self.lstat(path).filter(|_| self.habits().has_birth_times);
+        inode.map(|it| it.born_ns)
+    }
+}
 
 impl World {
     pub(super) fn start(&mut self, device: usize) -> Result<(), String> {
@@ -39,16 +49,14 @@ impl World {
         };
         self.wakes.remove(&device);
         self.name_in_trace();
-        self.enable_merges(device);
         self.scrub_reports.remove(&device);
-        self.enable_scrubs(device)?;
         self.trace
             .line(format_args!("{:>8} {device} starts: {recovery:?}", self.time_ms));
         self.last_activity_ms = self.time_ms;
         self.tell(device, Input::IgnoreRules(self.devices[device].rules.clone()))?;
         self.look_after(device);
         if self.plan.shared && device < 2 {
-            self.give(device, EngineInput::Editors(Some([].into())));
+            self.give(device, Input::Fact(Fact::Editors(Some([].into()))));
         }
         let installs = recovery.installs;
         self.tell(device, Input::Start { installs })?;
@@ -84,53 +92,110 @@ impl World {
     }
 
     /// Has a device's engine handle an input; returns whether it is running. The caller drains the outputs.
-    pub fn give<'a>(&mut self, device: usize, input: impl Into<EngineInput<'a>>) -> bool {
+    pub fn give(&mut self, device: usize, mut input: Input) -> bool {
         let here = &mut self.devices[device];
         let now = here.now(self.time_ms);
         let Some(engine) = &mut here.engine else {
             return false;
         };
-        let mut handle = |input: EngineInput<'_>| {
-            self.observers.iter_mut().for_each(|it| it.see_input(&input));
-            engine.handle(input, now, here.store.durable());
-        };
-        match input.into() {
-            // Like the daemon, offer birth times as evidence that a file with a reused inode is new.
-            EngineInput::Basic(Input::LocalChanges(changes)) => {
-                let disk = &here.disk;
-                let born = |path: &RelPath, _: &RelPath| {
-                    let inode = disk.lstat(path).filter(|_| disk.habits().has_birth_times);
-                    inode.map(|it| it.born_ns)
-                };
-                handle(EngineInput::Scrub(ScrubInput::Changes {
-                    changes,
-                    written_at: Callback(&born),
-                    touched_at: Callback(&|_, _| None),
-                    is_linked: Callback(&|_| false),
-                }));
-            }
-            input => handle(input),
+        if let Input::LocalChanges(_, evidence) = &mut input {
+            *evidence = Some(Box::new(here.disk.clone()));
         }
+        self.observers.iter_mut().for_each(|it| it.see_input(&input));
+        engine.handle(input, now, here.store.durable());
         true
+    }
+
+    /// Queries a device's engine; `None` while it is down.
+    pub fn query<T>(
+        &self,
+        device: usize,
+        query: impl FnOnce(&SyncEngine, Now, &dyn StateView) -> T,
+    ) -> Option<T> {
+        let here = &self.devices[device];
+        Some(query(
+            here.engine.as_ref()?,
+            here.now(self.time_ms),
+            here.store.durable(),
+        ))
+    }
+
+    pub(super) const fn new_command(&mut self) -> CommandId {
+        self.next_command += 1;
+        CommandId(self.next_command)
+    }
+
+    /// Gives a command, and returns its refusal, if any. The caller drains the other outputs.
+    pub(super) fn submit(
+        &mut self,
+        device: usize,
+        id: CommandId,
+        command: FolderCommand,
+    ) -> Result<(), CommandError> {
+        let command = command.into();
+        self.give(device, Input::Command { id, command });
+        let here = &mut self.devices[device];
+        let engine = here
+            .engine
+            .as_mut()
+            .ok_or(CommandError::Invalid("The device is not running"))?;
+        here.polled.extend(std::iter::from_fn(|| engine.poll_output()));
+        let is_refusal = |it: &Output| matches!(it, Output::Reply { id: to, reply: Err(_) } if *to == id);
+        match here
+            .polled
+            .iter()
+            .position(is_refusal)
+            .and_then(|at| here.polled.remove(at))
+        {
+            Some(Output::Reply { reply, .. }) => reply.map(drop),
+            _ => Ok(()),
+        }
+    }
+
+    /// Gives a command whose reply nobody waits for, and carries out the outputs.
+    ///
+    /// # Errors
+    /// The device refused, or an observer found a fault.
+    pub fn begin(&mut self, device: usize, command: FolderCommand) -> Result<CommandId, String> {
+        let id = self.new_command();
+        let result = self.submit(device, id, command);
+        self.drain(device)?;
+        result.map(|()| id).map_err(|error| error.to_string())
+    }
+
+    /// Gives a command, and lets time pass until its reply.
+    ///
+    /// # Errors
+    /// As [`Self::begin`], or there is no reply within a minute.
+    pub fn ask(&mut self, device: usize, command: FolderCommand) -> Result<Reply, String> {
+        self.awaited = Some((CommandId(self.next_command + 1), None));
+        self.begin(device, command)?;
+        for _ in 0..60_000 {
+            if let Some((_, Some(reply))) = self.awaited.take_if(|(_, reply)| reply.is_some()) {
+                return reply.map_err(|error| error.to_string());
+            }
+            self.pass(1)?;
+        }
+        Err("The command has no reply".to_owned())
     }
 
     /// Takes what the engine gives until it gives nothing more.
     pub(super) fn drain(&mut self, device: usize) -> Result<(), String> {
+        let mut jobs = Vec::new();
         for _ in 0..OUTPUTS_MAX {
-            let (output, other) = match self.poll(device) {
-                Some(EngineOutput::Basic(output)) => (Some(output), None),
-                other => (None, other),
+            let output = match self.poll(device) {
+                Some(job) if is_job(&job) => {
+                    jobs.push(job);
+                    continue;
+                }
+                output => output,
             };
             if !self.check_claims(device, output.as_ref())? {
                 return Ok(());
             }
             let Some(output) = output else {
                 self.poll_holds(device);
-                let mut next = other;
-                while let Some(output) = next {
-                    self.start_job(device, output);
-                    next = self.poll(device);
-                }
+                jobs.into_iter().for_each(|job| self.start_job(device, job));
                 self.set_alarm(device);
                 return Ok(());
             };
@@ -149,33 +214,26 @@ impl World {
         Err(format!("Device {device} gives outputs without end"))
     }
 
-    fn poll(&mut self, device: usize) -> Option<EngineOutput> {
-        self.devices[device].engine.as_mut()?.poll()
+    fn poll(&mut self, device: usize) -> Option<Output> {
+        let here = &mut self.devices[device];
+        (here.polled.pop_front()).or_else(|| here.engine.as_mut()?.poll_output())
     }
 
-    /// Carries out one of the outputs that follow the basic ones.
-    #[deny(clippy::wildcard_enum_match_arm, reason = "a new output needs an arm")]
-    fn start_job(&mut self, device: usize, output: EngineOutput) {
+    fn start_job(&mut self, device: usize, output: Output) {
         let here = &mut self.devices[device];
         match output {
-            EngineOutput::Basic(output) => unreachable!("{output:?} without an input"),
-            EngineOutput::FetchChanges(changes) => {
+            Output::FetchChanges(changes) => {
                 here.cancelled
                     .extend(changes.cancelled.into_iter().map(|(content, _)| content));
             }
-            EngineOutput::Merge(plan) => {
+            Output::Merge(plan) => {
                 let delay = here.dice.between(1, 1_000);
-                self.later(device, delay, Work::Merge(Box::new(plan)));
+                self.later(device, delay, Work::Merge(plan));
             }
-            EngineOutput::Scrub(job) => self.later(device, SCRUB_JOB_MS, Work::Scrub(job)),
-            EngineOutput::Scrubbed(_, report) => {
-                self.scrub_reports.entry(device).or_default().push_back(report);
-            }
-            // The log, summaries and the store of old versions are not simulated.
-            EngineOutput::Merged(_)
-            | EngineOutput::Damage(_)
-            | EngineOutput::Summary(..)
-            | EngineOutput::Purge(_) => {}
+            Output::Scrub(job) => self.later(device, SCRUB_JOB_MS, Work::Scrub(job)),
+            Output::Scrubbed(report) => self.scrub_reports.entry(device).or_default().push_back(report),
+            // The log, summaries, the copy of the kept-back entries and the store of old versions are not simulated.
+            _ => {}
         }
     }
 
@@ -260,14 +318,10 @@ impl World {
                 }
             }
             Output::DropContent(contents) => self.queue_install(device, InstallTask::Drop(contents)),
-            Output::Install(jobs) => {
+            Output::Install(jobs, context) => {
                 self.devices[device].note_untracked_moves(&jobs);
-                let engine = self.devices[device].engine.as_mut();
-                let context = engine
-                    .map(|engine| engine.take_install_context())
-                    .unwrap_or_default();
                 self.note_local_copies(device, &context);
-                self.queue_install(device, InstallTask::Install(jobs, context));
+                self.queue_install(device, InstallTask::Install(jobs, *context));
             }
             Output::Scan(no) => {
                 self.feed_moved_patterns(device);
@@ -282,10 +336,10 @@ impl World {
                 self.later(device, delay, Work::LookFor(no, paths));
             }
             Output::Reply { id, reply } => {
-                self.write_merge(device, id);
+                self.write_merge(device, id, &reply);
                 self.replied(device, id, reply);
             }
-            Output::Notify(_) => {}
+            job => self.start_job(device, job),
         }
         Ok(())
     }
@@ -343,15 +397,14 @@ impl World {
         if due <= now.boot {
             self.trace
                 .line(format_args!("{:>8} {device} wakes: {reason}", self.time_ms));
-            self.give(device, EngineInput::Timeout);
+            self.give(device, Input::Timeout);
         }
         self.drain(device)
     }
 
     /// Asks a device something in its user's name.
     pub(super) fn command(&mut self, device: usize, command: Command) -> Result<CommandId, String> {
-        self.next_command += 1;
-        let id = CommandId(self.next_command);
+        let id = self.new_command();
         self.tell(device, Input::Command { id, command })?;
         Ok(id)
     }
@@ -370,7 +423,7 @@ fn is_activity(output: &Output) -> bool {
     match output {
         Output::Persist(_)
         | Output::Fetch(_)
-        | Output::Install(_)
+        | Output::Install(..)
         | Output::Rescan(_)
         | Output::Look { .. }
         | Output::Gossip(_) => true,
@@ -389,6 +442,42 @@ fn is_activity(output: &Output) -> bool {
             let idle = matches!(response, Response::Same | Response::Ack | Response::Refused(_));
             !idle && !matches!(response, Response::Removed { .. })
         }
-        Output::Scan(_) | Output::Notify(_) | Output::DropContent(_) => false,
+        _ => false,
+    }
+}
+
+/// Returns whether an output is one of those that the engine returns after all others.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    reason = "a new output needs an arm here, and one that carries it out"
+)]
+const fn is_job(output: &Output) -> bool {
+    match output {
+        Output::KeptBack(_)
+        | Output::Summary(..)
+        | Output::FetchChanges(_)
+        | Output::Merge(_)
+        | Output::Merged(_)
+        | Output::Scrub(_)
+        | Output::Damage(_)
+        | Output::Scrubbed(_)
+        | Output::Purge(_) => true,
+        Output::Persist(_)
+        | Output::Request { .. }
+        | Output::Respond { .. }
+        | Output::Gossip(_)
+        | Output::Members(_)
+        | Output::Announce { .. }
+        | Output::SeekLan
+        | Output::Dial { .. }
+        | Output::Undial { .. }
+        | Output::Fetch(_)
+        | Output::DropContent(_)
+        | Output::Install(..)
+        | Output::Scan(_)
+        | Output::Rescan(_)
+        | Output::Look { .. }
+        | Output::Reply { .. }
+        | Output::Notify(_) => false,
     }
 }

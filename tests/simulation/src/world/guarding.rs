@@ -1,7 +1,7 @@
 //! Users who empty their folders unobserved, and their answers to the mass-delete guard.
 
 use p2p_sync_core::access::Role;
-use p2p_sync_core::engine::{Batch, Command, CommandId, FolderInput, FolderState, Write, leftovers};
+use p2p_sync_core::engine::{Batch, Command, FolderCommand, FolderState, Write};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::Item;
 
@@ -82,18 +82,14 @@ impl World {
         Ok(())
     }
 
-    /// Runs `syncctl leftovers keep` or `discard`; returns the number of files that it settled.
-    pub(super) fn resolve_leftovers(&mut self, device: usize, keep: bool) -> Result<u64, String> {
-        self.next_command += 1;
-        let (id, mut settled) = (CommandId(self.next_command), Ok(0));
-        let result = &mut settled;
-        self.give(device, FolderInput::ResolveLeftovers { id, keep, result });
+    /// Runs `syncctl leftovers keep` or `discard`.
+    pub(super) fn resolve_leftovers(&mut self, device: usize, keep: bool) -> Result<(), String> {
         self.trace.line(format_args!(
-            "{:>8} {device} keeps leftovers: {keep}, {settled:?}",
+            "{:>8} {device} keeps leftovers: {keep}",
             self.time_ms
         ));
-        self.drain(device)?;
-        settled.map_err(|error| error.to_string())
+        self.begin(device, FolderCommand::ResolveLeftovers { keep })
+            .map(drop)
     }
 
     /// Many files were deleted or rewritten by one device: some day somebody says whether that was meant.
@@ -223,7 +219,7 @@ impl World {
 
 fn asks_about_leftovers(device: &Device) -> bool {
     device.engine.as_ref().is_some_and(|engine| {
-        !leftovers(engine).is_empty()
+        !engine.leftovers().is_empty()
             && matches!(engine.status().state, FolderState::Syncing | FolderState::InSync)
     })
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{Command, FolderInput, LockCommand, LockReply};
+use p2p_sync_core::engine::{Command, CommandId, FolderCommand, LockCommand, LockReply};
 use p2p_sync_core::ids::Dot;
 use p2p_sync_core::ledger::Policy;
 use p2p_sync_core::lock::{Resource, Token};
@@ -108,8 +108,7 @@ impl World {
                 wait: Duration::from_millis(ms("wait")?.unwrap_or(0)),
             },
             ["unlock", "outdated", "files"] => {
-                let files = &mut Ok(Vec::new());
-                self.give(device, FolderInput::UnlockOutdated { path: None, files });
+                let _refused = self.submit(device, CommandId(1 << 44), FolderCommand::UnlockOutdated(None));
                 return self.drain(device);
             }
             ["unlock", at] => LockCommand::Release {

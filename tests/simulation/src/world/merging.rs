@@ -5,10 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::engine::merging::{
-    MergeChange, MergeError, MergePlan, MergeRules, MergeWrite, Unmerge, merges_of,
-};
-use p2p_sync_core::engine::{CommandId, FoundBy, MergeInput};
+use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeWrite, Unmerge, merges_of};
+use p2p_sync_core::engine::{CommandError, CommandId, FolderCommand, FoundBy, Input, Reply};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 
@@ -30,7 +28,7 @@ pub(super) struct Merges {
     /// Every text, with the lines deleted on the way to it. It also stands in for the daemon's copies of ancestors.
     texts: BTreeMap<ContentHash, (String, BTreeSet<String>)>,
     /// Approved writes that wait until the approval is durable.
-    approved: BTreeMap<CommandId, (MergeWrite, Vec<u8>)>,
+    approved: BTreeMap<CommandId, Vec<u8>>,
     /// The plan behind the last approved write of each file; `None` for an undo.
     plans: BTreeMap<(usize, RelPath), Option<MergePlan>>,
 }
@@ -207,13 +205,6 @@ impl World {
 
 /// The daemon's part.
 impl World {
-    pub(super) fn enable_merges(&mut self, device: usize) {
-        let rules = MergeRules::new(self.plan.has_action(POPULATE_TEXTS));
-        if let Some(engine) = &mut self.devices[device].engine {
-            engine.set_merge_rules(rules);
-        }
-    }
-
     pub(super) fn run_merge(&mut self, device: usize, plan: &MergePlan) -> Result<(), String> {
         let contents = plan.contents().into_keys();
         let contents = contents.filter_map(|content| Some((content, self.read_text(device, &content)?)));
@@ -231,7 +222,7 @@ impl World {
             plan.path()
         ));
         if begun.is_err() {
-            self.give(device, MergeInput::Finish { plan, result: begun });
+            self.give(device, Input::MergeFinished(plan.clone().into(), begun));
         }
         self.drain(device)
     }
@@ -243,33 +234,26 @@ impl World {
         bytes: Vec<u8>,
         plan: Option<&MergePlan>,
     ) -> Result<(), MergeError> {
-        self.next_command += 1;
-        let (id, node) = (CommandId(self.next_command), change.node().clone());
-        let mut write = Err(MergeError::Busy);
-        self.give(
-            device,
-            MergeInput::Begin {
-                id,
-                change,
-                result: &mut write,
-            },
-        );
-        let write = write?;
+        let (id, node, path) = (self.new_command(), change.node().clone(), change.path().clone());
+        match self.submit(device, id, FolderCommand::BeginMerge(change)) {
+            Ok(()) => {}
+            Err(CommandError::Merge(error)) => return Err(error),
+            Err(_) => return Err(MergeError::Busy),
+        }
         if let Some(stood) = &mut self.devices[device].stood {
             stood.insert(node);
         }
-        self.merges
-            .plans
-            .insert((device, write.job.path.clone()), plan.cloned());
-        self.merges.approved.insert(id, (write, bytes));
+        self.merges.plans.insert((device, path), plan.cloned());
+        self.merges.approved.insert(id, bytes);
         Ok(())
     }
 
     /// Starts the write that waits for this reply, if there is one.
-    pub(super) fn write_merge(&mut self, device: usize, id: CommandId) {
-        let Some((write, bytes)) = self.merges.approved.remove(&id) else {
+    pub(super) fn write_merge(&mut self, device: usize, id: CommandId, reply: &Result<Reply, CommandError>) {
+        let (Some(bytes), Ok(Reply::MergeBegun(write))) = (self.merges.approved.remove(&id), reply) else {
             return;
         };
+        let write = MergeWrite::clone(write);
         let here = &mut self.devices[device];
         if write
             .copies
@@ -293,11 +277,11 @@ impl World {
     ) -> Result<(), String> {
         let plan = self.merges.plans.remove(&(device, path.clone())).flatten();
         if !is_written {
-            self.give(device, MergeInput::Cancel { path: &path });
+            self.give(device, Input::MergeCancelled(path.clone()));
         }
         if let Some(plan) = &plan {
             let result = is_written.then_some(()).ok_or(MergeError::Unavailable);
-            self.give(device, MergeInput::Finish { plan, result });
+            self.give(device, Input::MergeFinished(plan.clone().into(), result));
         }
         self.look_after(device);
         self.later(device, 1, Work::Look(vec![path], FoundBy::Look));

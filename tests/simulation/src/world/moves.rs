@@ -62,7 +62,7 @@ impl World {
             ["stop"] => self.crash(device, false)?,
             ["start"] => self.start(device)?,
             ["rebind"] => self.devices[device].rebind(),
-            [verb @ ("keep" | "discard")] => drop(self.resolve_leftovers(device, verb == "keep")?),
+            [verb @ ("keep" | "discard")] => self.resolve_leftovers(device, verb == "keep")?,
             [verb @ ("pause" | "resume")] => {
                 let (id, paused) = (CommandId(1 << 42), verb == "pause");
                 let command = Command::SetPaused { paused };

@@ -58,7 +58,11 @@ impl World {
     }
 
     pub(super) fn replied(&mut self, device: usize, id: CommandId, reply: Result<Reply, CommandError>) {
+        if let Some((_, slot)) = self.awaited.as_mut().filter(|(awaited, _)| *awaited == id) {
+            *slot = Some(reply.clone());
+        }
         match reply {
+            Ok(Reply::Scrubbed(report)) => self.scrub_reports.entry(device).or_default().push_back(*report),
             Ok(Reply::Invited { group, secret }) => {
                 if let Some(guest) = self.invite_asked.remove(&id) {
                     let text = ticket::print(group, secret, &[device]);

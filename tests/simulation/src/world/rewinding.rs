@@ -1,7 +1,7 @@
 //! Takes changes back by the core's plan, as the daemon's rewind does.
 
 use p2p_sync_core::engine::rewind::{Facts, Plan, Reason, Reversal, RewindRequest, RewindStep, Timeline};
-use p2p_sync_core::engine::{FoundBy, MassInput};
+use p2p_sync_core::engine::{Fact, FoundBy, Input};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::ledger::Header;
@@ -161,7 +161,10 @@ impl World {
     }
 
     pub(super) fn set_rewinding(&mut self, device: usize, is_rewinding: bool) {
-        self.give(device, MassInput::Rewinding(is_rewinding.then(Rewind::default)));
+        self.give(
+            device,
+            Input::Fact(Fact::Rewinding(is_rewinding.then(Rewind::default))),
+        );
     }
 
     /// Refuses what the installer would: a missing parent, an unexpected entry, or a directory that is not empty.

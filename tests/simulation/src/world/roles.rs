@@ -2,7 +2,7 @@
 
 use p2p_sync_core::access::{GrantFlags, Role, Scopes};
 use p2p_sync_core::engine::{
-    Command, CommandId, Cut, FolderInput, FolderState, MembersCommand, Membership, Removal, held_entries,
+    Command, Cut, FolderCommand, FolderState, MembersCommand, Membership, Removal, SyncEngine,
 };
 use p2p_sync_core::rel_path::RelPath;
 
@@ -64,7 +64,7 @@ impl World {
     pub(super) fn decide_all_held(&mut self) -> Result<(), String> {
         for device in (0..self.devices.len()).cycle().take(3 * self.devices.len()) {
             let here = &mut self.devices[device];
-            let held = here.engine.iter().flat_map(held_entries);
+            let held = here.engine.iter().flat_map(SyncEngine::held_entries);
             let held: Vec<RelPath> = held.cloned().collect();
             if held.is_empty() || here.status().state == FolderState::Removed {
                 continue;
@@ -92,31 +92,22 @@ impl World {
         device: usize,
         within: Option<&RelPath>,
         accept: bool,
-    ) -> Result<Vec<RelPath>, String> {
+    ) -> Result<(), String> {
         let here = &mut self.devices[device];
         if let (Some(stood), Some(engine)) = (here.stood.as_mut().filter(|_| accept), &here.engine) {
-            let rows = held_entries(engine)
+            let rows = engine
+                .held_entries()
                 .iter()
                 .filter_map(|path| here.store.durable().installed.get(path));
             stood.extend(rows.map(|row| row.entry.node.clone()));
         }
-        self.next_command += 1;
-        let (id, mut decided) = (CommandId(self.next_command), Ok(Vec::new()));
-        self.give(
-            device,
-            FolderInput::DecideHeld {
-                id,
-                within,
-                accept,
-                result: &mut decided,
-            },
-        );
         self.trace.line(format_args!(
-            "{:>8} {device} accepts held files: {accept}, {decided:?}",
+            "{:>8} {device} accepts held files: {accept}",
             self.time_ms
         ));
-        self.drain(device)?;
-        decided.map_err(|error| error.to_string())
+        let within = within.cloned();
+        self.begin(device, FolderCommand::DecideHeld { within, accept })
+            .map(drop)
     }
 
     pub(super) fn member_step(&mut self, device: usize, words: &[&str]) -> Result<(), String> {

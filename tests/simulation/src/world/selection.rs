@@ -3,7 +3,7 @@
 //! When the group has come to rest, every device includes everything again. The usual invariants then show that no eviction
 //! became a deletion or removed a last copy.
 
-use p2p_sync_core::engine::{ExcludeRequest, SelectionInput};
+use p2p_sync_core::engine::{CommandId, ExcludeRequest, FolderCommand, Input};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{Reliance, World};
@@ -22,18 +22,12 @@ impl World {
             ExcludeRequest::default(),
         );
         request.dirs.push(dir.clone());
-        let mut result = Ok(());
-        let input = SelectionInput::Exclude {
-            id,
-            request,
-            result: &mut result,
-        };
-        let result = self.give(device, input).then_some(result);
+        let result = self.submit(device, id, FolderCommand::Exclude(request));
         self.trace.line(format_args!(
             "{:>8} {device} excludes {dir}: {result:?}",
             self.time_ms
         ));
-        if result != Some(Ok(())) {
+        if result.is_err() {
             self.cancel_claim(id);
         }
         self.drain(device)
@@ -44,12 +38,7 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn include(&mut self, device: usize, dirs: &[RelPath]) -> Result<(), String> {
-        let mut result = Ok(());
-        let input = SelectionInput::Include {
-            dirs,
-            result: &mut result,
-        };
-        let result = self.give(device, input).then_some(result);
+        let result = self.submit(device, CommandId(1 << 44), FolderCommand::Include(dirs.to_vec()));
         self.trace.line(format_args!(
             "{:>8} {device} includes {dirs:?}: {result:?}",
             self.time_ms
@@ -62,7 +51,7 @@ impl World {
     /// # Errors
     /// What an observer found in the outputs.
     pub fn set_opt_in(&mut self, device: usize, is_opt_in: bool) -> Result<(), String> {
-        self.give(device, SelectionInput::OptIn { is_opt_in });
+        self.give(device, Input::OptIn(is_opt_in));
         self.drain(device)
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use p2p_sync_core::engine::{Batch, FetchFailure, FetchJob, FoundBy, Input, SelectionInput, Write};
+use p2p_sync_core::engine::{Batch, FetchFailure, FetchJob, FoundBy, Input, Write};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::scanner::{ScanError, ScanReport};
@@ -123,23 +123,18 @@ impl World {
             Some(Report::Sightings(sightings)) => {
                 self.trace
                     .line(format_args!("{:>8} {device} < {sightings:?}", self.time_ms));
-                self.give(
-                    device,
-                    SelectionInput::Sightings {
-                        sightings: &sightings,
-                    },
-                );
+                self.give(device, Input::Sightings(sightings));
                 self.drain(device)
             }
             Some(Report::Input(input)) => {
                 let mut input = *input;
-                if let Input::LocalChanges(changes) = &mut input {
+                if let Input::LocalChanges(changes, _) = &mut input {
                     let loses = &mut self.devices[device].loses;
                     changes
                         .retain(|change| loses.extract_if(.., |path| *path == change.path).next().is_none());
                 }
                 let finished = matches!(input, Input::ScanFinished(_));
-                let Input::LocalChanges(changes) = &input else {
+                let Input::LocalChanges(changes, _) = &input else {
                     self.tell(device, input)?;
                     if finished {
                         self.see_what_is_held(device);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use p2p_sync_core::engine::{CommandError, CommandId, VaultAccess, VaultInput, VaultSetting};
+use p2p_sync_core::engine::{Command, CommandId, FolderCommand, Input, VaultAccess, VaultSetting};
 use p2p_sync_core::ids::{ContentHash, DeviceId, EventId, GroupId};
 use p2p_sync_core::ledger::{Header, Item, SignedEvent};
 
@@ -65,7 +65,8 @@ impl World {
     /// What an observer found in the outputs.
     pub fn set_vault(&mut self, device: usize, location: Option<&[u8]>) -> Result<(), String> {
         let id = CommandId(1 << 43);
-        self.give(device, VaultInput::Set { id, location });
+        let command = Command::SetVault(location.map(Vec::from));
+        self.give(device, Input::Command { id, command });
         self.drain(device)
     }
 
@@ -141,31 +142,20 @@ impl World {
         !self.healed && self.vault.dice.percent(FAULTS)
     }
 
-    fn tell_vault(&mut self, device: usize, input: VaultInput<'_>) -> Result<(), String> {
-        self.trace
-            .line(format_args!("{:>8} {device} < {input:?}", self.time_ms));
-        self.give(device, input);
-        self.drain(device)
-    }
-
     /// Starts a read if there is news, or offers the next page of one; otherwise uploads.
     fn read_vault(&mut self, device: usize, group: GroupId) -> Result<(), String> {
         if let Some(mut inbox) = self.task(device).inbox.take() {
             let rest = inbox.split_off(self.vault.dice.index(8).saturating_add(1).min(inbox.len()));
-            let (events, result) = (&inbox[..], &mut Ok(0));
-            self.tell_vault(
-                device,
-                VaultInput::Import {
-                    group,
-                    events,
-                    result,
-                },
-            )?;
+            let (id, command) = (
+                CommandId(1 << 44),
+                FolderCommand::ImportVault(group, inbox.clone()).into(),
+            );
+            self.tell(device, Input::Command { id, command })?;
             self.task(device).inbox = (!inbox.is_empty()).then_some(rest);
             return match inbox.is_empty() {
-                true => self.tell_vault(
+                true => self.tell(
                     device,
-                    VaultInput::Read {
+                    Input::VaultRead {
                         group,
                         is_online: true,
                     },
@@ -175,9 +165,9 @@ impl World {
         }
         if self.is_faulty() {
             self.task(device).read = None;
-            return self.tell_vault(
+            return self.tell(
                 device,
-                VaultInput::Read {
+                Input::VaultRead {
                     group,
                     is_online: false,
                 },
@@ -197,15 +187,10 @@ impl World {
             };
             return Ok(());
         }
-        let mut access = Err(CommandError::Busy);
-        self.give(
-            device,
-            VaultInput::Access {
-                group,
-                result: &mut access,
-            },
-        );
-        if let Ok(access) = access {
+        let here = &self.devices[device];
+        if let Some(engine) = &here.engine
+            && let Ok(access) = engine.vault_access(group, here.store.durable())
+        {
             self.upload(device, access);
         }
         Ok(())

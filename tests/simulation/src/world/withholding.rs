@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use p2p_sync_core::engine::{FolderState, SelectionInput};
+use p2p_sync_core::engine::{FolderState, Input};
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
@@ -197,13 +197,7 @@ impl World {
         self.consent(device, |path| {
             paths.iter().any(|top| path == top || path.is_below(top))
         });
-        self.give(
-            device,
-            SelectionInput::Release {
-                paths: &paths.iter().cloned().collect(),
-                count: &mut 0,
-            },
-        );
+        self.give(device, Input::ReleaseWithheld(paths.iter().cloned().collect()));
         self.drain(device)
     }
 

@@ -2,104 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::callback::Callback;
 use crate::engine::SyncEngine;
 use crate::engine::folder::follow::hidden::HiddenEdit;
 use crate::engine::folder::publish::lost::LostChanges;
-use crate::engine::folder::publish::withdrawing::last_withdrawn;
 use crate::engine::folder::revived::{self, RevivedDir};
-use crate::engine::io::{CommandId, CopyDepth, CopyReport, FileAt, FolderState, StateView, UnseenRemoval};
-use crate::engine::peers::holders::Scope;
-use crate::ids::{ContentHash, DeviceId};
+use crate::engine::io::{CommandId, CopyReport, FileAt, FolderState, StateView, UnseenRemoval};
+use crate::ids::DeviceId;
 use crate::rel_path::RelPath;
-use crate::time::Now;
-
-/// Checks of the other devices' copies.
-#[derive(Debug)]
-pub enum CopiesInput<'a> {
-    /// See [`SyncEngine::check_copies`].
-    Check {
-        id: CommandId,
-        path: Option<&'a RelPath>,
-        depth: CopyDepth,
-    },
-    /// Like `Check`, by the members' records, for the synced files at these paths whose content `filter` accepts. Adds those
-    /// files to `asked`.
-    CheckSaves {
-        id: CommandId,
-        paths: &'a [RelPath],
-        filter: Callback<'a, dyn Fn(&ContentHash) -> bool + 'a>,
-        asked: &'a mut Vec<FileAt>,
-    },
-    /// Asks each connected member about the files that this device last withdrew at up to 100 paths. One that answers
-    /// [`LeftOut`](crate::engine::CopyState::LeftOut) may still have one.
-    CheckWithdrawn { id: CommandId, paths: &'a [RelPath] },
-    /// See [`SyncEngine::cancel_copy_check`].
-    Cancel { id: CommandId },
-    /// Asks the connected members for events that this device lacks. It is not in sync until they have answered.
-    Compare,
-}
-
-impl CopiesInput<'_> {
-    pub(super) fn apply(self, engine: &mut SyncEngine, now: Now, view: &dyn StateView) {
-        match self {
-            Self::Check { id, path, depth } => engine.with(now, view, |parts, cx| {
-                let scope = path.map_or(Scope::Folder(None), |path| {
-                    Scope::Poll(parts.folder.file_to_keep(path, cx).into_iter().collect())
-                });
-                (parts.peers).start_check(id, scope, depth, &parts.global, &parts.folder, cx);
-            }),
-            Self::CheckSaves {
-                id,
-                paths,
-                filter,
-                asked,
-            } => engine.with(now, view, |parts, cx| {
-                let files = paths
-                    .iter()
-                    .filter_map(|path| parts.folder.file_to_keep(path, cx));
-                let files: Vec<_> = files.filter(|(file, _)| (filter.0)(&file.content)).collect();
-                asked.extend(files.iter().map(|(file, _)| file.clone()));
-                let scope = Scope::Saves(files);
-                (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
-            }),
-            Self::CheckWithdrawn { id, paths } => engine.with(now, view, |parts, cx| {
-                let files = paths.iter().cloned().filter_map(|path| {
-                    let content = last_withdrawn(&path, &parts.global, cx.store())?.content()?;
-                    Some((FileAt { path, content }, 0))
-                });
-                let scope = Scope::Poll(files.collect());
-                (parts.peers).start_check(id, scope, CopyDepth::Records, &parts.global, &parts.folder, cx);
-            }),
-            Self::Cancel { id } => engine.cancel_copy_check(id),
-            Self::Compare => engine.with(now, view, |parts, cx| parts.peers.compare_now(&parts.global, cx)),
-        }
-    }
-}
 
 impl SyncEngine {
-    /// Starts to check that a connected member has each synced file of this device or, with a `path`, what each of them has of
-    /// that file. No reply follows: poll [`take_copy_report`](Self::take_copy_report).
-    pub fn check_copies(
-        &mut self,
-        id: CommandId,
-        path: Option<&RelPath>,
-        depth: CopyDepth,
-        now: Now,
-        view: &dyn StateView,
-    ) {
-        self.handle(CopiesInput::Check { id, path, depth }, now, view);
-    }
-
-    /// Returns what a check has found so far; `None` if it was collected or cancelled, or this device has left the group.
+    /// Returns what a check has found so far; `None` once it has ended.
     #[must_use]
     pub fn copy_progress(&self, id: CommandId) -> Option<&CopyReport> {
         self.parts.peers.check_progress(id)
-    }
-
-    /// Returns the result of a check that has ended, once.
-    pub fn take_copy_report(&mut self, id: CommandId) -> Option<CopyReport> {
-        self.parts.peers.take_check(id).map(|(_, report)| report)
     }
 
     /// Returns the paths that a connected member lacks, if it has reported to have everything else that is known here.
@@ -109,16 +24,17 @@ impl SyncEngine {
         peers.get(device)?.receipt.as_ref()?.paths_at(peers.digest?)
     }
 
-    /// Abandons a check.
-    pub fn cancel_copy_check(&mut self, id: CommandId) {
-        self.parts.peers.cancel_check(id);
-    }
-
     /// Returns whether the folder's state is scanning or syncing; cheaper than [`status`](Self::status).
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         let state = (self.parts.peers).folder_state(false, &self.parts.global, &self.parts.folder);
         matches!(state, FolderState::Scanning | FolderState::Syncing)
+    }
+
+    /// Returns the synced file at a path and its size, unless a newer version of the group is about to replace it.
+    #[must_use]
+    pub fn synced_file(&self, path: &RelPath, view: &dyn StateView) -> Option<(FileAt, u64)> {
+        self.parts.folder.file_to_keep(path, self.store(view))
     }
 }
 
@@ -155,12 +71,6 @@ impl LostChanges {
     #[must_use]
     pub const fn of(engine: &SyncEngine) -> Option<&Self> {
         engine.parts.folder.lost.as_ref()
-    }
-
-    /// Tells an engine that starts in a new directory when the former one was found deleted, in milliseconds since 1970. The
-    /// deletions that led up to that are taken back.
-    pub const fn note_lost_folder(engine: &mut SyncEngine, wall_ms: u64) {
-        engine.parts.folder.lost_at_ms = Some(wall_ms);
     }
 }
 

@@ -1,38 +1,21 @@
 //! The status and enforcement of locks, the users who cause them, and the choice and recovery of voters.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
-use super::members::MemberInput;
 use crate::access::Role;
 use crate::engine::SyncEngine;
-use crate::engine::global::editors::{Editor, Editors};
-use crate::engine::io::{CommandId, StateView};
+use crate::engine::io::StateView;
 use crate::engine::locks::status::{Break, BrokenLock, LockStatus, VoterStatus};
 use crate::fold::Fences;
 use crate::ids::DeviceId;
 use crate::ledger::Policy;
 use crate::lock::quorum;
 use crate::rel_path::RelPath;
-use crate::time::Now;
 
 /// How long a broken lock is reported after this device learned of it: over a weekend.
 const REPORT_MS: u64 = 3 * 24 * 3_600_000;
 
 impl SyncEngine {
-    /// Makes locked files read-only even without [`keeps_modes`](crate::engine::EngineConfig::keeps_modes). Call it before the
-    /// first input.
-    pub const fn enforce_locks(&mut self) {
-        self.parts.global.enforces_locks = true;
-    }
-
-    /// Sets who is editing which file through a file server; `None` if none shares the folder. In a shared folder, a save never
-    /// supersedes this device's conflict copies.
-    pub fn set_editors(&mut self, files: Option<BTreeMap<RelPath, Editor>>) {
-        self.parts.folder.is_shared = files.is_some();
-        self.parts.global.editors = files.map(Editors::new);
-    }
-
     /// Returns the files of a shared folder that are read-only until their new versions are installed.
     #[must_use]
     pub const fn outdated_files(&self) -> &BTreeSet<RelPath> {
@@ -106,18 +89,6 @@ impl SyncEngine {
             needed,
             broken: recent.map(report).collect(),
         }
-    }
-
-    /// Lets this device, while it is an owner, choose the lock voters unless an owner has set them. A member becomes a voter only
-    /// after it has been online for `probation` in total.
-    pub const fn manage_voters(&mut self, probation: Duration) {
-        self.parts.election.automatic.probation = Some(probation);
-    }
-
-    /// Returns the group to automatic voters, starting with the best members that are online. The reply is that of
-    /// [`LockCommand::SetVoters`](crate::engine::LockCommand::SetVoters).
-    pub fn set_automatic_voters(&mut self, id: CommandId, is_forced: bool, now: Now, view: &dyn StateView) {
-        self.handle(MemberInput::AutomateVoters { id, is_forced }, now, view);
     }
 
     /// If this device is a lock voter that is recovering its state, returns the names of the offline members that it waits for.

@@ -4,14 +4,14 @@ use crate::engine::context::Context;
 use crate::engine::coordinator::Parts;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{
-    Batch, BatchNo, CommandError, EngineConfig, Input, Output, Recovered, RecoverySecret, StateView,
+    Batch, BatchNo, CommandError, EngineConfig, Fact, Input, Output, OwnLogSize, Recovered, RecoverySecret,
+    StateView,
 };
 use crate::engine::replica::accept::Refused;
 use crate::engine::replica::rebuild::REBUILD;
 use crate::engine::replica::rebuild::backup::Backup;
-use crate::engine::replica::rollback::{OwnLogName, OwnLogSize};
+use crate::engine::replica::rollback::OwnLogName;
 use crate::engine::replica::vault::VaultSetting;
-use crate::engine::replica::{COMPARE, COMPARE_NOW};
 use crate::engine::{SyncEngine, codec};
 use crate::ids::DeviceId;
 use crate::ledger::SignedEvent;
@@ -47,7 +47,7 @@ impl Rebuilder {
         for (name, value) in settings {
             engine.pending.set_setting(name, Some(value));
         }
-        engine.return_to_group(group);
+        engine.record(Fact::StoreLost(group));
         engine.parts.folder.state.phase = Phase::CatchingUp;
         Self {
             engine,
@@ -127,7 +127,7 @@ impl Rebuilder {
     /// Returns the last batch. With `has_peers` the engine waits for a member, since the known log sizes may be outdated.
     pub fn finish(mut self, has_peers: bool, now: Now, view: &dyn StateView) -> Option<Batch> {
         if !has_peers {
-            self.engine.rebuild_without_peers();
+            self.engine.record(Fact::NoPeersForRebuild);
         }
         self.step(now, view, |parts, cx| parts.voting.joined_as_voter(cx))
     }
@@ -206,7 +206,7 @@ impl OwnLogNotes {
         let log = engine.own_log_name();
         if log != self.expected {
             self.expected = log;
-            engine.expect_own_log(log.as_ref().map(known).unwrap_or_default());
+            engine.record(Fact::OwnLog(log.as_ref().map(known).unwrap_or_default()));
         }
         // A batch of the group that was left is no evidence about the log in the group that was joined.
         let log = log.filter(|log| log_then.as_ref() == Some(log))?;
@@ -224,14 +224,5 @@ impl SyncEngine {
     #[must_use]
     pub const fn is_rebuilding(&self) -> bool {
         self.parts.global.replica.rebuild.is_some()
-    }
-
-    /// Ends a rebuild with the events that are here, if they include this device's admission. Call it before [`Input::Start`].
-    pub fn rebuild_without_peers(&mut self) {
-        if self.is_rebuilding() && self.parts.global.replica.my_role().is_some() {
-            self.parts.global.replica.end_rebuild(&mut self.pending);
-            self.parts.joining.compare_now = true;
-            self.pending.set_setting(COMPARE, Some(COMPARE_NOW.to_vec()));
-        }
     }
 }

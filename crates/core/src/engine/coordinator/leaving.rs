@@ -12,6 +12,7 @@ use crate::engine::locks::status::Breaks;
 use crate::engine::locks::voting::Voting;
 use crate::engine::membership::LEFT;
 use crate::engine::membership::commands::plan_succession;
+use crate::engine::membership::leaving::Leaving;
 use crate::engine::membership::leaving::{Attempt, Step};
 use crate::engine::replica::group::departures::departure_item;
 use crate::ids::{DeviceId, GroupId};
@@ -69,13 +70,13 @@ impl Parts {
                 .map_err(LeaveError::from),
             Ok(Step::Done) => {
                 let outcome = self.delete_group_state(attempt.report, cx);
-                return self.leaving.finish(attempt.command, outcome, cx);
+                return cx.reply(command, Leaving::reply(outcome));
             }
             Err(error) => Err(error),
         };
         match waiting {
             Ok(reason) => self.leaving.wait(attempt, reason, cx),
-            Err(error) => self.leaving.finish(command, Err(error), cx),
+            Err(error) => cx.reply(command, Leaving::reply(Err(error))),
         }
         if !self.leaving.is_active() {
             self.peers.cancel_check(command);

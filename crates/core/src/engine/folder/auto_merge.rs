@@ -18,7 +18,8 @@ use crate::encoding::ShapeError;
 use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::Context;
-use crate::engine::merging::{MergeChange, MergePlan, MergeRecord, MergeRules};
+use crate::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeRules};
+use crate::engine::timers;
 use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::VerifiedEvent;
 use crate::ledger::annotation::merge_note::{MergeKind, MergeNote};
@@ -133,6 +134,35 @@ impl AutoMerge {
             if self.notices.len() < MAX_NOTICES {
                 self.notices.push_back(record);
             }
+        }
+    }
+
+    /// Drops the pending change of a file that was not written.
+    pub(in crate::engine) fn cancel(&mut self, path: &RelPath) {
+        self.is_dirty |= self.pending.remove(path).is_some();
+    }
+
+    /// Records that the result of a plan was written to the folder, or why not.
+    pub(in crate::engine) fn finish(
+        &mut self,
+        plan: &MergePlan,
+        result: Result<(), MergeError>,
+        now: BootInstant,
+    ) {
+        let path = plan.path();
+        self.running[usize::from(plan.program().is_some())] = false;
+        let has_new_copy = self
+            .candidates
+            .get(path)
+            .is_some_and(|candidate| candidate.attempts == 0);
+        match result {
+            Ok(()) => {
+                self.cooldown
+                    .insert(path.clone(), now.after(timers::MERGE_COOLDOWN));
+            }
+            Err(MergeError::Busy | MergeError::Locked | MergeError::Unavailable) => {}
+            Err(_) if has_new_copy => {}
+            Err(_) => self.drop_candidate(path),
         }
     }
 }

@@ -1,18 +1,18 @@
 //! This device's side of a check for copies: which of its files need a copy elsewhere, and which it has for others.
 
 use super::{Folder, taken_back};
-use crate::engine::context::Context;
+use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
+use crate::engine::io::scrub::ScrubId;
 use crate::engine::io::{Cause, CopyState, FileAt};
-use crate::engine::scrub::ScrubId;
 use crate::fold::Version;
 use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
 impl Folder {
     /// Returns the synced file at a path and its size, unless a newer version of the group is about to replace it.
-    pub(in crate::engine) fn file_to_keep(&self, path: &RelPath, cx: &Context<'_>) -> Option<(FileAt, u64)> {
-        let have = cx.store().installed(path)?;
+    pub(in crate::engine) fn file_to_keep(&self, path: &RelPath, store: Store<'_>) -> Option<(FileAt, u64)> {
+        let have = store.installed(path)?;
         // A held mass change may never be accepted, and then this file is the one that counts.
         let is_outdated = self.work.needs(path) && !self.mass.is_waiting(path);
         let is_ignored = have.is_set_aside() || self.ignoring.is_ignored(path, None, Some(&have));

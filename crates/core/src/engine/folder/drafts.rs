@@ -1,12 +1,12 @@
 //! Drafts the events that accompany local changes: moved conflict copies, orphans and overrides.
 
 use super::Folder;
-use super::publish::overriding::{OverrideOutcome, OverrideReport};
 use super::purges::Purges;
 use super::run_state::Phase;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::{Draft, MovedCopy};
+use crate::engine::io::{OverrideOutcome, OverrideReport};
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 

@@ -2,11 +2,10 @@
 
 use super::Folder;
 use super::run_state::Phase;
-use super::selection::SelectionError;
-use super::selection::evict::{Eviction, ExcludeRequest};
+use super::selection::evict::Eviction;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
-use crate::engine::io::{Cause, CommandId, FileAt};
+use crate::engine::io::{Cause, CommandId, ExcludeRequest, FileAt, SelectionError};
 use crate::ledger::{LogState, VerifiedEvent};
 use crate::rel_path::RelPath;
 

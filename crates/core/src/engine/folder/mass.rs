@@ -36,7 +36,7 @@ use super::unpublished::Unpublished;
 use super::work::Work;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
-use crate::engine::io::{CommandError, CommandId, DELETE_GUARD, LookNo, RestoreReport};
+use crate::engine::io::{CommandError, DELETE_GUARD, LookNo};
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
@@ -110,7 +110,6 @@ pub(in crate::engine) struct MassChanges {
     /// The listed change that is being restored, unless the held ones are.
     undoing: Option<Losses>,
     refetches: Vec<Refetch>,
-    reports: BTreeMap<CommandId, RestoreReport>,
 }
 
 impl MassChanges {
@@ -119,13 +118,9 @@ impl MassChanges {
         Self {
             limit,
             stored,
+            selection_changed: true,
             ..Self::default()
         }
-    }
-
-    /// Sets the number of changes that is always allowed; `None` allows all, including those that are held.
-    pub(in crate::engine) const fn set_limit(&mut self, limit: Option<usize>) {
-        (self.limit, self.selection_changed) = (limit, true);
     }
 
     pub(in crate::engine) fn looked(&mut self, no: LookNo) {

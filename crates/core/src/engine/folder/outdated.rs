@@ -8,12 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::run_state::RunState;
 use super::unpublished::Unpublished;
 use super::work::{INSTALL_GROUP, Work};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
 use crate::engine::global::{GlobalState, WRITE_BITS};
-use crate::engine::io::{InstallAction, InstallJob};
+use crate::engine::io::{CommandError, InstallAction, InstallJob};
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
 use crate::tree::{Entry, Fingerprint, Installed};
@@ -63,9 +64,15 @@ impl OutdatedFiles {
     pub(in crate::engine) fn waive(
         &mut self,
         top: Option<&RelPath>,
+        state: &RunState,
         global: &GlobalState,
         cx: &mut Context<'_>,
-    ) -> Vec<RelPath> {
+    ) -> Result<Vec<RelPath>, CommandError> {
+        if state.is_suspended() {
+            return Err(CommandError::Invalid(
+                "Cannot unlock files while sync is paused; run syncctl resume",
+            ));
+        }
         let is_chosen = |path: &RelPath| top.is_none_or(|top| path == top || path.is_below(top));
         let paths: Vec<RelPath> = self.read_only.extract_if(.., is_chosen).collect();
         for path in &paths {
@@ -74,7 +81,7 @@ impl OutdatedFiles {
             self.due.insert(path.clone());
         }
         self.save(cx);
-        paths
+        Ok(paths)
     }
 
     pub(super) fn clear(&mut self, cx: &mut Context<'_>) {

@@ -27,13 +27,12 @@ use super::Folder;
 use super::leases::awaiting_lock::needs_lock_first;
 use super::own_events::renamed_copies;
 use super::run_state::Phase;
-use super::scrub::screen::evidence::Evidence;
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
-use crate::engine::io::LocalChange;
+use crate::engine::io::{LocalChange, WriteEvidence};
 use crate::rel_path::RelPath;
 
 impl Folder {
@@ -42,7 +41,7 @@ impl Folder {
     pub(in crate::engine) fn local_changes(
         &mut self,
         mut reports: Vec<LocalChange>,
-        evidence: Evidence<'_>,
+        evidence: &dyn WriteEvidence,
         cx: &mut Context<'_>,
     ) {
         // Reports that are too early or outdated are dropped. A later scan finds them again.

@@ -11,9 +11,9 @@ use super::Folder;
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
-use crate::engine::io::CommandError;
+use crate::engine::io::purging::{MAX_FILES, PurgeJob, PurgeOutcome, PurgePreview, PurgeStage};
+use crate::engine::io::{CommandError, Reply};
 use crate::engine::lineage::former_versions;
-use crate::engine::purging::{MAX_FILES, PurgeJob, PurgePreview, PurgeStage};
 use crate::engine::replica::vault::VaultErasure;
 use crate::engine::timers;
 use crate::fold::Version;
@@ -26,6 +26,8 @@ use crate::time::{BootInstant, Hlc, Now};
 const WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 const SETTING: &str = "purges";
+pub(in crate::engine) const NO_VERSIONS_UNDER_NAME: CommandError =
+    CommandError::Invalid("This file's past versions are under a former name; see: syncctl history PATH");
 
 /// The known purges, oldest first.
 #[derive(Debug, Default)]
@@ -67,6 +69,48 @@ impl Purges {
 
     pub(in crate::engine) const fn changed(&mut self) {
         (self.is_dirty, self.retry_at, self.retry_delay) = (true, None, Duration::ZERO);
+    }
+
+    /// Approves or rejects those of these orders that are held.
+    pub(in crate::engine) fn review(
+        &mut self,
+        ids: &[EventId],
+        approve: bool,
+    ) -> Result<Reply, CommandError> {
+        let mut reply = Err(CommandError::Invalid("No purge awaits approval on this device"));
+        for order in &mut self.orders {
+            if order.stage == PurgeStage::Held && ids.contains(&order.id) {
+                order.stage = if approve {
+                    PurgeStage::Approved
+                } else {
+                    PurgeStage::Rejected
+                };
+                reply = Ok(Reply::Done);
+            }
+        }
+        self.changed();
+        reply
+    }
+
+    /// Records the outcome of a job.
+    pub(in crate::engine) fn finish(&mut self, job: &PurgeJob, outcome: PurgeOutcome, now: Now) {
+        self.is_running = false;
+        let Some(order) = self.orders.iter_mut().find(|order| order.id == job.id) else {
+            return;
+        };
+        match outcome {
+            PurgeOutcome::Erased { files } => {
+                order.files = if order.stage == PurgeStage::Approved {
+                    0
+                } else {
+                    files
+                };
+                (order.stage, order.erased_at_ms) = (PurgeStage::Erased, now.wall_ms);
+            }
+            PurgeOutcome::OverLimit => order.stage = PurgeStage::Held,
+            PurgeOutcome::Failed => return self.retry_later(now),
+        }
+        self.changed();
     }
 }
 

@@ -19,7 +19,6 @@ use super::work::busy_writers::BusyWriters;
 use super::work::file_sets::SetOrder;
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
-use crate::engine::io::InstallContext;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
@@ -34,8 +33,6 @@ pub(in crate::engine) struct Reconciler {
     last_copies: LastCopies,
     /// The untracked entries whose move has failed, by new path. Their new directory may not have been installed yet.
     unmoved: BTreeMap<RelPath, RelPath>,
-    /// The context of the newest group of installs, until the shell takes it.
-    context: InstallContext,
 }
 
 impl Reconciler {
@@ -52,10 +49,6 @@ impl Reconciler {
 
     pub(super) fn deadline(&self) -> Option<(BootInstant, &'static str)> {
         self.moves.deadline().map(|at| (at, "apply part of a move"))
-    }
-
-    pub(in crate::engine) fn take_install_context(&mut self) -> InstallContext {
-        std::mem::take(&mut self.context)
     }
 }
 

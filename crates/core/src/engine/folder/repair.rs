@@ -1,15 +1,14 @@
 //! Carries out the decisions of [`Scrub`](super::scrub::Scrub) about damaged files.
 
 use super::Folder;
-use super::scrub::screen::evidence::Evidence;
 use super::scrub::verdict::Remedy;
 use super::scrub::{FollowUp, ScrubDeps};
 use super::unpublished::WaitsFor;
 use super::unpublished::change::Change;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
+use crate::engine::io::scrub::{Check, Damage, ScrubError, ScrubJob};
 use crate::engine::io::{FoundBy, LocalChange, Output};
-use crate::engine::scrub::{Check, Damage, ScrubError, ScrubJob};
 use crate::rel_path::RelPath;
 use crate::time::Now;
 
@@ -38,7 +37,7 @@ impl Folder {
             }
         }
         if !changes.is_empty() {
-            self.local_changes(changes, Evidence::NONE, cx);
+            self.local_changes(changes, &(), cx);
         }
         if !rescan.is_empty() {
             cx.emit(Output::Rescan(rescan));

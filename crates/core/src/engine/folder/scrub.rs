@@ -16,8 +16,8 @@ use super::unpublished::Unpublished;
 use super::vanished::Vanished;
 use super::work::Work;
 use crate::engine::context::{Context, Store};
-use crate::engine::io::{Cause, Observed};
-use crate::engine::scrub::{Check, SCHEDULED, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
+use crate::engine::io::scrub::{Check, SCHEDULED, ScrubError, ScrubId, ScrubJob, ScrubReport, Timestamps};
+use crate::engine::io::{Cause, CommandId, EngineConfig, Observed, Reply};
 use crate::engine::timers;
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -33,6 +33,8 @@ const MAX_FAILURES: usize = 100;
 /// A scrub in progress.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Run {
+    /// The command that started it; `None` for a scheduled scrub.
+    command: Option<CommandId>,
     /// The paths to scrub, none below another; `None` is the whole folder.
     scopes: Vec<Option<RelPath>>,
     /// The index of the current scope, and the last path that was taken from it.
@@ -105,7 +107,7 @@ pub(in crate::engine) struct Scrub {
     runs: BTreeMap<ScrubId, Run>,
     last_id: u64,
     jobs: VecDeque<ScrubJob>,
-    reports: VecDeque<(ScrubId, ScrubReport)>,
+    reports: VecDeque<ScrubReport>,
     wake_at: Option<BootInstant>,
 }
 
@@ -130,17 +132,18 @@ impl Scrub {
         self.runs.remove(&SCHEDULED);
     }
 
-    pub(in crate::engine) const fn configure(&mut self, timestamps: Timestamps, interval: Option<Duration>) {
-        self.timestamps = Some(timestamps);
-        self.schedule.interval = interval;
+    pub(in crate::engine) const fn configure(&mut self, config: &EngineConfig) {
+        self.timestamps = config.timestamps;
+        self.schedule.interval = config.scrub_interval;
     }
 
     /// Starts a scrub of these files and directories, or of the whole folder if there are none.
     pub(in crate::engine) fn start(
         &mut self,
+        command: CommandId,
         mut paths: Vec<RelPath>,
         store: Store<'_>,
-    ) -> Result<ScrubId, ScrubError> {
+    ) -> Result<(), ScrubError> {
         if let Some(unknown) = paths.iter().find(|path| store.installed(path).is_none()) {
             return Err(ScrubError::Unknown(unknown.clone()));
         }
@@ -153,13 +156,14 @@ impl Scrub {
             scopes.push(None);
         }
         let run = Run {
+            command: Some(command),
             scopes,
             ..Run::default()
         };
         self.findings.dismiss_shown(|path| run.covers(path));
         let id = self.next_id();
         self.runs.insert(id, run);
-        Ok(id)
+        Ok(())
     }
 
     /// Issues a job for files that belong to no scrub.
@@ -174,15 +178,15 @@ impl Scrub {
         ScrubId(self.last_id)
     }
 
-    pub(in crate::engine) fn cancel(&mut self, id: ScrubId) {
-        self.runs.remove(&id);
+    pub(in crate::engine) fn abandon(&mut self, command: CommandId) {
+        self.runs.retain(|_, run| run.command != Some(command));
     }
 
     pub(in crate::engine) fn next_job(&mut self) -> Option<ScrubJob> {
         self.jobs.pop_front()
     }
 
-    pub(in crate::engine) fn next_report(&mut self) -> Option<(ScrubId, ScrubReport)> {
+    pub(in crate::engine) fn next_report(&mut self) -> Option<ScrubReport> {
         self.reports.pop_front()
     }
 
@@ -304,6 +308,9 @@ impl Scrub {
             self.findings.mark_shown(&damage);
         }
         run.report.damage = damage;
-        self.reports.push_back((id, run.report));
+        match run.command {
+            Some(id) => cx.reply(id, Ok(Reply::Scrubbed(run.report.into()))),
+            None => self.reports.push_back(run.report),
+        }
     }
 }

@@ -17,14 +17,14 @@ mod renames;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::evict::{Eviction, EvictionReport};
+use self::evict::Eviction;
 use super::ignoring::Ignoring;
 use crate::encoding::ShapeError;
 use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
-use crate::engine::io::Recovered;
+use crate::engine::io::{EvictionReport, Recovered, SelectionError};
 use crate::engine::replica::versions::Want;
 use crate::ids::ShortId;
 use crate::ignore::GROUP_FILE;
@@ -37,31 +37,6 @@ const SELECTION: &str = "selection";
 
 /// The maximum number of excluded directories, and of included ones; they are stored as one value.
 const MAX_EXCLUDED: usize = 4096;
-
-/// Why the set of excluded directories was not changed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum SelectionError {
-    /// The first scan has not ended.
-    #[error("The initial scan is still in progress")]
-    NotReady,
-    /// Another directory is being excluded.
-    #[error("Another directory is being excluded")]
-    Busy,
-    /// The path is not a directory of the group's folder.
-    #[error("No such directory in the synced folder: {0}")]
-    NoDirectory(RelPath),
-    /// A directory cannot be included while one of its ancestors is excluded.
-    #[error("{path} is inside the excluded directory {above}")]
-    ExcludedAbove {
-        /// The directory to include.
-        path: RelPath,
-        /// The excluded ancestor.
-        above: RelPath,
-    },
-    /// The limit on the number of exclusions is reached.
-    #[error("Too many excluded directories")]
-    TooMany,
-}
 
 /// A set of directories that follows renames.
 #[derive(Debug, Default)]

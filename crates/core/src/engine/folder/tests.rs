@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::Folder;
 use super::run_state::Phase;
-use super::scrub::screen::evidence::Evidence;
 use super::unpublished::change::Change;
 use super::work::similar::similar;
 use crate::content::CHUNK_SIZE;
@@ -14,11 +13,10 @@ use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::global::locks::Locks;
 use crate::engine::io::{
-    EngineConfig, FolderMode, FoundBy, LocalChange, Observed, Recovered, StateView, StoredEvent,
+    EngineConfig, FolderMode, FoundBy, LocalChange, Observed, OwnLogSize, Recovered, StateView, StoredEvent,
 };
 use crate::engine::replica::Replica;
 use crate::engine::replica::forks::Forks;
-use crate::engine::replica::rollback::OwnLogSize;
 use crate::engine::replica::upgrade::Upgrades;
 use crate::fold::{PathState, Standing, Version};
 use crate::ids::{ContentHash, DeviceId, Dot, EventId, ShortId};
@@ -104,16 +102,7 @@ struct Layers {
 
 impl Layers {
     fn new() -> Self {
-        let config = EngineConfig {
-            secret: [1; 32],
-            name: "device".to_owned(),
-            seed: [2; 32],
-            trust_lan: false,
-            lan_pairing: false,
-            delete_guard: None,
-            automatic_locks: false,
-            keeps_modes: true,
-        };
+        let config = EngineConfig::passive([1; 32], [2; 32], "device".to_owned());
         let key = signature::key_pair(&config.secret);
         let replica = Replica {
             vault: None,
@@ -179,7 +168,7 @@ impl Layers {
                 after,
                 found_by: FoundBy::Watcher,
             };
-            folder.local_changes(vec![change], Evidence::NONE, cx);
+            folder.local_changes(vec![change], &(), cx);
             let change: Change = folder
                 .unpublished
                 .queue()

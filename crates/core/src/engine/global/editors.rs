@@ -4,20 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::draft::Draft;
 use crate::engine::context::Store;
+use crate::engine::io::Editor;
 use crate::ledger::annotation::SavedBy;
 use crate::ledger::{Item, MAX_NAME};
 use crate::rel_path::RelPath;
-
-/// Who has a file open for writing, or had a moment ago.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Editor {
-    /// The user's name; `None` if it is unknown, or if there are several users.
-    pub user: Option<String>,
-    /// When the file was found open, in milliseconds since 1970.
-    pub opened_ms: Option<u64>,
-    /// When the file was found closed, in milliseconds since 1970. A later change may be another user's.
-    pub closed_ms: Option<u64>,
-}
 
 #[derive(Debug)]
 pub(in crate::engine) struct Editors(BTreeMap<RelPath, Editor>);

@@ -1,8 +1,11 @@
 //! The reasons for which a command fails.
 
 use super::locks::{LockReport, VotersError};
+use super::merges::MergeError;
 use super::message::RefuseReason;
 use super::pairing::PairError;
+use super::scrub::ScrubError;
+use super::{LeaveError, RestoreReport, SelectionError};
 use crate::lock::LockError;
 
 /// Why a command was refused.
@@ -73,6 +76,21 @@ pub enum CommandError {
     /// Pairing by name failed.
     #[error(transparent)]
     Pair(PairError),
+    /// The device has not left its group.
+    #[error(transparent)]
+    Leave(Box<LeaveError>),
+    /// A restore has ended, and at least one of its files failed.
+    #[error("Some files could not be restored")]
+    NotRestored(RestoreReport),
+    /// Directories were not excluded or included.
+    #[error(transparent)]
+    Selection(#[from] SelectionError),
+    /// A scrub was not started, or damage not accepted.
+    #[error(transparent)]
+    Scrub(#[from] ScrubError),
+    /// A merge was not approved.
+    #[error(transparent)]
+    Merge(#[from] MergeError),
 }
 
 impl CommandError {

@@ -126,7 +126,7 @@ impl Leaving {
         if cx.now.boot < attempt.until {
             self.attempt = Some(attempt);
         } else {
-            self.finish(attempt.command, Err(reason), cx);
+            cx.reply(attempt.command, Self::reply(Err(reason)));
         }
     }
 

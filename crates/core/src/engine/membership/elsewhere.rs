@@ -100,7 +100,7 @@ impl Joining {
     /// Returns to a group that the store does not contain though this device is a member: the store was lost, but not the
     /// key. The members know the device and present their grants to it; it fetches the ledger from them, including its own
     /// events, and compares its folder as a joiner does. Must be called before [`Input::Start`](crate::engine::Input::Start),
-    /// with [`SyncEngine::expect_own_log`](crate::engine::SyncEngine::expect_own_log).
+    /// with [`Fact::OwnLog`](crate::engine::Fact::OwnLog).
     pub(in crate::engine) fn return_to_group(
         &mut self,
         group: GroupId,

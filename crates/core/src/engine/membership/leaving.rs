@@ -2,9 +2,7 @@
 
 use crate::engine::context::Context;
 use crate::engine::global::GlobalState;
-use crate::engine::io::{
-    CommandError, CommandId, LeaveError, LeaveReport, Output, Reply, RequestFailed, Response,
-};
+use crate::engine::io::{CommandError, CommandId, LeaveError, LeaveReport, Reply, RequestFailed, Response};
 use crate::engine::peers::holders::VerifiedFiles;
 use crate::engine::peers::{Asked, Peers};
 use crate::engine::timers;
@@ -15,7 +13,6 @@ use crate::time::BootInstant;
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Leaving {
     pub(in crate::engine) attempt: Option<Attempt>,
-    pub(in crate::engine) outcome: Option<(CommandId, Result<LeaveReport, LeaveError>)>,
     /// The size of this device's log when a member was last in sync with it, in this run.
     pub(in crate::engine) delivered: Option<u64>,
     /// When the latest connection's addresses will have been passed on.
@@ -77,23 +74,17 @@ impl Leaving {
     pub(in crate::engine) fn forget_group(&mut self, cx: &mut Context<'_>) {
         self.delivered = None;
         if let Some(attempt) = self.attempt.take() {
-            self.finish(attempt.command, Err(CommandError::NoGroup.into()), cx);
+            cx.reply(attempt.command, Err(CommandError::NoGroup));
         }
     }
 
-    pub(in crate::engine) fn finish(
-        &mut self,
-        id: CommandId,
-        outcome: Result<LeaveReport, LeaveError>,
-        cx: &mut Context<'_>,
-    ) {
-        let reply = match &outcome {
-            Ok(report) => Ok(Reply::Left { group: report.group }),
-            Err(LeaveError::Command(error)) => Err(error.clone()),
-            Err(_) => Err(CommandError::Invalid("Cannot leave the group now")),
-        };
-        self.outcome = Some((id, outcome));
-        cx.emit(Output::Reply { id, reply });
+    /// Returns the reply to a departure that has ended.
+    pub(in crate::engine) fn reply(outcome: Result<LeaveReport, LeaveError>) -> Result<Reply, CommandError> {
+        match outcome {
+            Ok(report) => Ok(Reply::Departed(report.into())),
+            Err(LeaveError::Command(error)) => Err(error),
+            Err(error) => Err(CommandError::Leave(error.into())),
+        }
     }
 
     /// Records that a member is in sync with this device.

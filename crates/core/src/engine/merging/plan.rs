@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use p2p_sync_texts::{is_text, merge};
 
-use super::MergeError;
 use super::ancestor::{Ancestor, common_ancestor};
-use super::record::{MergeRecord, authors_of, parents_of};
-use super::rules::{GROUP_IGNORE_FILE, MergeRules, Method};
+use super::record::{authors_of, parents_of};
+use super::{MergeChange, MergeError, MergePlan, MergeRecord, MergeStep};
 use crate::engine::io::StateView;
+use crate::engine::io::merge_rules::{GROUP_IGNORE_FILE, MergeRules, Method};
 use crate::engine::replica::versions::conflicting;
 use crate::file_set::git::GitDir;
 use crate::fold::Version;
@@ -21,33 +21,6 @@ use crate::tree::{Entry, Node};
 const MAX_TEXT: u64 = 256 << 10;
 /// The largest version that is passed to a program; all versions are in memory at once.
 const MAX_PROGRAM_INPUT: u64 = 16 << 20;
-
-/// The versions to merge, and how.
-#[derive(Debug, Clone)]
-pub struct MergePlan {
-    method: Method,
-    pub(in crate::engine) note: MergeNote,
-    file: Entry,
-    steps: Vec<MergeStep>,
-}
-
-/// One conflict copy to merge into the result of the previous steps.
-#[derive(Debug, Clone)]
-pub struct MergeStep {
-    /// The conflict copy.
-    pub theirs: Entry,
-    /// The common ancestor; `None` if there is none.
-    pub base: Option<Entry>,
-    is_ambiguous: bool,
-}
-
-/// New contents for a file, with the annotation to publish them with.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MergeChange {
-    pub(in crate::engine) note: MergeNote,
-    pub(in crate::engine) node: Node,
-    pub(in crate::engine) mode: u32,
-}
 
 impl MergePlan {
     /// Plans the merge of all versions of a conflict. Roles and locks are checked when the result is written.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::MergeRecord;
 use super::sources::{MAX_RENAMES, moved_from, previous_name, read_event, source_of};
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::StateView;
@@ -13,19 +14,6 @@ use crate::rel_path::RelPath;
 
 /// How long a merge counts as recent: a week.
 const RECENT_MS: u64 = 7 * 24 * 3_600_000;
-
-/// A version with a [`MergeNote`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MergeRecord {
-    /// The version; its device published the merge.
-    pub dot: Dot,
-    /// When it was published, in milliseconds since 1970.
-    pub time_ms: u64,
-    /// Its annotation.
-    pub note: MergeNote,
-    /// Whether a later version undid it. Only [`merges_of`] determines this.
-    pub is_undone: bool,
-}
 
 impl MergeRecord {
     /// Returns the records in an event of a log, whether or not its author was allowed to write the files.

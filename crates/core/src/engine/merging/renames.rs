@@ -1,6 +1,6 @@
 //! Follows a merged file through the renames since the merge.
 
-use super::record::MergeRecord;
+use super::MergeRecord;
 use super::sources::{MAX_RENAMES, read_event};
 use crate::engine::context::event_queries::note_in;
 use crate::engine::io::StateView;

@@ -9,6 +9,7 @@
 
 mod answering;
 mod check;
+pub(in crate::engine) mod commands;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -179,7 +180,10 @@ impl Peers {
                         .selection
                         .remove_exclusions(&eviction.added, &mut folder.ignoring, cx);
                 }
-                cx.reply(id, Ok(Reply::Done));
+                cx.reply(
+                    id,
+                    Ok(Reply::Excluded(std::mem::take(&mut folder.selection.report))),
+                );
             }
         }
     }

@@ -5,13 +5,12 @@
 use std::collections::BTreeSet;
 
 use crate::engine::context::{Context, Store};
-use crate::engine::io::{Notification, Removal};
+use crate::engine::io::{Notification, OwnLogSize, Removal};
 use crate::engine::replica::Replica;
 use crate::engine::replica::forks::Forks;
 use crate::engine::replica::group::departures::LEFT_THE_GROUP;
 use crate::engine::replica::group::role_changes::heads_in;
 use crate::engine::replica::group::{Group, GroupEffects};
-use crate::engine::replica::rollback::OwnLogSize;
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::{EventKind, Item, LogHead, LogState, VerifiedEvent};
 use crate::rel_path::RelPath;

@@ -14,17 +14,6 @@
 use super::Replica;
 use crate::ids::{GroupId, ShortId};
 
-/// The size of this device's log, and of the group whose members may have parts of it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct OwnLogSize {
-    /// The number of events that this device made.
-    pub events: u64,
-    /// The number of members of the group, including this device.
-    pub members: u64,
-    /// How often this device changed the state that it must retain as a voter.
-    pub votes: u64,
-}
-
 /// The name of a device's log, by group and device. The device has another name if its state was lost and a new key was made.
 pub type OwnLogName = (GroupId, ShortId);
 

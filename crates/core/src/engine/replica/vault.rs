@@ -13,12 +13,16 @@ use super::recovery_keys::RecoveryKeys;
 use crate::access::{Role, RoleChange};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
-use crate::engine::io::StateView;
+use crate::engine::io::{CommandError, StateView};
 use crate::ids::{ContentHash, DeviceId, EventId, GroupId};
 
 pub(super) const SETTING: &str = "vault";
 
 type Stored = (Format<1>, GroupId, Arc<[u8]>, u64);
+
+pub(in crate::engine) const OTHER_GROUP: CommandError = CommandError::Invalid(
+    "The folder is in another group than when its vault was added; repeat: syncctl vault add",
+);
 
 /// Where a group is backed up.
 #[derive(Debug, Clone, PartialEq, Eq)]

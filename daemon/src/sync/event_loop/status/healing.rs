@@ -2,9 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use p2p_sync_core::engine::{
-    HiddenEdit, LostChanges, RevivedDir, StateView, Status, SyncEngine, held_entries, leftovers,
-};
+use p2p_sync_core::engine::{HiddenEdit, LostChanges, RevivedDir, StateView, Status, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
@@ -87,7 +85,7 @@ impl EventLoop {
 }
 
 fn held(engine: &SyncEngine) -> Option<Warning> {
-    let paths = held_entries(engine);
+    let paths = engine.held_entries();
     let next = match paths.iter().all(|path| engine.may_write(path)) {
         true => "To share them all: syncctl quarantine accept .",
         false => {
@@ -105,7 +103,7 @@ fn held(engine: &SyncEngine) -> Option<Warning> {
 }
 
 fn left_over(engine: &SyncEngine) -> Option<Warning> {
-    let paths = leftovers(engine);
+    let paths = engine.leftovers();
     let example = escape(paths.first()?.as_bytes());
     let files = counted(
         paths.len() as u64,

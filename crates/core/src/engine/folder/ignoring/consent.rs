@@ -145,9 +145,9 @@ impl Ignoring {
         self.release_except(&ended.cloned().collect(), &renamed, cx);
     }
 
-    /// Forgets the entries at and below these paths that no rule ignores. Returns how many of them were withheld.
-    pub(in crate::engine) fn release(&mut self, paths: &BTreeSet<RelPath>, cx: &mut Context<'_>) -> usize {
-        self.release_except(paths, &BTreeSet::new(), cx)
+    /// Forgets the entries at and below these paths that no rule ignores.
+    pub(in crate::engine) fn release(&mut self, paths: &BTreeSet<RelPath>, cx: &mut Context<'_>) {
+        self.release_except(paths, &BTreeSet::new(), cx);
     }
 
     fn release_except(
@@ -155,9 +155,9 @@ impl Ignoring {
         paths: &BTreeSet<RelPath>,
         except: &BTreeSet<RelPath>,
         cx: &mut Context<'_>,
-    ) -> usize {
+    ) {
         if paths.is_empty() {
-            return 0;
+            return;
         }
         let is_released = |path: &RelPath, is_dir| {
             is_within_any(path, paths) && !is_within_any(path, except) && !self.rules.is_ignored(path, is_dir)
@@ -175,7 +175,6 @@ impl Ignoring {
         if !released.is_empty() {
             self.restart_walk(cx);
         }
-        released.len()
     }
 }
 

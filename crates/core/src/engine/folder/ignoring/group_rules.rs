@@ -147,11 +147,6 @@ impl Ignoring {
         std::mem::take(&mut self.group.owes_scan) && !self.defer_scan(state) && !self.is_walking()
     }
 
-    /// Declares that the shell compiles [`Self::group_versions`] into the rules.
-    pub(in crate::engine) const fn track_group_rules(&mut self) {
-        self.group.is_tracked = true;
-    }
-
     pub(in crate::engine) const fn is_group_file_deleted(&self) -> bool {
         self.group.is_deleted
     }

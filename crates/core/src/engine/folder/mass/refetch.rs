@@ -53,7 +53,7 @@ impl MassChanges {
                 .map(|path| carried_to(deps.dir_moves, path, global, cx.store()))
                 .map(|path| (path.clone(), refetch_outcome(deps.work, &path, cx.store())));
             let report = outcomes.collect();
-            self.reply_with_report(run.command, report, cx);
+            super::restore::reply_with_report(run.command, report, cx);
         }
     }
 

@@ -10,7 +10,7 @@ use super::losses::Losses;
 use crate::engine::context::Store;
 use crate::engine::folder::ignoring::Ignoring;
 use crate::engine::global::GlobalState;
-use crate::engine::io::{CommandId, DELETE_GUARD, MassChange, MassCounts, RestoreOutcome, RestoreReport};
+use crate::engine::io::{DELETE_GUARD, MassChange, MassCounts, RestoreOutcome, RestoreReport};
 use crate::ids::{ContentHash, DeviceId, ShortId};
 use crate::rel_path::RelPath;
 use crate::tree::Entry;
@@ -142,10 +142,6 @@ impl MassChanges {
         let are_deletions = self.counts(&me, global).rewrites == 0;
         let files = held.pending_of(me, global).filter(move |_| are_deletions);
         files.map(|(_, path, lost)| (path, lost.content))
-    }
-
-    pub(in crate::engine) fn take_restore_report(&mut self, id: CommandId) -> Option<RestoreReport> {
-        self.reports.remove(&id)
     }
 
     /// Previews the restore of a device's held changes.

@@ -20,9 +20,6 @@ use crate::ledger::{Item, Restore};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
 
-/// The number of reports that are kept for callers.
-const MAX_REPORTS: usize = 4;
-
 /// A path, and the log that changed it.
 pub(in crate::engine) type RestoreFile = (ShortId, RelPath);
 
@@ -109,25 +106,20 @@ impl Restoring {
     }
 }
 
-impl MassChanges {
-    pub(super) fn reply_with_report(
-        &mut self,
-        id: CommandId,
-        mut report: RestoreReport,
-        cx: &mut Context<'_>,
-    ) {
-        let has_failed = report
-            .iter()
-            .any(|(_, it)| matches!(it, RestoreOutcome::Failed(_)));
-        let error = CommandError::Invalid("Some files could not be restored");
-        cx.reply(id, if has_failed { Err(error) } else { Ok(Reply::Done) });
-        report.sort_by(|a, b| a.0.cmp(&b.0));
-        if self.reports.len() >= MAX_REPORTS {
-            self.reports.pop_first();
-        }
-        self.reports.insert(id, report);
-    }
+/// Ends the command that started a restore.
+pub(super) fn reply_with_report(id: CommandId, mut report: RestoreReport, cx: &mut Context<'_>) {
+    report.sort_by(|a, b| a.0.cmp(&b.0));
+    let has_failed = report
+        .iter()
+        .any(|(_, it)| matches!(it, RestoreOutcome::Failed(_)));
+    let reply = match has_failed {
+        true => Err(CommandError::NotRestored(report)),
+        false => Ok(Reply::Restored(report)),
+    };
+    cx.reply(id, reply);
+}
 
+impl MassChanges {
     /// Puts back a restore that has to wait.
     pub(in crate::engine) fn suspend_restore(&mut self, run: Restoring) {
         self.restoring = Some(run);
@@ -135,7 +127,7 @@ impl MassChanges {
 
     /// Ends a restore whose last event is published.
     pub(in crate::engine) fn end_restore(&mut self, run: Restoring, cx: &mut Context<'_>) {
-        self.reply_with_report(run.command, run.report, cx);
+        reply_with_report(run.command, run.report, cx);
         self.undoing = None;
     }
 

@@ -3,7 +3,7 @@
 //! It uses ordinary Puts, Dels and Discards, so every release applies it, and the other devices keep what it replaces as old
 //! versions. A crash may leave it half done; the remaining paths still differ.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
@@ -12,27 +12,11 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::work::Work;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
-use crate::engine::io::CommandError;
+use crate::engine::io::{CommandError, OverrideOutcome, OverrideReport};
 use crate::ids::{ContentHash, Dot};
 use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
-
-/// What an override does to the group's entry at a path.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OverrideOutcome {
-    /// It is replaced with this device's.
-    Replaced,
-    /// The group had none, and gets this device's.
-    Restored,
-    /// It is deleted, because this device has none.
-    Deleted,
-    /// It stays, for this reason.
-    Skipped(&'static str),
-}
-
-/// The outcomes of an override, by path.
-pub type OverrideReport = BTreeMap<RelPath, OverrideOutcome>;
 
 impl Folder {
     /// Returns what an override does at a path that differs.

@@ -11,7 +11,7 @@ use crate::engine::folder::run_state::RunState;
 use crate::engine::folder::unsent::is_in_ignored_repository;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
-use crate::engine::io::CommandError;
+use crate::engine::io::{CommandError, WithdrawalReport};
 use crate::fold::{PathState, Version};
 use crate::ids::{ContentHash, Dot, ShortId};
 use crate::ledger::annotation::Annotation;
@@ -19,15 +19,6 @@ use crate::ledger::annotation::withdrawal::{Cancellation, Withdrawal};
 use crate::ledger::{Item, Put, PutFlags};
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed, Node};
-
-/// The result of a withdrawal.
-#[derive(Debug, Clone, Default)]
-pub struct WithdrawalReport {
-    /// The number of files that were withdrawn.
-    pub files: u64,
-    /// The files that stay shared, and why.
-    pub skipped: BTreeMap<RelPath, &'static str>,
-}
 
 /// A paused folder may withdraw, because no local file changes.
 pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result<(), CommandError> {

@@ -8,7 +8,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
-use crate::engine::purging::PurgeStage;
+use crate::engine::io::purging::PurgeStage;
 use crate::ids::EventId;
 use crate::ledger::annotation::purge::PurgeDone;
 

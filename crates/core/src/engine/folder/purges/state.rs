@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use crate::encoding::ShapeError;
 use crate::engine::codec;
 use crate::engine::codec::Format;
-use crate::engine::purging::PurgeStage;
+use crate::engine::io::purging::PurgeStage;
 use crate::ids::{DeviceId, EventId, ShortId};
 use crate::ledger::annotation::purge::{MAX_IDS, Purge};
 use crate::time::Hlc;

@@ -79,10 +79,10 @@ impl Folder {
         self.reconciler.moves.ends = ends.collect();
         self.reconciler.moves.waiting = waiting;
         if !jobs.is_empty() {
-            self.reconciler.context = self.install_context(&jobs, cx.store());
-            self.reconciler.context.moved_entries = entries;
-            self.reconciler.context.rules = Some(self.ignoring.rules());
-            cx.emit(Output::Install(jobs));
+            let mut context = self.install_context(&jobs, cx.store());
+            context.moved_entries = entries;
+            context.rules = Some(self.ignoring.rules());
+            cx.emit(Output::Install(jobs, context.into()));
         }
     }
 

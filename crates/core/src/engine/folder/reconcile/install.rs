@@ -47,8 +47,7 @@ impl Folder {
             context.local_copies = (self.unaccepted).local_copies(&jobs, &mut self.work, global, cx.store());
             // A file that was found at a join has no version either.
             context.reverted.retain(|path| !global.replica.may_write(path));
-            self.reconciler.context = context;
-            cx.emit(Output::Install(jobs));
+            cx.emit(Output::Install(jobs, context.into()));
         }
     }
 

@@ -27,8 +27,7 @@ pub(super) fn start(folder: &mut Folder, global: &GlobalState, cx: &mut Context<
             context.locked.insert(path.clone());
         }
     }
-    folder.reconciler.context = context;
-    cx.emit(Output::Install(jobs));
+    cx.emit(Output::Install(jobs, context.into()));
 }
 
 /// Records the outcome of a job; returns whether its path must be scanned.

@@ -40,4 +40,11 @@ impl RunState {
     pub(in crate::engine::folder) fn pause_deadline(&self) -> Option<(BootInstant, &'static str)> {
         self.pause_end.map(|end| (end.check_at, "end a timed pause"))
     }
+
+    /// Pauses until a time in milliseconds since 1970, replacing any other pause.
+    pub(in crate::engine) fn pause_until(&mut self, wall_ms: u64, cx: &mut Context<'_>) {
+        let check_at = cx.now.boot;
+        (self.paused, self.pause_end) = (true, Some(PauseEnd { wall_ms, check_at }));
+        self.save_pause(cx);
+    }
 }

@@ -4,9 +4,9 @@ use super::{Phase, RunState};
 use crate::access::Role;
 use crate::engine::global::GlobalState;
 use crate::engine::io::CommandError;
+use crate::engine::io::scrub::ScrubError;
 use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
-use crate::engine::scrub::ScrubError;
 use crate::lock::{Answer, Request};
 
 impl RunState {

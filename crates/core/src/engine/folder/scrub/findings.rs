@@ -14,7 +14,7 @@ use crate::engine::codec;
 use crate::engine::codec::Format;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::Phase;
-use crate::engine::scrub::{Damage, DamageKind, DamageState};
+use crate::engine::io::scrub::{Damage, DamageKind, DamageState};
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 use crate::time::Now;

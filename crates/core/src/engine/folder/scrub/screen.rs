@@ -9,22 +9,20 @@
 //! Between the steps the recorded fingerprint does not match the file. So no install replaces it, and after a crash the next
 //! scan finds it again.
 
-pub(in crate::engine) mod evidence;
+pub(super) mod evidence;
 mod identity;
 
 use std::collections::BTreeMap;
 
-use self::evidence::{
-    Evidence, classify, has_unexplained_change_time, is_only_redated, may_hide_write, unmatched,
-};
+use self::evidence::{classify, has_unexplained_change_time, is_only_redated, may_hide_write, unmatched};
 use self::identity::{former_fingerprint, recorded_file};
 use super::findings::{Finding, FindingStage};
 use super::{Scrub, ScrubDeps};
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::unpublished::change::{Change, entry_over};
-use crate::engine::io::{FoundBy, LocalChange, Observed};
-use crate::engine::scrub::Timestamps;
+use crate::engine::io::scrub::Timestamps;
+use crate::engine::io::{FoundBy, LocalChange, Observed, WriteEvidence};
 use crate::file_set::WITHHELD;
 use crate::rel_path::RelPath;
 use crate::tree::Installed;
@@ -44,7 +42,7 @@ impl Scrub {
     pub(in crate::engine::folder) fn screen(
         &mut self,
         changes: &mut [LocalChange],
-        evidence: Evidence<'_>,
+        evidence: &dyn WriteEvidence,
         deps: ScrubDeps<'_>,
         cx: &Context<'_>,
     ) {
@@ -63,7 +61,7 @@ impl Scrub {
     fn screen_one(
         &mut self,
         change: &mut LocalChange,
-        evidence: Evidence<'_>,
+        evidence: &dyn WriteEvidence,
         deps: ScrubDeps<'_>,
         cx: &Context<'_>,
     ) {
@@ -156,7 +154,7 @@ impl Scrub {
         &self,
         change: &LocalChange,
         (from, row): &(RelPath, Installed),
-        evidence: Evidence<'_>,
+        evidence: &dyn WriteEvidence,
         deps: ScrubDeps<'_>,
         cx: &Context<'_>,
     ) -> Option<Finding> {
@@ -177,7 +175,7 @@ impl Scrub {
         if found == recorded || found == expected || is_rewritten {
             return None;
         }
-        let written_at = || (evidence.written_at)(&change.path, from);
+        let written_at = || evidence.written_at(&change.path, from);
         let before = former_fingerprint(row, after.fingerprint);
         // Where the watcher sees writes, a change time without one is evidence against an edit.
         let was_unwatched = if row.is_set_aside() {
@@ -191,9 +189,9 @@ impl Scrub {
             && timestamps == Timestamps::Reliable
             && *from == change.path
             && is_only_redated((&before, &after.fingerprint), |since| {
-                (evidence.touched_at)(from, since)
+                evidence.touched_at(from, since)
             })
-            && !(evidence.is_linked)(from);
+            && !evidence.is_linked(from);
         let mut now = after.fingerprint;
         if is_redated {
             now.mtime_ns = before.mtime_ns;
@@ -202,7 +200,7 @@ impl Scrub {
             && *from == change.path
             && earlier.is_none()
             && has_unexplained_change_time(&before, &after.fingerprint, timestamps)
-            && !(evidence.is_linked)(from);
+            && !evidence.is_linked(from);
         Some(Finding {
             kind: classify((&before, &now), timestamps, now_ns, written_at)?,
             stage: if shows_write {

@@ -10,39 +10,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{MAX_EXCLUDED, Selection, SelectionError};
+use super::{MAX_EXCLUDED, Selection};
 use crate::engine::context::Context;
 use crate::engine::folder::unpublished::Unpublished;
 use crate::engine::folder::work::Work;
 use crate::engine::global::GlobalState;
-use crate::engine::io::{CommandError, CommandId, CopyState, FileAt, Output};
+use crate::engine::io::{
+    CommandError, CommandId, CopyState, EvictionReport, ExcludeRequest, FileAt, Output, SelectionError,
+};
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
 /// The number of files that are checked together, and of entries that one group of installs removes.
 const BATCH: usize = 256;
-
-/// Directories to exclude, with facts about the disk that the scanner has not reported.
-#[derive(Debug, Clone, Default)]
-pub struct ExcludeRequest {
-    /// The directories.
-    pub dirs: Vec<RelPath>,
-    /// Paths within them that differ from their installed rows.
-    pub changed: Vec<RelPath>,
-    /// Entries within them that match their installed rows. Ignored entries are removed only if they are listed here.
-    pub verified: BTreeMap<RelPath, Fingerprint>,
-    /// Files within them that a program has open for writing. They stay, and keep syncing.
-    pub open: BTreeSet<RelPath>,
-}
-
-/// The result of [`SyncEngine::exclude`](crate::engine::SyncEngine::exclude).
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct EvictionReport {
-    /// The files and links that were removed from this device.
-    pub removed: Vec<(RelPath, Node, Fingerprint)>,
-    /// The paths that prevented the exclusion, with the reasons. If there are any, nothing was removed.
-    pub obstacles: BTreeMap<RelPath, &'static str>,
-}
 
 /// An exclusion in progress.
 #[derive(Debug)]

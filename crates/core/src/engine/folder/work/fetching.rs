@@ -7,23 +7,12 @@ use std::collections::BTreeMap;
 use super::ready::{Class, MAX_RECENT};
 use super::{Need, NeedStage, Work};
 use crate::content::CHUNK_SIZE;
+use crate::engine::io::FetchChanges;
 use crate::ids::ContentHash;
 use crate::rel_path::RelPath;
 
 /// Fetches that a class may have in progress whatever their size, so that one huge file does not block the next.
 const MIN_FILES: usize = 2;
-
-/// Changes to fetches that [`Output::Fetch`](crate::engine::Output::Fetch) has started.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct FetchChanges {
-    /// Contents to stop fetching, with their sizes. Keep the partial files. Each still needs its one result, which is
-    /// [`Input::FetchFailed`](crate::engine::Input::FetchFailed) with any reason unless it is complete.
-    pub cancelled: Vec<(ContentHash, u64)>,
-    /// Contents to fetch before all others.
-    pub urgent: Vec<ContentHash>,
-    /// Small contents that were just saved. They wait neither for a backlog nor for urgent contents.
-    pub recent: Vec<ContentHash>,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {

@@ -141,7 +141,7 @@ impl Installs {
             });
         }
         if !jobs.is_empty() {
-            cx.emit(Output::Install(jobs));
+            cx.emit(Output::Install(jobs, Box::default()));
         }
     }
 
@@ -171,7 +171,7 @@ impl Installs {
                 is_unrecorded: true,
             });
         }
-        cx.emit(Output::Install(jobs));
+        cx.emit(Output::Install(jobs, Box::default()));
     }
 
     /// Ends the group in progress; returns its jobs, and the paths to scan.

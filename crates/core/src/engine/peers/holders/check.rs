@@ -233,7 +233,8 @@ impl CopyCheck {
         while let Some((file, size)) = self.queue.pop() {
             self.report.lacking.remove(&file.path);
             // A version that was replaced since the check began needs no copy.
-            let is_current = || (folder.file_to_keep(&file.path, cx)).is_some_and(|(now, _)| now == file);
+            let is_current =
+                || (folder.file_to_keep(&file.path, cx.store())).is_some_and(|(now, _)| now == file);
             if !matches!(self.scope, Scope::Folder(_)) || is_current() {
                 return Some((file, size));
             }
@@ -250,7 +251,9 @@ impl CopyCheck {
             };
             walk.recent.remove(&path);
             let is_known = |file: &FileAt| matches!(&self.scope, Scope::Folder(Some(known)) if known.0.contains(&key(file)));
-            let file = folder.file_to_keep(&path, cx).filter(|(file, _)| !is_known(file));
+            let file = folder
+                .file_to_keep(&path, cx.store())
+                .filter(|(file, _)| !is_known(file));
             walk.cursor = Some(path);
             if file.is_some() {
                 return file;

@@ -1,7 +1,6 @@
 //! Decides from timestamps and the watcher's knowledge whether a file's new bytes come from a write.
 
-use crate::engine::scrub::{DamageKind, Timestamps};
-use crate::rel_path::RelPath;
+use crate::engine::io::scrub::{DamageKind, Timestamps};
 use crate::tree::Fingerprint;
 
 const SECOND_NS: i64 = 1_000_000_000;
@@ -9,26 +8,6 @@ const SECOND_NS: i64 = 1_000_000_000;
 const RESET_WITHIN_NS: i64 = 60 * SECOND_NS;
 /// Without change times, a write explains a change that is reported within this time; a busy file is scanned every five minutes.
 const REPORTED_WITHIN_NS: i64 = 600 * SECOND_NS;
-
-/// The shell's knowledge of files beyond their fingerprints. It is asked only about suspect files.
-#[derive(Clone, Copy)]
-pub(in crate::engine) struct Evidence<'a> {
-    /// Returns when a file was last known to be written or created, in nanoseconds since 1970. It gets the file's present path
-    /// and its recorded one.
-    pub(in crate::engine) written_at: &'a dyn Fn(&RelPath, &RelPath) -> Option<i64>,
-    /// Returns when the watcher last saw a file's metadata set, unless it saw a write to the file after the given time.
-    pub(in crate::engine) touched_at: &'a dyn Fn(&RelPath, i64) -> Option<i64>,
-    /// Returns whether a file has several hard links. Adding one sets the change time.
-    pub(in crate::engine) is_linked: &'a dyn Fn(&RelPath) -> bool,
-}
-
-impl Evidence<'_> {
-    pub(in crate::engine) const NONE: Self = Self {
-        written_at: &|_, _| None,
-        touched_at: &|_, _| None,
-        is_linked: &|_| false,
-    };
-}
 
 /// Returns a fingerprint that never matches the file. An unknown change time would make the next difference an edit.
 pub(in crate::engine::folder) const fn unmatched(fingerprint: Fingerprint) -> Fingerprint {

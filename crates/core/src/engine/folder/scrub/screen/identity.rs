@@ -54,7 +54,7 @@ pub(super) fn former_fingerprint(row: &Installed, now: Fingerprint) -> Fingerpri
 mod tests {
     use super::super::evidence::classify;
     use super::*;
-    use crate::engine::scrub::{DamageKind, Timestamps};
+    use crate::engine::io::scrub::{DamageKind, Timestamps};
     use crate::ids::ContentHash;
     use crate::tree::{Entry, Node};
 

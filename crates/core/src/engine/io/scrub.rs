@@ -9,7 +9,7 @@ use crate::engine::io::Observed;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Installed};
 
-pub(super) const SCHEDULED: ScrubId = ScrubId(0);
+pub(in crate::engine) const SCHEDULED: ScrubId = ScrubId(0);
 
 /// What the folder's file system reveals about writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,12 +24,12 @@ pub enum Timestamps {
 
 /// Identifies a scrub within one run of the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ScrubId(pub(super) u64);
+pub struct ScrubId(pub(in crate::engine) u64);
 
-/// Files to hash. Return it to [`SyncEngine::scrubbed`](crate::engine::SyncEngine::scrubbed).
+/// Files to hash. Return it in [`Input::ScrubChecked`](super::Input::ScrubChecked).
 #[derive(Debug)]
 pub struct ScrubJob {
-    pub(super) id: ScrubId,
+    pub(in crate::engine) id: ScrubId,
     /// The files, with the state that they should have.
     pub files: Vec<(RelPath, Installed)>,
 }

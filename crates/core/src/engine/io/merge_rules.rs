@@ -7,7 +7,7 @@ use p2p_sync_texts::DataFormat;
 use crate::ignore::IgnoreRules;
 use crate::rel_path::RelPath;
 
-pub(super) const GROUP_IGNORE_FILE: &[u8] = b".p2psyncignore";
+pub(in crate::engine) const GROUP_IGNORE_FILE: &[u8] = b".p2psyncignore";
 /// Extensions of prose.
 const PROSE: &str =
     "adoc asciidoc fountain markdown md mdx org pod qmd rmd rst tex texi text textile txt typ wiki";

@@ -36,10 +36,10 @@ pub struct PurgeJob {
     pub contents: BTreeSet<ContentHash>,
     /// Nothing may be erased if the covered old versions belong to more files than this.
     pub max_files: u64,
-    pub(super) id: EventId,
-    pub(super) path: RelPath,
-    pub(super) before_ms: u64,
-    pub(super) exempt: BTreeSet<ContentHash>,
+    pub(in crate::engine) id: EventId,
+    pub(in crate::engine) path: RelPath,
+    pub(in crate::engine) before_ms: u64,
+    pub(in crate::engine) exempt: BTreeSet<ContentHash>,
 }
 
 impl PurgeJob {
