@@ -1,9 +1,8 @@
 //! The control service: the gRPC API `p2psync.v1` on a Unix socket, the same API in process for the web UI, and the metrics endpoint.
 //!
-//! The service is stateless. Queries are answered from the published `StatusSnapshot`. Actions become a
-//! `ControlCommand` with a oneshot reply, which the event loop passes to the engine, the network or the
-//! journal. Events are streamed from the notification channel to subscribers. A crash loses only the
-//! calls in progress.
+//! The service is stateless. A handler reads the published `StatusSnapshot`, calls `history` or the ledger reader directly, or
+//! calls a method of the event loop's `LoopHandle`. Events are streamed from the notification channel to subscribers. A crash
+//! loses only the calls in progress.
 //!
 //! The rights of a caller are determined once per connection, from the kernel's credentials of the peer ([`Access`]);
 //! every rpc, health and reflection included, is refused to others with `PERMISSION_DENIED` (`control/caller.rs`).
@@ -57,6 +56,7 @@ mod watch;
 
 pub(crate) use caller::require_own_user;
 pub(crate) use caller::{Access, Reach};
+pub(crate) use client::Readers;
 pub(crate) use convert::summary;
 pub(crate) use merges::describe as describe_merge;
 pub(crate) use naming::invite_id;

@@ -30,7 +30,7 @@ use p2p_sync_folder::own_dir;
 use p2p_sync_folder::scanner::ScanError;
 use p2p_sync_folder::vfs::Modes;
 use p2p_sync_folder::vfs::Root;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tracing::info;
 
@@ -39,10 +39,11 @@ pub(crate) use self::error::DaemonError;
 use self::opened::Opened;
 pub(crate) use self::options::{DeviceServices, Options};
 use self::running::{Ends, Running};
-use crate::control::{ControlService, RunServices, Served};
-use crate::sync::api::{Backend, COMMAND_QUEUE, ControlCommand, StatusSnapshot};
+use crate::control::{ControlService, Readers, RunServices, Served};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::event_loop::EventLoop;
 pub(crate) use crate::sync::event_loop::changing::{Changeable, Changer};
-use crate::sync::event_loop::{EventLoop, Inbox};
+use crate::sync::handle::LoopHandle;
 use crate::sync::health::Health;
 use crate::sync::history::Mergers;
 pub(crate) use binding::{
@@ -61,13 +62,11 @@ pub(crate) const STORE: &str = "store.sqlite";
 #[derive(Debug)]
 pub(crate) struct FolderRun {
     device: DeviceId,
-    control: mpsc::Sender<ControlCommand>,
-    pub(crate) requests: mpsc::Sender<crate::sync::api::LoopRequest>,
+    pub(crate) handle: LoopHandle,
     changer: Changer,
     health: Health,
     documents: Arc<crate::sync::documents::Documents>,
     pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,
-    status: watch::Receiver<Arc<StatusSnapshot>>,
     /// The gRPC services, for a device's socket.
     served: Served,
     opener: StreamOpener,
@@ -86,27 +85,20 @@ impl FolderRun {
         let (secret, _) = identity::load_or_create(&options.state_dir)?;
         let mut opened = tokio::task::block_in_place(|| Opened::open(options))?;
         let (stop, stopping) = watch::channel(false);
-        let (control, control_inbox) = mpsc::channel(COMMAND_QUEUE);
-        let (requests, requests_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (changer, changes) = Changer::new();
         let mut snapshot = StatusSnapshot::starting(options.name.clone(), options.folder.clone(), started);
         snapshot.author_quota = options.author_quota;
         snapshot.was_put_back = opened.bound == Bound::PutBack;
         snapshot.was_bare = opened.bound == Bound::Bare;
         let (status, status_view) = watch::channel(Arc::new(snapshot));
-        let backend = Backend {
-            commands: control.clone(),
-            status: status_view.clone(),
-            notifications: services.notifications.clone(),
-        };
+        let (handle, requests) = LoopHandle::new(status_view);
         let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
         let mergers = Mergers::new(options.merge_texts, &options.merge_with, &own_dir)?;
         let engine = tokio::task::block_in_place(|| open_engine(options, secret, &mut opened, &mergers))?;
         let device = engine.device();
         let ends = Ends {
-            control: control.downgrade(),
-            requests: requests.downgrade(),
-            inbox: Inbox::new(control_inbox, requests_inbox),
+            handle: handle.clone(),
+            requests,
             changes,
             status,
             stopping: stopping.clone(),
@@ -117,9 +109,9 @@ impl FolderRun {
         let arrivals = running.event_loop.arrivals.clone();
         health.lock().absent_after = options.absent_after;
         let service = ControlService {
-            backend,
+            handle: handle.clone(),
+            notifications: services.notifications.clone(),
             health: health.clone(),
-            requests: Some(requests.clone()),
             run: Some(run_services(&running.event_loop)),
         };
         let served = service.into_served(stopping);
@@ -135,13 +127,12 @@ impl FolderRun {
         let task = tokio::task::spawn_blocking(run);
         Ok(Self {
             device,
-            control,
-            requests,
+            handle,
             changer,
             health,
             documents,
             arrivals,
-            status: status_view,
+
             served,
             opener,
             stop,
@@ -168,12 +159,6 @@ impl FolderRun {
         self.opener.clone()
     }
 
-    /// Returns the sender of the event loop's commands.
-    #[must_use]
-    pub(crate) fn control(&self) -> mpsc::Sender<ControlCommand> {
-        self.control.clone()
-    }
-
     /// Returns the handle that changes settings while the folder runs.
     #[must_use]
     pub(crate) fn changer(&self) -> Changer {
@@ -183,7 +168,7 @@ impl FolderRun {
     /// Returns the newest status, and those to come.
     #[must_use]
     pub(crate) fn status(&self) -> watch::Receiver<Arc<StatusSnapshot>> {
-        self.status.clone()
+        self.handle.status.clone()
     }
 
     /// Completes when the store, the journal or a service such as the network has failed. Only a new start resumes syncing.
@@ -257,11 +242,15 @@ fn open_engine(
 }
 
 fn run_services(event_loop: &EventLoop) -> RunServices {
+    let services = &event_loop.services;
     RunServices {
         samba: event_loop.documents().samba,
-        vault: event_loop.vault(),
-        merges: event_loop.merge_backend(),
-        versions: event_loop.versions_backend(),
+        vault: services.vault.clone(),
+        readers: Readers {
+            history: Arc::downgrade(&services.history),
+            ledger: Arc::downgrade(&services.ledger),
+            versions: Arc::downgrade(&services.versions),
+        },
     }
 }
 

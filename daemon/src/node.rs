@@ -25,11 +25,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 #[doc(inline)]
 pub use p2p_sync_core::access::Role;
-use p2p_sync_core::access::Scopes;
 use p2p_sync_core::engine::LockCommand;
 #[doc(inline)]
 pub use p2p_sync_core::engine::{FolderMode, Notification};
@@ -46,7 +45,7 @@ use crate::daemon::DaemonError;
 #[doc(inline)]
 pub use crate::device::FolderError;
 use crate::device::{self, Addition, Device};
-use crate::sync::api::ControlCommand;
+use crate::sync::api::InviteTerms;
 #[doc(inline)]
 pub use crate::sync::api::StatusSnapshot;
 
@@ -223,15 +222,8 @@ impl Folder {
     /// # Errors
     /// This device may not grant the role.
     pub async fn invite(&self, role: Role) -> Result<Ticket, FolderError> {
-        let invite = |reply| ControlCommand::CreateInvite {
-            role,
-            expires: Some(SystemTime::now() + INVITE_VALID_FOR),
-            max_uses: 1,
-            scopes: Scopes::whole(),
-            person: None,
-            reply,
-        };
-        Ok(self.0.ask(invite).await?)
+        let terms = InviteTerms::single_use(role, INVITE_VALID_FOR);
+        Ok(self.0.ask(async |it| it.create_invite(terms).await).await?)
     }
 
     /// Joins the group of a ticket, and returns this device's role. Local files that differ become conflict copies.
@@ -240,15 +232,7 @@ impl Folder {
     /// The inviting device is unreachable or refuses, or the folder is already shared.
     pub async fn join(&self, ticket: Ticket) -> Result<Role, FolderError> {
         let choice = Some(p2p_sync_core::engine::JoinChoice::KeepBoth);
-        Ok(self
-            .0
-            .ask(|reply| ControlCommand::Join {
-                ticket,
-                choice,
-                reply,
-            })
-            .await?
-            .role)
+        Ok(self.0.ask(async |it| it.join(ticket, choice).await).await?.role)
     }
 
     /// Locks a file, given relative to the folder, until [`Self::unlock`]. Its newest version is here when this returns.
@@ -275,9 +259,7 @@ impl Folder {
     }
 
     async fn ask_lock(&self, command: LockCommand) -> Result<(), FolderError> {
-        self.0
-            .ask(|reply| ControlCommand::Lock { command, reply })
-            .await?;
+        self.0.ask(async |it| it.lock(command).await).await?;
         Ok(())
     }
 }

@@ -62,6 +62,7 @@ pub(crate) mod adapters;
 pub(crate) mod api;
 pub(crate) mod documents;
 pub(crate) mod event_loop;
+pub(crate) mod handle;
 pub(crate) mod health;
 pub(crate) mod history;
 pub(crate) mod hooks;

@@ -13,6 +13,7 @@ mod command_line;
 mod compression;
 mod configuration;
 mod conflicts;
+mod control_api;
 mod costs;
 mod crash;
 mod departing;

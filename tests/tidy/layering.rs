@@ -215,6 +215,7 @@ const DAEMON_LAYERS: Layers = &[
 const SYNC_LAYERS: Layers = &[
     &["progress", "health", "adapters", "samba", "missing"],
     &["api"],
+    &["handle"],
     &["history", "ledger", "documents", "hooks", "vault"],
     &["tasks"],
     &["event_loop"],
@@ -363,7 +364,9 @@ fn daemon_modules_use_only_lower_layers() -> Result<()> {
 
 #[test]
 fn sync_modules_use_only_lower_layers() -> Result<()> {
-    let findings = layer_violations("daemon/src/sync", "crate::sync::", SYNC_LAYERS)?;
+    let mut findings = layer_violations("daemon/src/sync", "crate::sync::", SYNC_LAYERS)?;
+    // The one exception: a request is a closure over the event loop, so its queue names that type.
+    findings.retain(|it| !it.ends_with(" handle uses event_loop"));
     none("Violations of SYNC_LAYERS", &findings)
 }
 

@@ -13,7 +13,6 @@ use super::history::MAX_LIMIT;
 use super::service::Rpcs;
 use super::status::{bad_argument, from_error, with_message};
 use crate::sync::api::ControlError;
-use crate::sync::api::files::FilesCommand;
 use crate::sync::api::history::{Content, Location, Pick};
 use p2p_sync_daemon_transfer::vault::VAULT;
 
@@ -33,10 +32,7 @@ impl AvailabilityService for Rpcs {
             let message = format!("Expected at most {MAX_LIMIT} hashes of 32 bytes each");
             bad_argument(message)
         })?;
-        let found = self
-            .client
-            .read_files(|reply| FilesCommand::Locate(contents, reply));
-        let found = found.await?;
+        let found = self.client.history()?.availability.locate(contents).await?;
         Ok(Response::new(v1::LocateContentsResponse {
             locations: found.contents.into_iter().map(location).collect(),
             unanswered: found.unanswered.iter().map(holder).collect(),
@@ -47,7 +43,7 @@ impl AvailabilityService for Rpcs {
         &self,
         _: Request<v1::ListLastCopiesRequest>,
     ) -> Result<Response<v1::ListLastCopiesResponse>, Status> {
-        let found = self.client.read_files(FilesCommand::LastCopies).await?;
+        let found = self.client.history()?.availability.last_copies().await?;
         let total = found.files.len() as u64;
         let files = found
             .files
@@ -100,9 +96,9 @@ pub(super) async fn read_failure(
     (path, pick): (RelPath, Pick),
     error: ControlError,
 ) -> Status {
-    let explain = |reply| FilesCommand::ExplainMissing(path, pick, reply);
     if matches!(error, ControlError::NotAtHand)
-        && let Ok(message) = client.read_files(explain).await
+        && let Ok(history) = client.history()
+        && let Ok(message) = history.availability.explain_pick(path, pick).await
     {
         return with_message(&error, message);
     }

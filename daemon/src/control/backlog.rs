@@ -8,7 +8,6 @@ use tonic::Status;
 use super::history;
 use super::service::Rpcs;
 use super::status::bad_argument;
-use crate::sync::api::files::FilesCommand;
 
 impl Rpcs {
     pub(super) async fn backlogs(
@@ -23,10 +22,7 @@ impl Rpcs {
         let skip = usize::try_from(request.skip).unwrap_or(usize::MAX);
         let named = skip.saturating_add(history::limit(request.limit));
         let (report, query) = (self.health_report(), BacklogQuery { member, named });
-        let all = self
-            .client
-            .read_files(|reply| FilesCommand::Backlogs(report, query, reply))
-            .await?;
+        let all = self.client.history()?.inventory.backlogs(report, query).await?;
         Ok(v1::ListBacklogsResponse {
             members: all
                 .members

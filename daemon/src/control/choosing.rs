@@ -9,13 +9,12 @@ use p2p_sync_proto::v1::selection_service_server::SelectionService;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
-use super::client::LoopClient;
+use super::client::{LoopClient, REPLY_TIMEOUT, within};
 use super::service::Rpcs;
-use super::status::bad_argument;
+use super::status::{bad_argument, with_message};
 use super::{convert, history};
-use crate::sync::api::files::FilesCommand;
+use crate::sync::api::ControlError;
 use crate::sync::api::selection::{Held, LeaveStep, Part};
-use crate::sync::api::{ChoiceCommand, ControlCommand, ControlError, LoopRequest};
 
 /// Directories that one call may name.
 const MAX_DIRS: usize = 100;
@@ -31,7 +30,7 @@ impl ChooseService for Rpcs {
         let dir = convert::rel_path(request.into_inner().path)?;
         let parts = self
             .client
-            .ask(|reply| ControlCommand::Choice(ChoiceCommand::List(dir, reply)))
+            .ask(self.client.history()?.selection.list(dir))
             .await?;
         Ok(Response::new(v1::ListPartsResponse {
             parts: parts.dirs.into_iter().map(part).collect(),
@@ -45,7 +44,7 @@ impl ChooseService for Rpcs {
         &self,
         _: Request<v1::GetLocalSizeRequest>,
     ) -> Result<Response<v1::GetLocalSizeResponse>, Status> {
-        let size = self.client.read_files(FilesCommand::LocalSize).await?;
+        let size = self.client.history()?.inventory.local_size().await?;
         Ok(Response::new(v1::GetLocalSizeResponse {
             files: size.files,
             directories: size.directories,
@@ -61,9 +60,7 @@ impl ChooseService for Rpcs {
     ) -> Result<Response<Self::LeaveOutStream>, Status> {
         let dirs = dirs(request.into_inner().paths)?;
         let (steps, inbox) = mpsc::channel(history::STREAM_QUEUE);
-        self.client
-            .hand_over(ControlCommand::Choice(ChoiceCommand::LeaveOut(dirs, steps)))
-            .await?;
+        self.client.history()?.selection.leave_out(dirs, steps);
         Ok(Response::new(history::stream(inbox, step)))
     }
 
@@ -72,16 +69,19 @@ impl ChooseService for Rpcs {
         request: Request<v1::TakeInRequest>,
     ) -> Result<Response<v1::TakeInResponse>, Status> {
         let dirs = dirs(request.into_inner().paths)?;
-        let command = |reply| ControlCommand::Choice(ChoiceCommand::TakeIn(dirs, reply));
-        let explain = |error: &ControlError| match error {
-            ControlError::Ignored { path } => Some(format!(
-                "Including the directory would share {path}, which an ignore rule keeps private. Move such files away, \
-                 or remove the rule to share them"
-            )),
-            ControlError::LeftOutAbove { above, .. } => Some(format!("{error}; include {above} instead")),
-            _ => None,
+        let taken = match within(REPLY_TIMEOUT, self.client.history()?.selection.take_in(dirs)).await {
+            Err(ref error @ ControlError::Ignored { ref path }) => {
+                let message = format!(
+                    "Including the directory would share {path}, which an ignore rule keeps private. Move such files away, \
+                     or remove the rule to share them"
+                );
+                return Err(with_message(error, message));
+            }
+            Err(ref error @ ControlError::LeftOutAbove { ref above, .. }) => {
+                return Err(with_message(error, format!("{error}; include {above} instead")));
+            }
+            taken => taken?,
         };
-        let taken = self.client.ask_explaining(command, explain).await?;
         Ok(Response::new(v1::TakeInResponse {
             files: taken.amount.files,
             bytes: taken.amount.bytes,
@@ -100,10 +100,7 @@ impl SelectionService for SelectionRpcs {
         request: Request<v1::SetOptInRequest>,
     ) -> Result<Response<v1::SetOptInResponse>, Status> {
         let is_opt_in = request.into_inner().opt_in;
-        let changed = self
-            .0
-            .ask_loop(|reply| LoopRequest::SetOptIn(is_opt_in, reply))
-            .await?;
+        let changed = self.0.handle.set_opt_in(is_opt_in).await?;
         Ok(Response::new(v1::SetOptInResponse { changed }))
     }
 }

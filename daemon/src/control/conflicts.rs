@@ -10,8 +10,8 @@ use tonic::{Request, Response, Status};
 use super::service::Rpcs;
 use super::status::bad_argument;
 use super::{convert, history};
+use crate::sync::api::StatusSnapshot;
 use crate::sync::api::history::{Conflict, ConflictChoice, ConflictsWanted, NewFile, OwnFile};
-use crate::sync::api::{ConflictCommand, ControlCommand, StatusSnapshot};
 
 /// Conflicts in one answer by default.
 const DEFAULT_PAGE: usize = 100;
@@ -31,7 +31,7 @@ impl ConflictService for Rpcs {
         };
         let page = self
             .client
-            .ask(|reply| ControlCommand::Conflict(ConflictCommand::List(wanted, reply)))
+            .ask(self.client.history()?.conflicts.list(wanted))
             .await?;
         let last = page.conflicts.last().filter(|_| page.more);
         let next_page_token = last.map(|last| write_token(&last.path)).unwrap_or_default();
@@ -50,13 +50,13 @@ impl ConflictService for Rpcs {
         let path = history::path(request.into_inner().path)?;
         let merged = self
             .client
-            .ask(|reply| ControlCommand::Conflict(ConflictCommand::Merge(path, reply)))
+            .ask(self.client.history()?.merges.choose_by_program(path))
             .await?;
         let Some((program, choice)) = merged else {
             return Ok(Response::new(v1::MergeConflictResponse::default()));
         };
         self.client
-            .ask(|reply| ControlCommand::Conflict(ConflictCommand::Settle(choice, reply)))
+            .ask(self.client.history()?.conflicts.settle(choice))
             .await?;
         Ok(Response::new(v1::MergeConflictResponse { program }))
     }
@@ -68,7 +68,7 @@ impl ConflictService for Rpcs {
         let choice = choice(request.into_inner())?;
         let own = self
             .client
-            .ask(|reply| ControlCommand::Conflict(ConflictCommand::Settle(choice, reply)))
+            .ask(self.client.history()?.conflicts.settle(choice))
             .await?;
         let own = own.into_iter().map(|own| v1::OwnFile {
             version: own.version,

@@ -4,25 +4,15 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{LeaveError, LockStatus};
 use p2p_sync_core::lock::LockError;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::client::LoopClient;
 use super::naming;
 use super::permission::Requirement;
-use super::status::{bad_argument, from_error, refused};
-use crate::sync::api::{ControlCommand, DeviceCommand, LoopRequest, missing_voters};
+use super::status::{bad_argument, refused};
+use crate::sync::api::missing_voters;
 
 impl LoopClient {
-    /// Sends a command and waits for its reply, without a time limit: the engine has its own.
-    pub(super) async fn ask_devices<T>(
-        &self,
-        command: impl FnOnce(oneshot::Sender<T>) -> DeviceCommand,
-    ) -> Result<T, Status> {
-        let answer = self.send(|reply| LoopRequest::Device(command(reply))).await?;
-        answer.ok_or_else(|| from_error(&self.no_answer()))
-    }
-
     pub(super) async fn leave_group(&self, request: v1::LeaveRequest) -> Result<v1::LeaveResponse, Status> {
         let successor = match request.successor.as_str() {
             "" => None,
@@ -31,12 +21,12 @@ impl LoopClient {
             }
             name => Some(naming::device(name, &self.members().await?)?),
         };
-        if request.force || self.requests.is_none() {
+        if request.force {
             let still_listed = {
                 let engine = &self.status().engine;
                 engine.role.is_some() && engine.peers.iter().filter(|peer| peer.role.is_some()).count() > 1
             };
-            let group = self.ask(|reply| ControlCommand::Leave { reply }).await?;
+            let group = self.ask(self.handle.force_leave()).await?;
             return Ok(v1::LeaveResponse {
                 group_id: group.to_hex(),
                 still_listed,
@@ -48,10 +38,8 @@ impl LoopClient {
                 ..Default::default()
             });
         }
-        match self
-            .ask_devices(|reply| DeviceCommand::Leave { successor, reply })
-            .await?
-        {
+        // The engine has its own time limit.
+        match self.handle.leave(successor).await? {
             Ok(report) => Ok(v1::LeaveResponse {
                 group_id: report.group.to_hex(),
                 confirmed_by: report.confirmed_by.unwrap_or_default(),

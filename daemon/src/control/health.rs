@@ -6,11 +6,10 @@ use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_proto::v1;
-use tokio::sync::oneshot;
 
 use super::convert;
 use super::service::Rpcs;
-use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::sync::api::StatusSnapshot;
 use crate::sync::health::{DeviceHealth, Report};
 use crate::sync::progress::Holds;
 use p2p_sync_daemon_network::{DialFailure, RelayState};
@@ -23,9 +22,7 @@ impl Rpcs {
     /// Waits, without a time limit, until the event loop has published a new status, or has stopped or failed.
     pub(super) async fn wait_for_status(&self) {
         if self.client.status().failure.is_none() {
-            let (reply, refreshed) = oneshot::channel();
-            let _stopped = self.client.hand_over(ControlCommand::Refresh { reply }).await;
-            let _stopped = refreshed.await;
+            let _stopped = self.client.handle.refresh().await;
         }
     }
 

@@ -26,7 +26,7 @@ use super::convert;
 use super::locks::LockClient;
 use super::service::Rpcs;
 use super::status::{bad_argument, cannot_run, from_error, refused};
-use crate::sync::api::{ControlCommand, ControlError, LoopRequest, ReplyTo, RulesCommand};
+use crate::sync::api::ControlError;
 
 /// Paths that one call may ask about.
 const MAX_PATHS: usize = 1000;
@@ -83,7 +83,7 @@ impl IgnoreService for Rpcs {
         &self,
         _request: Request<v1::ListWithheldRequest>,
     ) -> Result<Response<v1::ListWithheldResponse>, Status> {
-        let (paths, total) = listed(&self.rules.ask_rules(RulesCommand::Withheld).await?);
+        let (paths, total) = listed(&self.client.handle.withheld().await?);
         Ok(Response::new(v1::ListWithheldResponse { paths, total }))
     }
 
@@ -93,12 +93,7 @@ impl IgnoreService for Rpcs {
     ) -> Result<Response<v1::ReleaseWithheldResponse>, Status> {
         // An empty path is the whole folder.
         let paths = rel_paths(request.into_inner().paths)?.into_iter().collect();
-        let (paths, total) = listed(
-            &self
-                .rules
-                .ask_rules(|reply| RulesCommand::Release(paths, reply))
-                .await?,
-        );
+        let (paths, total) = listed(&self.client.handle.release_withheld(paths).await?);
         Ok(Response::new(v1::ReleaseWithheldResponse { paths, total }))
     }
 }
@@ -147,8 +142,7 @@ impl RuleEditor {
         let changed = changed.map_err(|source| from_error(&ControlError::Write { path, source }))?;
         let rules = self.apply(if changed { waived } else { Vec::new() }).await?;
         if changed {
-            let path = None;
-            self.0.ask(|reply| ControlCommand::Rescan { path, reply }).await?;
+            self.0.ask(self.0.handle.rescan(None)).await?;
         }
         let applies = |text: &&String| {
             rules
@@ -180,32 +174,25 @@ impl RuleEditor {
 
     /// Reads the patterns, and returns once the engine applies them. `waived` are those whose end is consent.
     pub(super) async fn apply(&self, waived: Vec<Rules>) -> Result<Arc<Rules>, Status> {
-        let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
+        let (source, moved) = self.0.handle.rule_source().await?;
         let read_at = Instant::now();
         let rules = Arc::new(read(move || source.read()?.following(&moved)).await?);
         let waived = waived
             .into_iter()
             .map(|pattern| Arc::new(pattern) as Arc<dyn IgnoreRules>);
-        let apply = |reply| RulesCommand::Apply {
-            rules: rules.clone(),
-            read_at,
-            waived: waived.collect(),
-            reply,
-        };
-        self.ask_rules(apply).await?;
+        self.0
+            .handle
+            .apply_rules(rules.clone(), read_at, waived.collect())
+            .await?;
         Ok(rules)
     }
 
-    async fn ask_rules<T>(&self, command: impl FnOnce(ReplyTo<T>) -> RulesCommand) -> Result<T, Status> {
-        self.0.ask_loop(|reply| LoopRequest::Rules(command(reply))).await
-    }
-
     async fn current(&self) -> Result<Arc<Rules>, Status> {
-        self.0.ask(|reply| ControlCommand::IgnoreRules { reply }).await
+        self.0.ask(self.0.handle.ignore_rules()).await
     }
 
     pub(super) async fn preview(&self, edit: RuleEdit) -> Result<(Arc<Rules>, Rules), Status> {
-        let (source, moved) = self.ask_rules(RulesCommand::Source).await?;
+        let (source, moved) = self.0.handle.rule_source().await?;
         let folder = source.folder().to_owned();
         let file = read(move || RuleFile::read(&folder, edit.of_group)).await?;
         let edited = read(move || source.read_edited(Some((&file, &edit.new)))?.following(&moved)).await?;

@@ -19,27 +19,21 @@ use super::client::LoopClient;
 use super::permission::Requirement;
 use super::service::Rpcs;
 use super::{convert, history};
-use crate::sync::api::LoopRequest;
-use crate::sync::api::files::{FilesCommand, UploadError, UploadReply};
+use crate::sync::api::files::UploadError;
+use crate::sync::history::History;
 
 #[tonic::async_trait]
 impl Files for Rpcs {
     async fn list_missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, Status> {
-        self.client
-            .read_files(|reply| FilesCommand::Missing(dir, reply))
-            .await
+        Ok(self.client.history()?.tree.missing(dir).await?)
     }
 
     async fn search(&self, dir: Option<RelPath>, filter: NameFilter) -> Result<Vec<Listed>, Status> {
-        self.client
-            .read_files(|reply| FilesCommand::Search(dir, filter, reply))
-            .await
+        Ok(self.client.history()?.tree.search(dir, filter).await?)
     }
 
     async fn list_before(&self, dir: Option<RelPath>, time: SystemTime) -> Result<Vec<Listed>, Status> {
-        self.client
-            .read_files(|reply| FilesCommand::Before(dir, time, reply))
-            .await
+        Ok(self.client.history()?.tree.before(dir, time).await?)
     }
 
     async fn list_deleted(
@@ -51,13 +45,9 @@ impl Files for Rpcs {
     ) -> Result<Vec<(Deleted, v1::Device)>, Status> {
         let found = self
             .client
-            .read_files(|reply| FilesCommand::Deleted {
-                dir,
-                filter,
-                skip,
-                limit,
-                reply,
-            })
+            .history()?
+            .tree
+            .deleted(dir, filter, skip, limit)
             .await?;
         let names = self.client.status().clone();
         let with_author = |deleted: Deleted| {
@@ -72,9 +62,7 @@ impl Files for Rpcs {
         dir: Option<RelPath>,
         time: SystemTime,
     ) -> Result<RestorePreview, Status> {
-        self.client
-            .read_files(|reply| FilesCommand::PreviewRestore(dir, time, reply))
-            .await
+        Ok(self.client.history()?.rewinder.preview_restore(dir, time).await?)
     }
 
     async fn open_version(
@@ -83,26 +71,29 @@ impl Files for Rpcs {
         pick: Option<Pick>,
         max_size: u64,
     ) -> Result<OpenVersion, Status> {
-        self.client
-            .read_files(|reply| FilesCommand::Open(path, pick, max_size, reply))
-            .await
+        Ok(self
+            .client
+            .history()?
+            .versions
+            .open_version(path, pick, max_size)
+            .await?)
     }
 
     async fn begin_upload(&self, request: UploadRequest) -> Result<Upload, WriteError> {
         self.client
-            .write_files(|reply| FilesCommand::BeginUpload(request, reply))
+            .write(async |it| it.uploads.begin_upload(request).await)
             .await
     }
 
     async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, WriteError> {
         self.client
-            .write_files(|reply| FilesCommand::FinishUpload(Box::new(upload), reply))
+            .write(async |it| it.uploads.finish_upload(upload).await)
             .await
     }
 
     async fn make_directory(&self, path: RelPath) -> Result<(), WriteError> {
         self.client
-            .write_files(|reply| FilesCommand::MakeDirectory(path, reply))
+            .write(async |it| it.uploads.make_directory(path).await)
             .await
     }
 
@@ -111,7 +102,7 @@ impl Files for Rpcs {
             self.locks.check_locks_below(from).await?;
         }
         self.client
-            .write_files(|reply| FilesCommand::Rename(moves, reply))
+            .write(async |it| it.file_actions.rename(moves).await)
             .await
     }
 
@@ -120,7 +111,7 @@ impl Files for Rpcs {
             self.locks.check_locks_below(path).await?;
         }
         self.client
-            .write_files(|reply| FilesCommand::PreviewDelete(paths, reply))
+            .write(async |it| it.file_actions.preview_delete(paths).await)
             .await
     }
 
@@ -129,14 +120,17 @@ impl Files for Rpcs {
             self.locks.check_locks_below(path).await?;
         }
         self.client
-            .write_files(|reply| FilesCommand::Delete(paths, state, reply))
+            .write(async |it| it.file_actions.delete(paths, state).await)
             .await
     }
 
     async fn wait_until_published(&self, path: RelPath, node: Node) -> Result<bool, Status> {
-        self.client
-            .read_files(|reply| FilesCommand::WaitUntilPublished(path, node, reply))
-            .await
+        Ok(self
+            .client
+            .history()?
+            .uploads
+            .wait_until_published(path, node)
+            .await?)
     }
 
     async fn rule_text(&self, of_group: bool) -> Result<String, Status> {
@@ -153,14 +147,14 @@ impl Files for Rpcs {
 }
 
 impl LoopClient {
-    async fn write_files<T>(
+    async fn write<T>(
         &self,
-        command: impl FnOnce(UploadReply<T>) -> FilesCommand,
+        write: impl AsyncFnOnce(Arc<History>) -> Result<T, UploadError>,
     ) -> Result<T, WriteError> {
-        let answer = self.send(|reply| LoopRequest::Files(command(reply))).await;
-        let answer = answer.map_err(WriteError::Refused)?;
-        let answer = answer.unwrap_or_else(|| Err(self.no_answer().into()));
-        answer.map_err(|error| self.write_error(error))
+        let history = self
+            .history()
+            .map_err(|error| WriteError::Refused(error.into()))?;
+        write(history).await.map_err(|error| self.write_error(error))
     }
 
     fn write_error(&self, error: UploadError) -> WriteError {

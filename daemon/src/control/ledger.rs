@@ -22,7 +22,7 @@ use super::history::{Reply, STREAM_QUEUE};
 use super::service::Rpcs;
 use super::status::{bad_argument, from_error};
 use crate::sync::api::ledger::{EventRef, FollowPart, JudgedEvent, LedgerOrder, LedgerQuery, ProveTarget};
-use crate::sync::api::{ControlCommand, ControlError, LedgerCommand, StatusSnapshot};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 /// Events in one answer by default.
 const DEFAULT_PAGE: usize = 100;
@@ -55,10 +55,7 @@ impl LedgerService for Rpcs {
             brief: None,
         };
         let asked = query.clone();
-        let (page, group) = self
-            .client
-            .ask(|reply| ControlCommand::Ledger(LedgerCommand::List { query, reply }))
-            .await?;
+        let (page, group) = self.client.ask(self.client.ledger()?.list(query)).await?;
         if request.brief {
             shown.brief = Some(self.client.ended_leases(&page.events).await);
         }
@@ -88,9 +85,7 @@ impl LedgerService for Rpcs {
             brief: None,
         };
         let (parts, inbox) = mpsc::channel(STREAM_QUEUE);
-        self.client
-            .hand_over(ControlCommand::Ledger(LedgerCommand::Follow { parts }))
-            .await?;
+        self.client.ledger()?.follow(parts);
         let client = self.client.clone();
         let changes = pump(inbox, self.stopping.clone(), Ok).then(move |part| {
             let (client, mut shown) = (client.clone(), shown.clone());
@@ -135,10 +130,8 @@ impl LedgerService for Rpcs {
     ) -> Result<Response<Self::VerifyLedgerStream>, Status> {
         let fast = request.into_inner().fast;
         let (steps, inbox) = mpsc::channel(STREAM_QUEUE);
-        self.client
-            .hand_over(ControlCommand::Ledger(LedgerCommand::Verify { fast, steps }))
-            .await?;
-        let status = self.client.backend.status.clone();
+        self.client.ledger()?.verify(fast, steps);
+        let status = self.client.handle.status.clone();
         let convert = move |step| Ok(convert::verify(step, &status.borrow()));
         Ok(Response::new(pump(inbox, self.stopping.clone(), convert)))
     }
@@ -159,10 +152,7 @@ impl LedgerService for Rpcs {
                 return Err(bad_argument("Specify an event or a path to prove"));
             }
         };
-        let proven = self
-            .client
-            .ask(|reply| ControlCommand::Ledger(LedgerCommand::Prove { target, reply }))
-            .await?;
+        let proven = self.client.ask(self.client.ledger()?.prove(target)).await?;
         Ok(Response::new(v1::ProveItemResponse {
             proof: proven.proof,
             group_id: proven.group.to_hex(),
@@ -249,8 +239,7 @@ impl LoopClient {
     /// Finds an event by its name; returns it with the group of its ledger.
     pub(super) async fn event(&self, text: &str) -> Result<(JudgedEvent, GroupId), Status> {
         let event = event_ref(text, &self.status())?;
-        self.ask(|reply| ControlCommand::Ledger(LedgerCommand::Get { event, reply }))
-            .await
+        self.ask(self.ledger()?.event(event)).await
     }
 }
 

@@ -8,7 +8,7 @@ use super::client::LoopClient;
 use super::service::Rpcs;
 use super::status::bad_argument;
 use super::{convert, naming};
-use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::sync::api::StatusSnapshot;
 use p2p_sync_daemon_transfer::bandwidth::{Both, Choice, Direction, Held, Named, Report, Rule, Speed, Whom};
 
 #[tonic::async_trait]
@@ -56,9 +56,7 @@ impl LimitService for Rpcs {
 
 impl LoopClient {
     async fn limits(&self, choices: Vec<Choice>) -> Result<v1::Limits, Status> {
-        let report = self
-            .ask(|reply| ControlCommand::Limits { choices, reply })
-            .await?;
+        let report = self.ask(self.handle.change_limits(choices)).await?;
         Ok(to_proto(report, &self.status()))
     }
 }

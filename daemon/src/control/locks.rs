@@ -18,7 +18,7 @@ use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Response, Status};
 
-use super::client::{LoopClient, REPLY_TIMEOUT};
+use super::client::{LoopClient, REPLY_TIMEOUT, within};
 use super::convert::{self, named};
 use super::devices::{blame_voters, name_former_members};
 use super::naming;
@@ -26,7 +26,7 @@ use super::permission::Requirement;
 use super::request::{self, LockRequest, Policies, Request};
 use super::service::Rpcs;
 use super::status::{bad_argument, from_error, invalid, refused, with_message};
-use crate::sync::api::{ControlCommand, ControlError, DeviceCommand, StatusSnapshot, own_reply};
+use crate::sync::api::{ControlError, StatusSnapshot, own_reply};
 
 /// The longest wait for a lock.
 const MAX_WAIT: Duration = Duration::from_hours(24);
@@ -209,8 +209,8 @@ impl LockClient {
     /// Runs a lock command, and waits for its reply at most for `timeout`.
     async fn run<T>(&self, request: LockRequest<T>, timeout: Duration) -> Result<T, Status> {
         let Request { command, answer } = request;
-        let command = |reply| ControlCommand::Lock { command, reply };
-        let (result, requirement) = self.0.exchange(command, timeout).await?;
+        let requirement = Requirement::of_lock(&command);
+        let result = within(timeout, self.0.handle.lock(command)).await;
         match result.and_then(|reply| own_reply(reply, answer)) {
             Ok(answer) => Ok(answer),
             Err(error) => Err(self.explain(&error, &requirement).await),
@@ -284,12 +284,11 @@ impl LockClient {
     }
 
     async fn lock_state(&self) -> Option<LockStatus> {
-        self.0.ask_devices(DeviceCommand::LockStatus).await.ok()
+        self.0.handle.lock_status().await.ok()
     }
 
     async fn automate_voters(&self, is_forced: bool) -> Result<(), Status> {
-        let command = |reply| DeviceCommand::AutomateVoters { is_forced, reply };
-        let Err(error) = self.0.ask_devices(command).await? else {
+        let Err(error) = self.0.handle.automate_voters(is_forced).await else {
             return Ok(());
         };
         let requirement = Requirement::new("change the lock voters", Role::Owner);

@@ -11,12 +11,13 @@ use p2p_sync_proto::v1::member_service_server::MemberService;
 use p2p_sync_proto::words::{device_text, escape, short};
 use tonic::{Response, Status};
 
-use super::client::LoopClient;
+use super::client::{LoopClient, REPLY_TIMEOUT, within};
+use super::permission::Requirement;
 use super::request::{self, MembersRequest, Request};
 use super::service::Rpcs;
-use super::status::{bad_argument, from_error};
+use super::status::bad_argument;
 use super::{convert, naming};
-use crate::sync::api::{ControlCommand, StatusSnapshot, own_reply};
+use crate::sync::api::{StatusSnapshot, own_reply};
 
 #[tonic::async_trait]
 impl MemberService for Rpcs {
@@ -175,10 +176,9 @@ impl LoopClient {
     /// Sends a command about members and waits for its reply.
     pub(super) async fn manage<T>(&self, request: MembersRequest<T>) -> Result<T, Status> {
         let Request { command, answer } = request;
-        let reply = self
-            .ask(|reply| ControlCommand::Members { command, reply })
-            .await?;
-        own_reply(reply, answer).map_err(|error| from_error(&error))
+        let requirement = Requirement::of_members(&command, &self.status());
+        let reply = within(REPLY_TIMEOUT, self.handle.manage_members(command)).await;
+        self.explain(&requirement, reply.and_then(|reply| own_reply(reply, answer)))
     }
 
     /// Parses the cut of a removal: the position after which the device's log no longer counts.

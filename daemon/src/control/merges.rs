@@ -1,7 +1,5 @@
 //! The rpc that undoes a merge, and the merges that other answers show.
 
-use std::sync::{Arc, Weak};
-
 use p2p_sync_core::engine::merging::{MergeKind, MergeRecord};
 use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::rel_path::RelPath;
@@ -12,9 +10,10 @@ use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::service::Rpcs;
-use super::status::{bad_argument, from_error};
+use super::status::bad_argument;
 use super::{convert, history};
-use crate::sync::api::{ControlError, MergeBackend, MergeText, NameFor, StatusSnapshot};
+use crate::sync::api::history::{MergeText, NameFor};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 #[tonic::async_trait]
 impl MergeService for Rpcs {
@@ -28,24 +27,23 @@ impl MergeService for Rpcs {
             return Err(bad_argument("Specify a file or the version of a merge"));
         }
         let names = self.client.status().clone();
-        let undone = async {
-            if let Some(failure) = &names.failure {
-                return Err(ControlError::Failed(failure.clone()));
-            }
-            let backend = self.merges.backend().ok_or(ControlError::Stopping)?;
-            let name_for: NameFor = Box::new(move |path, author| {
-                let author = history::author(author, &names).0;
-                let version = v1::PathVersion {
-                    author,
-                    ..Default::default()
-                };
-                RelPath::parse(own_file(path.as_bytes(), &version).path).ok()
-            });
-            // A task of its own, so that a caller who disconnects does not interrupt it.
-            let task = tokio::spawn(backend.unmerge(path, version, name_for));
-            task.await.unwrap_or(Err(ControlError::Stopping))
-        };
-        let undone = undone.await.map_err(|error| from_error(&error))?;
+        if let Some(failure) = &names.failure {
+            return Err(ControlError::Failed(failure.clone()).into());
+        }
+        let name_for: NameFor = Box::new(move |path, author| {
+            let author = history::author(author, &names).0;
+            let version = v1::PathVersion {
+                author,
+                ..Default::default()
+            };
+            RelPath::parse(own_file(path.as_bytes(), &version).path).ok()
+        });
+        let undone = self
+            .client
+            .history()?
+            .merges
+            .undo(path, version, name_for)
+            .await?;
         Ok(Response::new(v1::UndoMergeResponse {
             path: undone.path.as_bytes().to_vec(),
             restored: undone.is_restored,
@@ -54,37 +52,23 @@ impl MergeService for Rpcs {
     }
 }
 
-/// Reads the merges of a running folder.
-#[derive(Debug, Clone)]
-pub(super) struct MergeClient {
-    pub(super) client: LoopClient,
-    pub(super) merges: Option<Weak<dyn MergeBackend>>,
-}
-
-impl MergeClient {
-    fn backend(&self) -> Option<Arc<dyn MergeBackend>> {
-        self.merges.as_ref().and_then(Weak::upgrade)
-    }
-
+impl LoopClient {
     pub(super) fn recent_merges(&self) -> Vec<v1::Merge> {
-        let recent = self.backend().map(|backend| backend.recent());
+        let recent = self.readers.history.upgrade().map(|it| it.merges.recent());
         self.merge_messages(&recent.unwrap_or_default())
     }
 
     /// Returns the merges of a file and their undos, oldest first.
     pub(super) async fn merges_of(&self, path: RelPath) -> Result<Vec<v1::Merge>, Status> {
-        let Some(backend) = self.backend() else {
+        let Some(history) = self.readers.history.upgrade() else {
             return Ok(Vec::new());
         };
-        let records = backend
-            .merges_of(path)
-            .await
-            .map_err(|error| from_error(&error))?;
+        let records = history.merges.merges_of(path).await?;
         Ok(self.merge_messages(&records))
     }
 
     fn merge_messages(&self, records: &[MergeRecord]) -> Vec<v1::Merge> {
-        let names = self.client.status();
+        let names = self.status();
         records
             .iter()
             .filter_map(|record| message(record, &names))

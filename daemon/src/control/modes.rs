@@ -3,11 +3,8 @@
 use p2p_sync_core::engine::{FolderMode, OverrideOutcome};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
-use tonic::Status;
 
 use super::client::LoopClient;
-use super::permission::Requirement;
-use crate::sync::api::{LoopRequest, ReplyTo, UndoCommand};
 
 impl LoopClient {
     /// Returns the role of a new member: the requested one, else viewer in a send-only folder, where an editor's changes would
@@ -15,19 +12,11 @@ impl LoopClient {
     pub(super) async fn role_or_default(&self, requested: i32) -> i32 {
         let is_default = requested == i32::from(v1::Role::Unspecified);
         // If the event loop does not answer, the command that follows reports why.
-        if is_default && matches!(self.ask_undo(UndoCommand::Mode).await, Ok(FolderMode::SendOnly)) {
+        if is_default && matches!(self.handle.mode().await, Ok(FolderMode::SendOnly)) {
             v1::Role::Viewer.into()
         } else {
             requested
         }
-    }
-
-    pub(super) async fn ask_undo<T>(
-        &self,
-        command: impl FnOnce(ReplyTo<T>) -> UndoCommand,
-    ) -> Result<T, Status> {
-        let report = self.request(|reply| LoopRequest::Undo(command(reply))).await?;
-        report.map_err(|error| Requirement::write().status(&error, self.own_role()))
     }
 }
 

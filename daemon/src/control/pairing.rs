@@ -1,5 +1,6 @@
 //! Pairing by name: its commands, and the conversions of their answers.
 
+use futures::FutureExt as _;
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{JoinChoice, LanDevice};
 use p2p_sync_proto::v1;
@@ -9,52 +10,44 @@ use tonic::Status;
 use super::convert;
 use super::history::{Reply, STREAM_QUEUE, stream};
 use super::status::bad_argument;
-use crate::sync::api::{
-    Approved, Backend, ControlCommand, ControlError, JoinStep, PairingCommand, StatusSnapshot,
-};
+use crate::sync::api::{Approved, ControlError, JoinStep, StatusSnapshot};
+use crate::sync::handle::LoopHandle;
 
 /// Starts a join whose steps go to the caller, and gives it up when the caller is gone.
 pub(super) fn join(
-    backend: &Backend,
+    handle: &LoopHandle,
     name: String,
     choice: Option<JoinChoice>,
 ) -> Reply<v1::JoinByNameResponse> {
     let (queue, inbox) = mpsc::channel(STREAM_QUEUE);
-    let names = backend.status.borrow().clone();
-    tokio::spawn(pass_on(backend.clone(), name, choice, queue));
+    let names = handle.status.borrow().clone();
+    tokio::spawn(pass_on(handle.clone(), name, choice, queue));
     stream(inbox, move |step| step_to_proto(step, &names))
 }
 
-/// Ends a look at the local network whose caller went away, or it would keep the next one waiting.
-pub(super) struct GivenUpWithCaller<'a>(pub(super) &'a Backend);
+/// Ends a search of the local network whose caller has gone, or it would keep the next one waiting.
+pub(super) struct GivenUpWithCaller<'a>(pub(super) &'a LoopHandle);
 
 impl Drop for GivenUpWithCaller<'_> {
     fn drop(&mut self) {
-        // With a full queue the look ends by itself a little later.
-        let given_up = ControlCommand::Pairing(PairingCommand::GivenUp);
-        let _ = self.0.commands.try_send(given_up);
+        // With a full queue the search ends by itself a little later.
+        self.0.cancel_abandoned_joins().now_or_never();
     }
 }
 
 /// Passes the steps of a join on until the last of them, or until the caller is gone.
 async fn pass_on(
-    backend: Backend,
+    handle: LoopHandle,
     name: String,
     choice: Option<JoinChoice>,
     queue: mpsc::Sender<Result<JoinStep, ControlError>>,
 ) {
     let (steps, mut taken) = mpsc::channel(STREAM_QUEUE);
-    let start = PairingCommand::Join { name, choice, steps };
-    // Whether it was taken shows below: if not, the other end of the steps is gone.
-    let _ = backend.commands.send(ControlCommand::Pairing(start)).await;
-    let no_answer = || {
-        let failure = backend.status.borrow().failure.clone();
-        failure.map_or(ControlError::Stopping, ControlError::Failed)
-    };
+    handle.join_by_name(name, choice, steps).await;
     loop {
         let step = tokio::select! {
             () = queue.closed() => break,
-            step = taken.recv() => step.unwrap_or_else(|| Err(no_answer())),
+            step = taken.recv() => step.unwrap_or_else(|| Err(handle.no_answer())),
         };
         let is_last = !matches!(step, Ok(JoinStep::Code { .. }));
         if queue.send(step).await.is_err() || is_last {
@@ -62,9 +55,7 @@ async fn pass_on(
         }
     }
     drop(taken);
-    // A loop that is gone has forgotten the join itself.
-    let given_up = ControlCommand::Pairing(PairingCommand::GivenUp);
-    let _ = backend.commands.send(given_up).await;
+    handle.cancel_abandoned_joins().await;
 }
 
 fn step_to_proto(step: JoinStep, own: &StatusSnapshot) -> v1::JoinByNameResponse {
@@ -92,7 +83,7 @@ pub(super) fn lan_device(found: LanDevice) -> v1::LanDevice {
     }
 }
 
-/// Returns a device that was let in as a message.
+/// Converts an approved join to its response.
 pub(super) fn approved(approved: &Approved) -> v1::ApproveJoinResponse {
     v1::ApproveJoinResponse {
         device: Some(convert::device(approved.device, &approved.name)),
@@ -120,27 +111,16 @@ mod tests {
 
     use p2p_sync_core::engine::{Here, PairCode};
     use p2p_sync_core::ids::{DeviceId, GroupId};
-    use tokio::sync::{broadcast, watch};
+    use tokio::sync::watch;
     use tokio_stream::StreamExt as _;
     use tonic::Code;
 
     use super::*;
+    use crate::sync::handle::Requests;
 
-    fn backend() -> (
-        Backend,
-        mpsc::Receiver<ControlCommand>,
-        watch::Sender<Arc<StatusSnapshot>>,
-    ) {
+    fn handle() -> (LoopHandle, Requests) {
         let snapshot = StatusSnapshot::starting("ben".into(), "/srv/sync".into(), SystemTime::UNIX_EPOCH);
-        let (sender, status) = watch::channel(Arc::new(snapshot));
-        let (commands, inbox) = mpsc::channel(4);
-        let (notifications, _) = broadcast::channel(4);
-        let backend = Backend {
-            commands,
-            status,
-            notifications,
-        };
-        (backend, inbox, sender)
+        LoopHandle::new(watch::channel(Arc::new(snapshot)).1)
     }
 
     fn code() -> JoinStep {
@@ -157,35 +137,27 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_code_keeps_its_leading_zero() {
+        let step = step_to_proto(code(), &handle().0.status.borrow()).step;
+        assert!(matches!(step, Some(v1::join_by_name_response::Step::Code(shown)) if shown.code == "012345"));
+    }
+
     #[tokio::test]
     async fn a_join_is_given_up_with_its_caller() {
-        let (backend, mut commands, _status) = backend();
-        let mut stream = join(&backend, "anna".into(), None);
-        let Some(ControlCommand::Pairing(PairingCommand::Join { name, steps, .. })) = commands.recv().await
-        else {
-            panic!("another command");
-        };
-        assert_eq!(name, "anna");
-        steps.send(Ok(code())).await.unwrap();
-        let step = stream.next().await.unwrap().unwrap().step;
-        let Some(v1::join_by_name_response::Step::Code(shown)) = step else {
-            panic!("another step");
-        };
-        assert_eq!(shown.code, "012345");
+        let (handle, mut requests) = handle();
+        let stream = join(&handle, "anna".into(), None);
+        let _pending_join = requests.recv().await.unwrap();
+        assert!(requests.recv().now_or_never().is_none());
         drop(stream);
-        let given_up = commands.recv().await;
-        assert!(matches!(
-            given_up,
-            Some(ControlCommand::Pairing(PairingCommand::GivenUp))
-        ));
-        assert!(steps.is_closed());
+        assert!(requests.recv().await.is_some());
     }
 
     #[tokio::test]
     async fn a_join_that_the_daemon_drops_ends_with_an_error() {
-        let (backend, mut commands, _status) = backend();
-        let mut stream = join(&backend, "anna".into(), None);
-        drop(commands.recv().await);
+        let (handle, mut requests) = handle();
+        let mut stream = join(&handle, "anna".into(), None);
+        drop(requests.recv().await);
         let error = stream.next().await.unwrap().unwrap_err();
         assert_eq!(error.code(), Code::Unavailable);
         assert!(stream.next().await.is_none());

@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::convert;
 use super::status::{from_error, with_message};
-use crate::sync::api::{ControlCommand, ControlError, PairingCommand, StatusSnapshot};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 /// An action and the lowest role that may perform it.
 #[derive(Debug)]
@@ -32,19 +32,11 @@ impl Requirement {
         Self::new("change files", Role::Editor)
     }
 
-    pub(super) fn of(command: &ControlCommand, names: &StatusSnapshot) -> Self {
-        match command {
-            ControlCommand::CreateInvite { role, .. }
-            | ControlCommand::Pairing(PairingCommand::Approve { role, .. }) => {
-                Self::new(format!("add a device as {role}"), granter(*role))
-            }
-            ControlCommand::Members { command, .. } => Self::of_members(command, names),
-            ControlCommand::Lock { command, .. } => Self::of_lock(command),
-            _ => Self::write(),
-        }
+    pub(super) fn to_admit(role: Role) -> Self {
+        Self::new(format!("add a device as {role}"), granter(role))
     }
 
-    fn of_members(command: &MembersCommand, names: &StatusSnapshot) -> Self {
+    pub(super) fn of_members(command: &MembersCommand, names: &StatusSnapshot) -> Self {
         let name = |device: &DeviceId| device_text(&convert::named(*device, names));
         match command {
             MembersCommand::ChangeRole { device, wanted, .. } => {
@@ -63,7 +55,7 @@ impl Requirement {
         }
     }
 
-    fn of_lock(command: &LockCommand) -> Self {
+    pub(super) fn of_lock(command: &LockCommand) -> Self {
         match command {
             LockCommand::Acquire { resource, .. } => Self::new(format!("lock {resource}"), Role::Editor),
             LockCommand::Break { resource, .. } => {

@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use super::convert;
 use super::service::Rpcs;
 use super::status::from_error;
-use crate::sync::api::{ControlCommand, ControlError, StatusSnapshot};
+use crate::sync::api::{ControlError, StatusSnapshot};
 use crate::sync::progress::{Amount, DeviceProgress, Elsewhere, FileProgress, Holds, Speed};
 
 /// When nothing happens for so long, a heartbeat is sent.
@@ -44,9 +44,9 @@ impl ProgressService for Rpcs {
         _request: Request<v1::FollowProgressRequest>,
     ) -> Result<Response<Self::FollowProgressStream>, Status> {
         // The first answer must not be older than the caller's last change.
-        self.client.ask(|reply| ControlCommand::Refresh { reply }).await?;
+        self.client.ask(self.client.handle.refresh()).await?;
         let follower = Follower {
-            status: self.client.backend.status.clone(),
+            status: self.client.handle.status.clone(),
             stopping: self.stopping.clone(),
             sent: None,
             seq: 0,

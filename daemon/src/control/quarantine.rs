@@ -4,14 +4,13 @@ use p2p_sync_core::ids::{Dot, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::quarantine_service_server::QuarantineService;
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::history;
-use super::status::{bad_argument, from_error};
+use super::status::bad_argument;
+use crate::sync::api::StatusSnapshot;
 use crate::sync::api::history::{QuarantinePlace, Quarantined};
-use crate::sync::api::{ControlCommand, ControlError, QuarantineCommand, ReplyTo, StatusSnapshot};
 
 /// Versions in one answer by default.
 const DEFAULT_PAGE: usize = 100;
@@ -20,18 +19,6 @@ const DEFAULT_PAGE: usize = 100;
 const MAX_PAGE: usize = 1_000;
 
 pub(super) struct QuarantineRpcs(pub(super) LoopClient);
-
-impl QuarantineRpcs {
-    /// Runs a command without a time limit: it may need bytes from another device, or concern many files.
-    async fn decide<T>(&self, command: impl FnOnce(ReplyTo<T>) -> QuarantineCommand) -> Result<T, Status> {
-        let (reply, answer) = oneshot::channel();
-        self.0
-            .hand_over(ControlCommand::Quarantine(command(reply)))
-            .await?;
-        let answer = answer.await.map_err(|_| from_error(&ControlError::Stopping))?;
-        answer.map_err(|e| from_error(&e))
-    }
-}
 
 #[tonic::async_trait]
 impl QuarantineService for QuarantineRpcs {
@@ -48,7 +35,7 @@ impl QuarantineService for QuarantineRpcs {
         };
         let page = self
             .0
-            .ask(|reply| ControlCommand::Quarantine(QuarantineCommand::List { after, limit, reply }))
+            .ask(self.0.history()?.quarantine.list(after, limit))
             .await?;
         let names = self.0.status().clone();
         let items = page.items.into_iter().map(|item| quarantined(item, &names));
@@ -64,9 +51,8 @@ impl QuarantineService for QuarantineRpcs {
     ) -> Result<Response<v1::AcceptQuarantinedResponse>, Status> {
         let v1::AcceptQuarantinedRequest { path, version } = request.into_inner();
         let path = within(path)?;
-        let accepted = self
-            .decide(|reply| QuarantineCommand::Accept { path, version, reply })
-            .await?;
+        // There is no time limit: a decision may need bytes from another device, or concern many files.
+        let accepted = self.0.history()?.quarantine.accept(path, version).await?;
         let names = self.0.status().clone();
         Ok(Response::new(v1::AcceptQuarantinedResponse {
             version: accepted.version.map(|it| history::version(it, &names)),
@@ -81,9 +67,7 @@ impl QuarantineService for QuarantineRpcs {
     ) -> Result<Response<v1::DropQuarantinedResponse>, Status> {
         let v1::DropQuarantinedRequest { path, version } = request.into_inner();
         let path = within(path)?;
-        let dropped = self
-            .decide(|reply| QuarantineCommand::Drop { path, version, reply })
-            .await?;
+        let dropped = self.0.history()?.quarantine.drop_versions(path, version).await?;
         let names = self.0.status().clone();
         let versions = dropped.versions.into_iter().map(|v| history::version(v, &names));
         Ok(Response::new(v1::DropQuarantinedResponse {

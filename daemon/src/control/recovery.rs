@@ -11,7 +11,6 @@ use super::permission::Requirement;
 use super::request;
 use super::service::Rpcs;
 use super::status::invalid;
-use crate::sync::api::{DeviceCommand, LoopRequest};
 
 #[tonic::async_trait]
 impl RecoveryService for Rpcs {
@@ -57,12 +56,9 @@ impl RecoveryRenewalService for Rpcs {
         &self,
         _request: Request<v1::RenewRecoveryRequest>,
     ) -> Result<Response<v1::RenewRecoveryResponse>, Status> {
-        let renewed = self
-            .client
-            .request(|reply| LoopRequest::Device(DeviceCommand::RenewRecovery(reply)))
-            .await?;
         let requirement = Requirement::new("create a recovery phrase", Role::Owner);
-        renewed.map_err(|error| requirement.status(&error, self.client.own_role()))?;
+        self.client
+            .explain(&requirement, self.client.handle.renew_recovery().await)?;
         Ok(Response::new(v1::RenewRecoveryResponse {}))
     }
 }

@@ -16,9 +16,8 @@ use super::permission::Requirement;
 use super::service::Rpcs;
 use super::status::{bad_argument, with_reason};
 use super::{convert, history, naming};
-use crate::sync::api::files::FilesCommand;
+use crate::sync::api::other_members;
 use crate::sync::api::rewind::{RewindCommand, Rewound, Selection};
-use crate::sync::api::{LoopRequest, other_members};
 
 /// Entries in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const ENTRIES_PER_MESSAGE: usize = 256;
@@ -59,11 +58,8 @@ impl RewindService for Rpcs {
             dry_run: request.dry_run,
             expected: expected.clone(),
         };
-        let result = self
-            .client
-            .request(|reply| LoopRequest::Files(FilesCommand::Rewind(command, reply)))
-            .await?;
-        let result = result.map_err(|error| Requirement::write().status(&error, self.client.own_role()))?;
+        let result = self.client.history()?.rewinder.rewind(command).await;
+        let result = self.client.explain(&Requirement::write(), result)?;
         if expected.is_some_and(|plan| plan != result.digest) {
             let message = "The folder has changed since the preview, so nothing was done; review it again";
             return Err(with_reason(Code::Aborted, reason::CHANGED_MEANWHILE, message));

@@ -15,8 +15,6 @@ use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::history::Reply;
-use crate::sync::api::LoopRequest;
-use crate::sync::api::files::FilesCommand;
 use crate::sync::samba::{Bridge, OpenFile, Samba};
 
 pub(super) struct SambaRpcs {
@@ -84,10 +82,7 @@ impl OutdatedService for OutdatedRpcs {
         request: Request<v1::UnlockOutdatedRequest>,
     ) -> Result<Response<v1::UnlockOutdatedResponse>, Status> {
         let path = super::convert::rel_path(request.into_inner().path)?;
-        let count = self
-            .0
-            .ask_loop(|reply| LoopRequest::UnlockOutdated(path, reply))
-            .await? as u64;
+        let count = self.0.handle.unlock_outdated(path).await? as u64;
         Ok(Response::new(v1::UnlockOutdatedResponse { count }))
     }
 }
@@ -101,10 +96,8 @@ impl SambaRpcs {
 impl LoopClient {
     /// Names the author of each version that an SMB user saved `USER@DEVICE`.
     pub(super) async fn name_users(&self, dots: Vec<Option<Dot>>, versions: &mut [v1::PathVersion]) {
-        let request = |reply| LoopRequest::Files(FilesCommand::SavedBy(dots, reply));
-        let Ok(Ok(users)) = self.request(request).await else {
-            return;
-        };
+        let users = async { self.history()?.versions.saved_by(dots).await };
+        let Ok(users) = users.await else { return };
         for (version, user) in versions.iter_mut().zip(users) {
             if let Some((author, user)) = version.author.as_mut().zip(user) {
                 author.name = format!("{user}@{}", author.name);

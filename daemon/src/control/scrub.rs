@@ -10,9 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert::rel_path;
-use super::permission::Requirement;
 use super::status::invalid;
-use crate::sync::api::{LoopRequest, ScrubCommand, ScrubReply};
 
 pub(super) struct ScrubRpcs(pub(super) LoopClient);
 
@@ -22,7 +20,8 @@ impl ScrubService for ScrubRpcs {
         let paths = request.into_inner().paths.into_iter().map(rel_path);
         let paths: Vec<Option<RelPath>> = paths.collect::<Result<_, _>>()?;
         let paths = paths.into_iter().collect::<Option<_>>().unwrap_or_default();
-        let report = self.ask_scrub(|reply| ScrubCommand::Scrub(paths, reply)).await?;
+        // There is no time limit: a scrub can take hours.
+        let report = self.0.handle.scrub(paths).await?.map_err(refusal)?;
         let failures = report
             .failures
             .into_iter()
@@ -46,21 +45,16 @@ impl ScrubService for ScrubRpcs {
     ) -> Result<Response<v1::AcceptDamageResponse>, Status> {
         let path = rel_path(request.into_inner().path)?
             .ok_or_else(|| invalid(reason::BAD_PATH, "Expected a file, not the folder root"))?;
-        self.ask_scrub(|reply| ScrubCommand::Accept(path, reply)).await?;
+        self.0.handle.accept_damage(path).await?.map_err(refusal)?;
         Ok(Response::new(v1::AcceptDamageResponse {}))
     }
 }
 
-impl ScrubRpcs {
-    /// Sends a command and waits for the answer, without a time limit: a scrub can take hours.
-    async fn ask_scrub<T>(&self, command: impl FnOnce(ScrubReply<T>) -> ScrubCommand) -> Result<T, Status> {
-        let answer = self.0.send(|reply| LoopRequest::Scrub(command(reply))).await?;
-        let no_answer = || Requirement::write().status(&self.0.no_answer(), self.0.own_role());
-        answer.ok_or_else(no_answer)?.map_err(|error| match error {
-            ScrubError::Unknown(_) => Status::not_found(error.to_string()),
-            ScrubError::NotAllowed(_) => Status::permission_denied(error.to_string()),
-            _ => Status::failed_precondition(error.to_string()),
-        })
+fn refusal(error: ScrubError) -> Status {
+    match error {
+        ScrubError::Unknown(_) => Status::not_found(error.to_string()),
+        ScrubError::NotAllowed(_) => Status::permission_denied(error.to_string()),
+        _ => Status::failed_precondition(error.to_string()),
     }
 }
 

@@ -8,15 +8,16 @@ mod router;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _};
+use p2p_sync_core::engine::Notification;
 use p2p_sync_daemon_web::FolderUi;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch as latest};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch as latest};
 use tokio_stream::Stream;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
@@ -27,18 +28,17 @@ use self::listener::Listener;
 use super::ControlSocket;
 use super::authority::FixAuthority;
 use super::caller::{Access, Caller, CheckLayer, Reach};
-use super::client::LoopClient;
+use super::client::{LoopClient, Readers};
 use super::deadline::DeadlineLayer;
 use super::ignoring::RuleEditor;
 use super::locks::LockClient;
-use super::merges::MergeClient;
 use super::samba::SambaRpcs;
 use super::service::Rpcs;
 use super::undo::UndoRpcs;
 use super::vault::VaultRpcs;
-use super::versions::VersionsClient;
 use super::waiting::WaitRpcs;
-use crate::sync::api::{Backend, LoopRequest, MergeBackend, StatusSnapshot, VersionsBackend};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::handle::LoopHandle;
 use crate::sync::health::Health;
 use crate::sync::samba::Samba;
 use crate::sync::vault::Vault;
@@ -69,10 +69,9 @@ pub(crate) enum ServeError {
 /// The inputs of one folder's gRPC services.
 #[derive(Debug)]
 pub(crate) struct ControlService {
-    pub(crate) backend: Backend,
+    pub(crate) handle: LoopHandle,
+    pub(crate) notifications: broadcast::Sender<Notification>,
     pub(crate) health: Health,
-    /// `None` if the folder has failed to start.
-    pub(crate) requests: Option<mpsc::Sender<LoopRequest>>,
     /// `None` if the folder has failed to start, or is ejected.
     pub(crate) run: Option<RunServices>,
 }
@@ -82,8 +81,7 @@ pub(crate) struct ControlService {
 pub(crate) struct RunServices {
     pub(crate) samba: Arc<Samba>,
     pub(crate) vault: Vault,
-    pub(crate) merges: Weak<dyn MergeBackend>,
-    pub(crate) versions: Weak<dyn VersionsBackend>,
+    pub(crate) readers: Readers,
 }
 
 impl ControlService {
@@ -101,7 +99,7 @@ impl ControlService {
         let is_failed = rpcs.client.status().failure.is_some();
         // No other task has the reporter yet, so this does not wait.
         tokio::task::unconstrained(set_health(&reporter, &names, is_failed)).now_or_never();
-        tokio::spawn(report_health(reporter, names, rpcs.client.backend.status.clone()));
+        tokio::spawn(report_health(reporter, names, rpcs.client.handle.status.clone()));
         let runtime = tokio::runtime::Handle::current();
         let routes = routes.add_service(health).prepare();
         let first = rpcs.snapshot();
@@ -120,31 +118,25 @@ impl ControlService {
 
     fn into_rpcs(self, stopping: latest::Receiver<bool>) -> Rpcs {
         let Self {
-            backend,
+            handle,
+            notifications,
             health,
-            requests,
             run,
         } = self;
-        let client = LoopClient { backend, requests };
+        let readers = run.as_ref().map(|run| run.readers.clone()).unwrap_or_default();
+        let client = LoopClient { handle, readers };
         Rpcs {
             locks: LockClient(client.clone()),
             rules: RuleEditor(client.clone()),
             undo: UndoRpcs(client.clone()),
             waits: WaitRpcs(client.clone()),
-            merges: MergeClient {
-                client: client.clone(),
-                merges: run.as_ref().map(|run| run.merges.clone()),
-            },
-            versions: VersionsClient {
-                client: client.clone(),
-                versions: run.as_ref().map(|run| run.versions.clone()),
-            },
             vaults: VaultRpcs {
                 client: client.clone(),
                 running: run.map(|run| (run.vault, health.clone())),
             },
             health,
             client,
+            notifications,
             stopping,
         }
     }

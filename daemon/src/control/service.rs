@@ -1,29 +1,30 @@
-//! RPC handlers: each converts its request, sends it to the event loop, and converts the reply.
+//! RPC handlers: each converts its request, calls the folder, and converts the result.
 
 use std::time::SystemTime;
 
 use futures::{FutureExt as _, TryStreamExt as _};
+use p2p_sync_core::engine::Notification;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_proto::v1::control_service_server::ControlService;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::{mpsc, watch as latest};
+use tokio::sync::{broadcast, mpsc, watch as latest};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::availability::read_failure;
-use super::client::LoopClient;
+use super::client::{LoopClient, REPLY_TIMEOUT, within};
 use super::ignoring::RuleEditor;
 use super::locks::LockClient;
-use super::merges::MergeClient;
+use super::permission::Requirement;
 use super::status::{bad_argument, invalid};
 use super::undo::UndoRpcs;
-use super::versions::VersionsClient;
 use super::waiting::WaitRpcs;
 use super::{convert, health, history, naming, pairing, ticket_addresses, watch};
+use crate::sync::api::WhyAnswer;
 use crate::sync::api::history::PathVersion;
 use crate::sync::api::history::Pick;
-use crate::sync::api::{ControlCommand, PairingCommand, WhyAnswer};
+use crate::sync::handle::Pause;
 
 /// The services that need more than a [`LoopClient`].
 #[derive(Debug, Clone)]
@@ -33,8 +34,7 @@ pub(super) struct Rpcs {
     pub(super) rules: RuleEditor,
     pub(super) undo: UndoRpcs,
     pub(super) waits: WaitRpcs,
-    pub(super) merges: MergeClient,
-    pub(super) versions: VersionsClient,
+    pub(super) notifications: broadcast::Sender<Notification>,
     pub(super) vaults: super::vault::VaultRpcs,
     pub(super) health: crate::sync::health::Health,
     /// Becomes true when the daemon stops; ends the watchers.
@@ -54,8 +54,8 @@ impl ControlService for Rpcs {
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
         self.client.refresh().await;
         let mut status = convert::status(&self.client.status());
-        status.merges = self.merges.recent_merges();
-        self.undo.add_mass_changes(&self.versions, &mut status);
+        status.merges = self.client.recent_merges();
+        self.undo.add_mass_changes(&mut status);
         self.client.add_pause_end(&mut status).await;
         Ok(Response::new(v1::GetStatusResponse { status: Some(status) }))
     }
@@ -82,7 +82,11 @@ impl ControlService for Rpcs {
     async fn watch(&self, _: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
         // The first message is the status, and `resume && wait` must not receive a paused folder.
         self.client.refresh().await;
-        let stream = watch::stream(&self.client.backend, self.stopping.clone());
+        let stream = watch::stream(
+            self.client.handle.status.clone(),
+            self.notifications.subscribe(),
+            self.stopping.clone(),
+        );
         Ok(Response::new(Box::pin(stream)))
     }
 
@@ -91,11 +95,9 @@ impl ControlService for Rpcs {
         request: Request<v1::RescanRequest>,
     ) -> Result<Response<v1::RescanResponse>, Status> {
         let path = convert::rel_path(request.into_inner().path)?;
-        self.client
-            .ask(|reply| ControlCommand::Rescan { path, reply })
-            .await?;
+        self.client.ask(self.client.handle.rescan(path)).await?;
         // A folder that has failed applies no rules, and reads them when it starts again.
-        if self.client.requests.is_some() && self.client.status().failure.is_none() {
+        if self.client.status().failure.is_none() {
             self.rules.apply(Vec::new()).await?;
         }
         Ok(Response::new(v1::RescanResponse {}))
@@ -106,9 +108,7 @@ impl ControlService for Rpcs {
         request: Request<v1::ConnectPeerRequest>,
     ) -> Result<Response<v1::ConnectPeerResponse>, Status> {
         let address = convert::address(&request.into_inner().address)?;
-        self.client
-            .ask(|reply| ControlCommand::ConnectPeer { address, reply })
-            .await?;
+        self.client.ask(self.client.handle.connect_peer(address)).await?;
         Ok(Response::new(v1::ConnectPeerResponse {}))
     }
 
@@ -122,18 +122,8 @@ impl ControlService for Rpcs {
         let device = self.client.status().engine.device;
         let extra = ticket_addresses::parse_extra(&request.extra_addresses, device)?;
         let (role, expires, max_uses) = (terms.role, terms.expires, terms.max_uses);
-        let (scopes, person) = (terms.scopes, terms.person);
-        let ticket = self
-            .client
-            .ask(|reply| ControlCommand::CreateInvite {
-                role,
-                expires,
-                max_uses,
-                scopes,
-                person,
-                reply,
-            })
-            .await?;
+        let ticket = within(REPLY_TIMEOUT, self.client.handle.create_invite(terms)).await;
+        let ticket = self.client.explain(&Requirement::to_admit(role), ticket)?;
         let extra_address_count = u32::try_from(extra.len()).unwrap_or(u32::MAX);
         let ticket = Ticket::new(
             ticket.group,
@@ -166,9 +156,7 @@ impl ControlService for Rpcs {
                     "Specify a ticket, --keep-both or --prefer-group",
                 ));
             };
-            self.client
-                .ask(|reply| ControlCommand::ResolveJoin { choice, reply })
-                .await?;
+            self.client.ask(self.client.handle.resolve_join(choice)).await?;
             return Ok(Response::new(v1::JoinResponse::default()));
         }
         let ticket = convert::ticket(&request.ticket)?;
@@ -185,11 +173,7 @@ impl ControlService for Rpcs {
         let already_member = is_same_group && self.client.own_role().is_some();
         let joined = self
             .client
-            .ask(|reply| ControlCommand::Join {
-                ticket,
-                choice,
-                reply,
-            })
+            .ask(self.client.handle.join(ticket, choice))
             .await
             .map_err(|status| ticket_addresses::explain_unreachable(status, &addresses))?;
         let role = convert::role_to_proto(joined.role).into();
@@ -206,11 +190,8 @@ impl ControlService for Rpcs {
         &self,
         _: Request<v1::ListLanRequest>,
     ) -> Result<Response<v1::ListLanResponse>, Status> {
-        let _given_up = pairing::GivenUpWithCaller(&self.client.backend);
-        let found = self
-            .client
-            .ask(|reply| ControlCommand::Pairing(PairingCommand::List { reply }))
-            .await?;
+        let _given_up = pairing::GivenUpWithCaller(&self.client.handle);
+        let found = self.client.ask(self.client.handle.list_lan()).await?;
         let devices = found.into_iter().map(pairing::lan_device).collect();
         Ok(Response::new(v1::ListLanResponse { devices }))
     }
@@ -225,7 +206,7 @@ impl ControlService for Rpcs {
             return Err(bad_argument("Specify a name"));
         }
         Ok(Response::new(pairing::join(
-            &self.client.backend,
+            &self.client.handle,
             request.name,
             choice,
         )))
@@ -253,18 +234,12 @@ impl ControlService for Rpcs {
         let v1::ApproveJoinRequest { device, code, .. } = request;
         let role = pairing::newcomers_role(self.client.role_or_default(request.role).await)?;
         let person = convert::person(&request.person)?;
-        let approved = self
-            .client
-            .ask(|reply| {
-                ControlCommand::Pairing(PairingCommand::Approve {
-                    device,
-                    code,
-                    role,
-                    person,
-                    reply,
-                })
-            })
-            .await?;
+        let approved = within(
+            REPLY_TIMEOUT,
+            self.client.handle.approve_join(device, code, role, person),
+        )
+        .await;
+        let approved = self.client.explain(&Requirement::to_admit(role), approved)?;
         Ok(Response::new(pairing::approved(&approved)))
     }
 
@@ -273,9 +248,7 @@ impl ControlService for Rpcs {
         request: Request<v1::RefuseJoinRequest>,
     ) -> Result<Response<v1::RefuseJoinResponse>, Status> {
         let device = request.into_inner().device;
-        self.client
-            .ask(|reply| ControlCommand::Pairing(PairingCommand::Refuse { device, reply }))
-            .await?;
+        self.client.ask(self.client.handle.refuse_join(device)).await?;
         Ok(Response::new(v1::RefuseJoinResponse {}))
     }
 
@@ -283,10 +256,7 @@ impl ControlService for Rpcs {
         &self,
         _request: Request<v1::GetJournalRequest>,
     ) -> Result<Response<v1::GetJournalResponse>, Status> {
-        let summary = self
-            .client
-            .ask(|reply| ControlCommand::GetJournal { reply })
-            .await?;
+        let summary = self.client.ask(self.client.handle.journal()).await?;
         Ok(Response::new(convert::journal(&summary)))
     }
 
@@ -298,15 +268,10 @@ impl ControlService for Rpcs {
         let path = history::path(request.path)?;
         let skip = usize::try_from(request.skip).unwrap_or(usize::MAX);
         let limit = history::limit(request.limit);
-        let merges = self.merges.merges_of(path.clone()).await?;
+        let merges = self.client.merges_of(path.clone()).await?;
         let page = self
             .client
-            .ask(|reply| ControlCommand::GetHistory {
-                path,
-                skip,
-                limit,
-                reply,
-            })
+            .ask(self.client.history()?.versions.list(path, skip, limit))
             .await?;
         let names = self.client.status().clone();
         let dots = page.versions.iter().map(PathVersion::dot).collect();
@@ -336,9 +301,7 @@ impl ControlService for Rpcs {
         };
         let (parts, inbox) = mpsc::channel(history::STREAM_QUEUE);
         let (client, wanted) = (self.client.clone(), (path.clone(), pick.clone()));
-        self.client
-            .hand_over(ControlCommand::ReadVersion { path, pick, parts })
-            .await?;
+        self.client.history()?.versions.read_version(path, pick, parts);
         let names = self.client.status().clone();
         let parts = ReceiverStream::new(inbox).map_ok(move |part| history::part(part, &names));
         let parts = parts.or_else(move |error| read_failure(client.clone(), wanted.clone(), error).map(Err));
@@ -362,9 +325,7 @@ impl ControlService for Rpcs {
             return Err(bad_argument(why));
         }
         let (steps, inbox) = mpsc::channel(history::STREAM_QUEUE);
-        self.client
-            .hand_over(ControlCommand::Restore { path, pick, steps })
-            .await?;
+        self.client.history()?.rewinder.restore(path, pick, steps);
         let names = self.client.status().clone();
         Ok(Response::new(history::restore_stream(inbox, names)))
     }
@@ -377,16 +338,12 @@ impl ControlService for Rpcs {
         match self.undo.questioned_device(&device).await? {
             Some(device) => {
                 self.client
-                    .ask(|reply| ControlCommand::ReviewChanges {
-                        device,
-                        restore,
-                        reply,
-                    })
+                    .ask(self.client.handle.review_changes(device, restore))
                     .await?;
             }
             None => {
                 self.client
-                    .ask(|reply| ControlCommand::ConfirmDeletes { restore, reply })
+                    .ask(self.client.handle.confirm_deletes(restore))
                     .await?;
             }
         }
@@ -398,7 +355,7 @@ impl ControlService for Rpcs {
         let Some(path) = path else {
             return Err(invalid(reason::BAD_PATH, "Specify a path"));
         };
-        let merge = self.merges.merges_of(path.clone()).await?.pop();
+        let merge = self.client.merges_of(path.clone()).await?.pop();
         let holders = self.waits.copies_of(path.clone()).await;
         let answer = self.client.why(path).await?;
         let mut response = convert::why(answer, &self.client.status());
@@ -419,7 +376,7 @@ impl ControlService for Rpcs {
         &self,
         _request: Request<v1::PauseRequest>,
     ) -> Result<Response<v1::PauseResponse>, Status> {
-        self.client.set_paused(true).await?;
+        self.client.ask(self.client.handle.pause(Pause::Begin)).await?;
         Ok(Response::new(v1::PauseResponse {}))
     }
 
@@ -427,7 +384,7 @@ impl ControlService for Rpcs {
         &self,
         _request: Request<v1::ResumeRequest>,
     ) -> Result<Response<v1::ResumeResponse>, Status> {
-        self.client.set_paused(false).await?;
+        self.client.ask(self.client.handle.pause(Pause::End)).await?;
         Ok(Response::new(v1::ResumeResponse {}))
     }
 
@@ -453,12 +410,7 @@ impl LoopClient {
         }))
     }
 
-    async fn set_paused(&self, paused: bool) -> Result<(), Status> {
-        self.ask(|reply| ControlCommand::SetPaused { paused, reply })
-            .await
-    }
-
     pub(super) async fn why(&self, path: RelPath) -> Result<WhyAnswer, Status> {
-        self.ask(|reply| ControlCommand::Why { path, reply }).await
+        self.ask(self.handle.why(path)).await
     }
 }

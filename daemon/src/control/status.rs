@@ -9,6 +9,12 @@ use tonic::{Code, Status};
 
 use crate::sync::api::{ControlError, error_text};
 
+impl From<ControlError> for Status {
+    fn from(error: ControlError) -> Self {
+        from_error(&error)
+    }
+}
+
 /// Returns the status for a command that was not done.
 pub(crate) fn from_error(error: &ControlError) -> Status {
     with_message(error, error_text(error))

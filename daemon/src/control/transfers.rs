@@ -8,11 +8,12 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
 use tonic::{Request, Response, Status};
 
-use super::client::LoopClient;
+use super::client::{LoopClient, within};
 use super::convert;
 use super::service::Rpcs;
 use super::status::bad_argument;
-use crate::sync::api::{FetchState, LoopRequest};
+use crate::sync::api::FetchState;
+use crate::sync::handle::Pause;
 
 /// The longest timed pause.
 const MAX_PAUSE: Duration = Duration::from_hours(365 * 24);
@@ -34,8 +35,10 @@ impl TransferService for Rpcs {
         request: Request<v1::PauseForRequest>,
     ) -> Result<Response<v1::PauseForResponse>, Status> {
         let until = pause_end(request.into_inner().duration.unwrap_or_default())?;
-        let pause = |reply| LoopRequest::PauseUntil(clock::wall_ms(until), reply);
-        self.client.ask_loop(pause).await?;
+        self.client
+            .handle
+            .pause(Pause::Until(clock::wall_ms(until)))
+            .await?;
         let until = Some(until.into());
         Ok(Response::new(v1::PauseForResponse { until }))
     }
@@ -46,10 +49,7 @@ impl TransferService for Rpcs {
                 "Name a file or directory inside the folder; to wait for all: syncctl wait --for in-sync";
             return Err(bad_argument(message));
         };
-        let state = self
-            .client
-            .ask_loop(|reply| LoopRequest::Fetch(path, reply))
-            .await?;
+        let state = self.client.handle.fetch_first(path).await?;
         let (state, remaining) = match state {
             FetchState::Known(remaining) => (v1::FetchState::Synced, remaining),
             FetchState::Excluded => (v1::FetchState::Excluded, Remaining::default()),
@@ -76,8 +76,7 @@ impl LoopClient {
             .as_mut()
             .filter(|folder| folder.state() == v1::FolderState::Paused);
         if let Some(folder) = paused
-            && let Ok(Ok(Ok(Some(wall_ms)))) =
-                tokio::time::timeout(STATUS_PATIENCE, self.request(LoopRequest::PauseEnd)).await
+            && let Ok(Some(wall_ms)) = within(STATUS_PATIENCE, self.handle.paused_until()).await
         {
             let end = SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(wall_ms));
             folder.paused_until = end.map(Into::into);

@@ -11,8 +11,7 @@ use tonic::{Request, Response, Status};
 use super::client::LoopClient;
 use super::convert;
 use super::status::bad_argument;
-use crate::sync::api::LoopRequest;
-use crate::sync::api::files::{FilesCommand, Listed};
+use crate::sync::api::files::Listed;
 use p2p_sync_daemon_transfer::ChunkId;
 
 /// The permission bits of a directory that has no version of its own.
@@ -30,18 +29,16 @@ impl TreeService for TreeRpcs {
         let (before, follows_renames) = (time(request.before)?, request.follow_renames);
         let entry = match convert::rel_path(request.path)? {
             None => implied_dir(Vec::new()),
-            Some(path) => {
-                let command = |reply| FilesCommand::Entry {
-                    path,
-                    before,
-                    follows_renames,
-                    reply,
-                };
-                to_proto(self.0.read_files(command).await?)
-            }
+            Some(path) => to_proto(
+                self.0
+                    .history()?
+                    .tree
+                    .entry(path, before, follows_renames)
+                    .await?,
+            ),
         };
         let purge_mark = if request.with_purge_mark {
-            self.0.ask_loop(LoopRequest::PurgeMark).await?
+            self.0.handle.purge_mark().await?
         } else {
             0
         };
@@ -58,10 +55,8 @@ impl TreeService for TreeRpcs {
     ) -> Result<Response<v1::ListDirectoryResponse>, Status> {
         let request = request.into_inner();
         let (dir, before) = (convert::rel_path(request.path)?, time(request.before)?);
-        let children = self
-            .0
-            .read_files(|reply| FilesCommand::Children(dir, before, reply));
-        let entries = children.await?.into_iter().map(to_proto).collect();
+        let children = self.0.history()?.tree.children(dir, before).await?;
+        let entries = children.into_iter().map(to_proto).collect();
         Ok(Response::new(v1::ListDirectoryResponse {
             entries,
             group_id: self.group_id(),
@@ -79,10 +74,7 @@ impl TreeService for TreeRpcs {
             let text = format!("A content of {size} bytes has no chunk {index}");
             bad_argument(text)
         })?;
-        let data = self
-            .0
-            .ask_loop(|reply| LoopRequest::ReadChunk(chunk, reply))
-            .await?;
+        let data = self.0.history()?.tree.read_chunk(chunk).await?;
         Ok(Response::new(v1::ReadChunkResponse { data }))
     }
 }

@@ -12,10 +12,10 @@ use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert::named;
+use super::permission::Requirement;
 use super::service::Rpcs;
-use super::versions::VersionsClient;
 use super::{history, mass_changes, modes, naming};
-use crate::sync::api::{UndoCommand, UndoTarget};
+use crate::sync::api::UndoTarget;
 
 /// Files in one message; with the longest paths it stays below gRPC's limit of 4 MiB.
 const FILES_PER_MESSAGE: usize = 256;
@@ -40,10 +40,8 @@ impl GuardService for Rpcs {
         request: Request<v1::OverrideChangesRequest>,
     ) -> Result<Response<Self::OverrideChangesStream>, Status> {
         let dry_run = request.into_inner().dry_run;
-        let report = self
-            .client
-            .ask_undo(|reply| UndoCommand::Override { dry_run, reply })
-            .await?;
+        let report = self.client.handle.override_group(dry_run).await;
+        let report = self.client.explain(&Requirement::write(), report)?;
         let count = report.len().div_ceil(FILES_PER_MESSAGE);
         let mut paths = report.into_iter().map(modes::overridden);
         let parts = (0..count).map(move |_| v1::OverrideChangesResponse {
@@ -57,13 +55,13 @@ impl GuardService for Rpcs {
         request: Request<v1::ResolveLeftoversRequest>,
     ) -> Result<Response<v1::ResolveLeftoversResponse>, Status> {
         let v1::ResolveLeftoversRequest { keep, dry_run } = request.into_inner();
-        let resolve = |reply| UndoCommand::ResolveLeftovers { keep, reply };
         let resolved = if dry_run {
             0
         } else {
-            self.client.ask_undo(resolve).await?
+            let resolved = self.client.handle.resolve_leftovers(keep).await;
+            self.client.explain(&Requirement::write(), resolved)?
         };
-        let (paths, total) = self.client.ask_undo(UndoCommand::Leftovers).await?;
+        let (paths, total) = self.client.handle.leftovers().await?;
         let paths = paths.iter().map(|path| path.as_bytes().to_vec()).collect();
         Ok(Response::new(v1::ResolveLeftoversResponse {
             resolved,
@@ -126,8 +124,8 @@ impl UndoRpcs {
     }
 
     /// Adds the details of the held mass changes, and the applied ones.
-    pub(super) fn add_mass_changes(&self, versions: &VersionsClient, status: &mut v1::Status) {
-        let (Some(folder), Ok(versions)) = (&mut status.folder, versions.backend()) else {
+    pub(super) fn add_mass_changes(&self, status: &mut v1::Status) {
+        let (Some(folder), Ok(versions)) = (&mut status.folder, self.0.old_versions()) else {
             return;
         };
         for report in versions.mass_changes() {
@@ -187,13 +185,12 @@ impl UndoRpcs {
             listed,
             within,
         });
-        let restore = |reply| UndoCommand::Restore {
-            target,
-            dry_run,
-            reply,
-        };
         // There is no time limit, because a restore includes the transfer of the files.
-        Ok((device, self.0.ask_undo(restore).await?))
+        let report = match dry_run {
+            true => self.0.handle.preview_undo(target).await,
+            false => self.0.handle.undo(target).await,
+        };
+        Ok((device, self.0.explain(&Requirement::write(), report)?))
     }
 }
 

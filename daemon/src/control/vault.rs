@@ -12,8 +12,7 @@ use tonic::{Request, Response, Status};
 use super::client::LoopClient;
 use super::require_own_user;
 use super::status::{from_error, invalid, refused};
-use crate::sync::api::waiting::WaitCommand;
-use crate::sync::api::{ControlError, LoopRequest, VaultCommand};
+use crate::sync::api::ControlError;
 use crate::sync::health::{Health, VaultReport, VaultState};
 use crate::sync::vault::{LocationError, Place, Request as Job, Vault};
 
@@ -42,9 +41,7 @@ impl VaultRpcs {
     }
 
     async fn set(&self, location: Option<Vec<u8>>) -> Result<(), Status> {
-        self.client
-            .ask_loop(|reply| LoopRequest::Vault(VaultCommand::Set(location, reply)))
-            .await?;
+        self.client.handle.set_vault(location).await?;
         self.client.refresh().await;
         Ok(())
     }
@@ -66,9 +63,7 @@ impl VaultRpcs {
     async fn run<T>(&self, job: impl FnOnce(oneshot::Sender<Result<T, Error>>) -> Job) -> Result<T, Status> {
         self.client.refresh().await;
         // The task reads only the durable ledger.
-        self.client
-            .ask_loop(|reply| LoopRequest::Wait(WaitCommand::Stored(reply)))
-            .await?;
+        self.client.handle.wait_until_stored().await?;
         let result = self.vault()?.request(job).ok_or_else(no_vault)?.await;
         let location = self.report()?.location;
         result
@@ -123,14 +118,7 @@ impl VaultService for VaultRpcs {
             .engine
             .group
             .ok_or_else(|| from_error(&ControlError::NotReady))?;
-        let access = self
-            .client
-            .send(|reply| LoopRequest::Vault(VaultCommand::Access(group, reply)))
-            .await?;
-        let access = access
-            .ok_or_else(|| self.client.no_answer())
-            .and_then(|it| Ok(it?));
-        let access = access.map_err(|error| from_error(&error))?;
+        let access = self.client.handle.vault_access(group).await?;
         self.check_phrase()?;
         let prepared = tokio::task::spawn_blocking(move || vault.prepare(&place, group)).await;
         let prepared = prepared.map_err(|_| from_error(&ControlError::Stopping))?;

@@ -1,7 +1,6 @@
 //! The RPCs that measure, prune and purge old versions.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::access::Role;
@@ -12,15 +11,14 @@ use p2p_sync_folder::installer::{Prune, Purged};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::own_save_service_server::OwnSaveService;
 use p2p_sync_proto::v1::version_service_server::VersionService;
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert::{self, named};
 use super::permission::Requirement;
 use super::service::Rpcs;
-use super::status::{bad_argument, from_error};
-use crate::sync::api::{ControlError, PurgeCommand, ReplyTo, StatusSnapshot, VersionsBackend};
+use super::status::bad_argument;
+use crate::sync::api::{ControlError, StatusSnapshot, blocking};
 
 /// How long a purge waits for a change of its file to be published.
 const PREVIEW_ATTEMPTS: u32 = 150;
@@ -32,7 +30,7 @@ impl OwnSaveService for Rpcs {
         &self,
         _: Request<v1::GetOwnSaveUsageRequest>,
     ) -> Result<Response<v1::GetOwnSaveUsageResponse>, Status> {
-        let versions = self.versions.backend()?;
+        let versions = self.client.old_versions()?;
         let (copies, max_bytes) = blocking(move || versions.own_saves()).await?;
         let copies = Some(amount(copies));
         Ok(Response::new(v1::GetOwnSaveUsageResponse { copies, max_bytes }))
@@ -45,7 +43,7 @@ impl VersionService for Rpcs {
         &self,
         _: Request<v1::GetVersionUsageRequest>,
     ) -> Result<Response<v1::GetVersionUsageResponse>, Status> {
-        let versions = self.versions.backend()?;
+        let versions = self.client.old_versions()?;
         let keeps_deleted = versions.keeps_deleted();
         let (usage, keep) = blocking(move || versions.usage()).await?;
         let largest = usage.largest.iter().map(|(path, used)| v1::FileVersionUsage {
@@ -68,7 +66,7 @@ impl VersionService for Rpcs {
         &self,
         request: Request<v1::PruneVersionsRequest>,
     ) -> Result<Response<v1::PruneVersionsResponse>, Status> {
-        let (request, versions) = (request.into_inner(), self.versions.backend()?);
+        let (request, versions) = (request.into_inner(), self.client.old_versions()?);
         let path = convert::rel_path(request.path)?;
         let mut prune = Prune::default();
         (prune.path, prune.all, prune.dry_run) = (path, request.all, request.dry_run);
@@ -84,7 +82,7 @@ impl VersionService for Rpcs {
         let v1::PurgeFileRequest { path, dry_run } = request.into_inner();
         let path = convert::rel_path(path)?
             .ok_or_else(|| bad_argument("A purge takes one file, not the whole folder"))?;
-        let preview = self.versions.preview_purge(&path).await?;
+        let preview = self.client.preview_purge(&path).await?;
         if let Some(former) = preview.shared_paths.first().filter(|_| preview.versions == 0) {
             let message = format!(
                 "Cannot purge {path}: its past versions are under its former name {former}, which another file has used too. \
@@ -94,10 +92,10 @@ impl VersionService for Rpcs {
         }
         let bytes = |paths: &BTreeSet<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
         let purged = preview.former_paths.iter().chain([&path]).cloned().collect();
-        let other_paths = self.versions.also_purged(purged).await?;
+        let other_paths = self.client.also_purged(purged).await?;
         if !dry_run {
-            self.versions
-                .ask_purges(|reply| PurgeCommand::Order(path, reply))
+            self.client
+                .ask_purges(self.client.handle.order_purge(path))
                 .await?;
         }
         Ok(Response::new(v1::PurgeFileResponse {
@@ -113,13 +111,13 @@ impl VersionService for Rpcs {
         &self,
         _: Request<v1::ListPurgesRequest>,
     ) -> Result<Response<v1::ListPurgesResponse>, Status> {
-        let reports = self.versions.ask_purges(PurgeCommand::List).await?;
+        let reports = self.client.ask_purges(self.client.handle.purges()).await?;
         let names = self.client.status().clone();
         let mut purges = Vec::new();
         for report in reports {
             let mut purge = to_proto(&report, &names);
             if report.stage == PurgeStage::Held {
-                purge.other_paths = self.versions.also_purged(vec![report.path]).await?;
+                purge.other_paths = self.client.also_purged(vec![report.path]).await?;
             }
             purges.push(purge);
         }
@@ -133,28 +131,18 @@ impl VersionService for Rpcs {
         let v1::ReviewPurgesRequest { ids, approve } = request.into_inner();
         let ids: Result<Vec<EventId>, _> = ids.iter().map(|id| EventId::from_hex(id)).collect();
         let ids = ids.map_err(|_| bad_argument("A purge id has 64 hexadecimal digits"))?;
-        self.versions
-            .ask_purges(|reply| PurgeCommand::Review { ids, approve, reply })
+        self.client
+            .ask_purges(self.client.handle.review_purges(ids, approve))
             .await?;
         Ok(Response::new(v1::ReviewPurgesResponse {}))
     }
 }
 
-/// Reaches the old versions of a running folder.
-#[derive(Debug, Clone)]
-pub(super) struct VersionsClient {
-    pub(super) client: LoopClient,
-    pub(super) versions: Option<Weak<dyn VersionsBackend>>,
-}
-
-impl VersionsClient {
+impl LoopClient {
     /// Waits for a recent edit or deletion first; otherwise `rm FILE && syncctl purge FILE` would exempt the deleted contents.
     async fn preview_purge(&self, path: &RelPath) -> Result<PurgePreview, Status> {
         for _ in 0..PREVIEW_ATTEMPTS {
-            if let Some(preview) = self
-                .ask_purges(|reply| PurgeCommand::Preview(path.clone(), reply))
-                .await?
-            {
+            if let Some(preview) = self.ask_purges(self.handle.preview_purge(path.clone())).await? {
                 return Ok(preview);
             }
             tokio::time::sleep(PREVIEW_PAUSE).await;
@@ -165,42 +153,18 @@ impl VersionsClient {
     }
 
     async fn also_purged(&self, paths: Vec<RelPath>) -> Result<Vec<Vec<u8>>, Status> {
-        let versions = self.backend()?;
+        let versions = self.old_versions()?;
         let others = blocking(move || versions.also_purged(&paths)).await?;
         Ok(others.iter().map(|path| path.as_bytes().to_vec()).collect())
     }
 
-    pub(super) fn backend(&self) -> Result<Arc<dyn VersionsBackend>, Status> {
-        self.versions
-            .as_ref()
-            .and_then(Weak::upgrade)
-            .ok_or_else(|| from_error(&self.client.no_answer()))
-    }
-
-    async fn ask_purges<T: Send>(
-        &self,
-        command: impl FnOnce(ReplyTo<T>) -> PurgeCommand + Send,
-    ) -> Result<T, Status> {
-        let failure = self.client.status().failure.clone();
+    async fn ask_purges<T>(&self, call: impl Future<Output = Result<T, ControlError>>) -> Result<T, Status> {
+        let failure = self.status().failure.clone();
         if let Some(failure) = failure {
-            return Err(from_error(&ControlError::Failed(failure)));
+            return Err(ControlError::Failed(failure).into());
         }
-        let (reply, answer) = oneshot::channel();
-        self.backend()?.send(command(reply));
-        let answer = answer.await.unwrap_or_else(|_| Err(self.client.no_answer()));
-        answer.map_err(|error| {
-            Requirement::new("purge old versions", Role::Admin).status(&error, self.client.own_role())
-        })
+        self.explain(&Requirement::new("purge old versions", Role::Admin), call.await)
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, ControlError> + Send + 'static,
-) -> Result<T, Status> {
-    let result = tokio::task::spawn_blocking(work).await;
-    result
-        .unwrap_or(Err(ControlError::Stopping))
-        .map_err(|error| from_error(&error))
 }
 
 fn to_proto(report: &PurgeReport, names: &StatusSnapshot) -> v1::Purge {

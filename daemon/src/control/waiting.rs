@@ -6,14 +6,12 @@ use p2p_sync_core::engine::{CopyDepth, CopyState};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1::wait_service_server::WaitService;
 use p2p_sync_proto::{reason, v1};
-use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
 use super::convert;
-use super::status::{from_error, refused};
-use crate::sync::api::waiting::{CopyStep, WaitCommand};
-use crate::sync::api::{ControlCommand, LoopRequest};
+use super::status::refused;
+use crate::sync::api::waiting::CopyStep;
 
 /// How long `why` waits for the members' answers.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,15 +28,8 @@ impl WaitService for WaitRpcs {
         request: Request<v1::SettleRequest>,
     ) -> Result<Response<v1::SettleResponse>, Status> {
         let v1::SettleRequest { until_synced, scan } = request.into_inner();
-        self.0.ask(|reply| ControlCommand::Refresh { reply }).await?;
-        let settle = |reply| {
-            LoopRequest::Wait(WaitCommand::Settle {
-                until_synced,
-                scan,
-                reply,
-            })
-        };
-        if let Some(unread) = self.0.ask_loop(settle).await? {
+        self.0.ask(self.0.handle.refresh()).await?;
+        if let Some(unread) = self.0.handle.settle(until_synced, scan).await? {
             return Err(refused(reason::NOT_READ, unread));
         }
         Ok(Response::new(v1::SettleResponse {}))
@@ -53,11 +44,11 @@ impl WaitService for WaitRpcs {
         } else {
             CopyDepth::Bytes
         };
-        let steps = self.start_check(None, depth).await?;
+        let steps = self.0.handle.check_copies(None, depth).await;
         let stream = futures::stream::unfold(Some((self.clone(), steps)), async |state| {
             let (rpcs, mut steps) = state?;
             if steps.changed().await.is_err() {
-                return Some((Err(from_error(&rpcs.0.no_answer())), None));
+                return Some((Err(rpcs.0.not_running()), None));
             }
             let message = rpcs.copy_step(&steps.borrow_and_update());
             let rest = (!message.done).then_some((rpcs, steps));
@@ -68,18 +59,6 @@ impl WaitService for WaitRpcs {
 }
 
 impl WaitRpcs {
-    async fn start_check(
-        &self,
-        path: Option<RelPath>,
-        depth: CopyDepth,
-    ) -> Result<watch::Receiver<CopyStep>, Status> {
-        let requests = self.0.request_queue()?;
-        let (steps, receiver) = watch::channel(CopyStep::default());
-        // A request that cannot be sent closes the channel.
-        let _ = (requests.send(LoopRequest::Wait(WaitCommand::CheckCopies { path, depth, steps }))).await;
-        Ok(receiver)
-    }
-
     fn copy_step(&self, CopyStep { report, is_done }: &CopyStep) -> v1::CheckCopiesResponse {
         let names = self.0.status();
         v1::CheckCopiesResponse {
@@ -99,9 +78,7 @@ impl WaitRpcs {
 
     /// Returns what each connected member has of a file; nothing if the path is not a synced file here.
     pub(super) async fn copies_of(&self, path: RelPath) -> Vec<v1::DeviceCopy> {
-        let Ok(mut steps) = self.start_check(Some(path), CopyDepth::Bytes).await else {
-            return Vec::new();
-        };
+        let mut steps = self.0.handle.check_copies(Some(path), CopyDepth::Bytes).await;
         // After the time limit, the answers so far are shown.
         drop(tokio::time::timeout(POLL_TIMEOUT, steps.wait_for(|step| step.is_done)).await);
         let (step, names) = (steps.borrow(), self.0.status());

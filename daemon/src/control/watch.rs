@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::convert;
 use super::status::from_error;
-use crate::sync::api::{Backend, ControlError, StatusSnapshot};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 /// Messages on their way to one client, besides what HTTP/2 itself holds.
 const QUEUE: usize = 64;
@@ -28,13 +28,14 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 
 /// Starts a stream; its first message is the status.
 pub(super) fn stream(
-    backend: &Backend,
+    status: latest::Receiver<Arc<StatusSnapshot>>,
+    notifications: broadcast::Receiver<Notification>,
     stopping: latest::Receiver<bool>,
 ) -> impl Stream<Item = Result<v1::WatchResponse, Status>> + Send + use<> {
     let (queue, messages) = mpsc::channel(QUEUE);
     let watcher = Watcher {
-        status: backend.status.clone(),
-        notifications: backend.notifications.subscribe(),
+        status,
+        notifications,
         stopping,
         queue,
         seq: 0,

@@ -5,14 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::FolderRun;
-use crate::sync::api::LoopRequest;
-use crate::sync::api::waiting::{Outgoing, WaitCommand};
 use crate::sync::documents::Documents;
+use crate::sync::handle::LoopHandle;
 
 /// The longest grace period. The systemd units allow 45 s for the whole shutdown.
 const GRACE: Duration = Duration::from_secs(30);
@@ -24,14 +22,14 @@ const POLL: Duration = Duration::from_millis(25);
 #[derive(Debug, Clone)]
 pub(crate) struct Grace {
     documents: Arc<Documents>,
-    requests: mpsc::Sender<LoopRequest>,
+    handle: LoopHandle,
 }
 
 impl FolderRun {
     pub(crate) fn grace(&self) -> Grace {
         Grace {
             documents: self.documents.clone(),
-            requests: self.requests.clone(),
+            handle: self.handle.clone(),
         }
     }
 }
@@ -41,9 +39,9 @@ impl Grace {
     /// wait.
     pub(crate) async fn run(self, remark: &str) -> bool {
         let mut work = std::pin::pin!(async {
-            outgoing(&self.requests, true).await?;
+            self.handle.outgoing(true).await?;
             self.documents.release_closed().await;
-            deliver(&self.requests).await
+            deliver(&self.handle).await
         });
         let mut result = timeout(SILENCE, &mut work).await;
         if result.is_err() {
@@ -57,8 +55,8 @@ impl Grace {
     }
 }
 
-async fn deliver(requests: &mpsc::Sender<LoopRequest>) -> Option<()> {
-    let mut state = outgoing(requests, true).await;
+async fn deliver(handle: &LoopHandle) -> Option<()> {
+    let mut state = handle.outgoing(true).await;
     // Changes made after the first scan do not prolong the wait unless they are being sent.
     let mut is_scanned = false;
     while let Some(now) = state {
@@ -67,14 +65,7 @@ async fn deliver(requests: &mpsc::Sender<LoopRequest>) -> Option<()> {
             return Some(());
         }
         sleep(POLL).await;
-        state = outgoing(requests, false).await;
+        state = handle.outgoing(false).await;
     }
     None
-}
-
-async fn outgoing(requests: &mpsc::Sender<LoopRequest>, hurry: bool) -> Option<Outgoing> {
-    let (reply, answer) = oneshot::channel();
-    let request = LoopRequest::Wait(WaitCommand::Outgoing { hurry, reply });
-    requests.send(request).await.ok()?;
-    answer.await.ok()?
 }

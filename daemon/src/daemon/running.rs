@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
+use crate::sync::handle::{LoopHandle, Requests};
 use crate::sync::history::Mergers;
 use p2p_sync_core::engine::{Input, SyncEngine};
 use p2p_sync_core::ticket::Ticket;
@@ -17,7 +18,7 @@ use tracing::error;
 use super::opened::Opened;
 use super::wiring::Wiring;
 use super::{DaemonError, DeviceServices, Options, network};
-use crate::sync::api::{ControlCommand, StatusSnapshot};
+use crate::sync::api::StatusSnapshot;
 use crate::sync::event_loop::changing::Changes;
 use crate::sync::event_loop::{Channels, EventLoop, LoopError};
 use crate::sync::tasks::scan::{CHANGE_BATCHES, ScanTask};
@@ -30,9 +31,8 @@ use p2p_sync_daemon_support::worker::Worker;
 
 /// The folder's ends of the channels to its `FolderRun`.
 pub(super) struct Ends {
-    pub(super) control: mpsc::WeakSender<ControlCommand>,
-    pub(super) requests: mpsc::WeakSender<crate::sync::api::LoopRequest>,
-    pub(super) inbox: crate::sync::event_loop::Inbox,
+    pub(super) handle: LoopHandle,
+    pub(super) requests: Requests,
     pub(super) changes: Changes,
     pub(super) status: watch::Sender<Arc<StatusSnapshot>>,
     pub(super) stopping: watch::Receiver<bool>,
@@ -92,15 +92,13 @@ impl Running {
         let (scan_sender, scan) = mpsc::channel(CHANGE_BATCHES);
         let (scanning, hints, scrubbed) = wiring.start_scanning(&rules, scan_sender)?;
         let peer = peer_of(&engine.device()).map_err(|_| DaemonError::DeviceId)?;
-        let (storage, disk, asks) = wiring.start_storage(mergers)?;
-        let (judge_sender, judges) = mpsc::unbounded_channel();
+        let (storage, disk) = wiring.start_storage(mergers)?;
         let summaries = network.service.summaries();
         let (services, workers) = wiring.finish(
             (&network, summaries.sender),
             scanning,
             storage,
             (saves, wiring.start_vault(engine.device(), secret, &transfers)),
-            judge_sender,
         )?;
         let (writer, installs) = (wiring.writer, opened.installs);
         let channels = Channels {
@@ -112,11 +110,9 @@ impl Running {
             summaries: summaries.receiver,
             fetch,
             stale,
-            requests: ends.inbox,
+            requests: ends.requests,
             scrubbed,
             changes: ends.changes,
-            asks,
-            judges,
             shutdown: ends.stopping,
         };
         Ok(Self {

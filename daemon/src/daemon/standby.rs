@@ -12,11 +12,12 @@ use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OpenOptionsExt as _;
 use p2p_sync_platform::fs::{evict, space_at};
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{broadcast, watch};
 
 use super::{DaemonError, Options, STORE};
 use crate::control::ControlService;
-use crate::sync::api::{Backend, ControlCommand, StatusSnapshot};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::handle::{LoopHandle, Requests};
 use p2p_sync_daemon_store::suffixed;
 
 /// The space that the database needs for a start and some transactions.
@@ -55,31 +56,28 @@ pub(crate) fn report_failure(
     let mut snapshot =
         StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
-    let (status, service) = report(options, snapshot, mpsc::channel(1).0, broadcast::channel(1).0);
+    let (status, service, _) = report(options, snapshot, broadcast::channel(1).0);
     service.health.lock().failure = kind;
     (status, service)
 }
 
-/// Returns the services of a folder that does not run.
+/// Returns the services of a folder that does not run, and the requests that reach it.
 pub(crate) fn report(
     options: &Options,
     snapshot: StatusSnapshot,
-    commands: mpsc::Sender<ControlCommand>,
+
     notifications: broadcast::Sender<Notification>,
-) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService) {
+) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService, Requests) {
     let (sender, status) = watch::channel(Arc::new(snapshot));
-    let backend = Backend {
-        commands,
-        status,
-        notifications,
-    };
+    let (handle, requests) = LoopHandle::new(status);
     let service = ControlService {
-        backend,
+        handle,
+        notifications,
         health: options.health(),
-        requests: None,
+
         run: None,
     };
-    (sender, service)
+    (sender, service, requests)
 }
 
 /// Returns whether the disks of the state directory and the folder accept durable writes. Blocks.

@@ -26,10 +26,12 @@ use crate::sync::adapters::vault::{VaultContents, shaper};
 use crate::sync::adapters::{SharedStore, SwarmStreams};
 use crate::sync::documents::Documents;
 use crate::sync::event_loop::changing::Changing;
-use crate::sync::event_loop::{Activity, LockFiles, Monitor, SaveChecks, Services, Transfers};
+use crate::sync::event_loop::{
+    Activity, ContentRequests, LockFiles, Monitor, SaveChecks, Services, Transfers,
+};
 use crate::sync::history::git::committed::Committed;
-use crate::sync::history::{AncestorCache, Ask, ContentRequests, History, Mergers, Source, ancestors};
-use crate::sync::ledger::{Judge, Ledger};
+use crate::sync::history::{AncestorCache, History, Mergers, Source, ancestors};
+use crate::sync::ledger::Ledger;
 use crate::sync::samba::Samba;
 use crate::sync::tasks::install::{self, DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{self, ScanEvent, ScanTask};
@@ -192,8 +194,7 @@ impl<'a> Wiring<'a> {
                 &watcher,
             )),
             conventions,
-            control: self.ends.control.clone(),
-            requests: self.ends.requests.clone(),
+            handle: self.ends.handle.clone(),
             is_wanted: Arc::new(options.document_locks.into()),
             excess: Arc::default(),
             copies: Arc::default(),
@@ -241,9 +242,8 @@ impl<'a> Wiring<'a> {
     pub(super) fn start_storage(
         &self,
         mergers: Mergers,
-    ) -> Result<(Storage, UnboundedReceiver<DiskEvent>, UnboundedReceiver<Ask>), DaemonError> {
+    ) -> Result<(Storage, UnboundedReceiver<DiskEvent>), DaemonError> {
         let (options, opened, writer) = (self.options, self.opened, self.writer.clone());
-        let (ask_sender, asks) = mpsc::unbounded_channel();
         let (view, installer) = (opened.store.pooled_view(), opened.installer.clone());
         // Contents stay on the folder's disk, which may be encrypted.
         let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
@@ -255,7 +255,7 @@ impl<'a> Wiring<'a> {
             opened.store.pooled_view(),
             texts.clone(),
             opened.reserve.clone(),
-            ask_sender.clone(),
+            self.ends.handle.clone(),
         )
         .spawn(options.retention, options.keep_deleted)
         .map_err(DaemonError::Thread)?;
@@ -263,7 +263,7 @@ impl<'a> Wiring<'a> {
         let stamp = Renewal::new(opened.stamp.clone());
         let (disk, install) = install::spawn(installer.clone(), stamp, disk_sender, versions.waker())
             .map_err(DaemonError::Thread)?;
-        let source = Source::new(view, installer, texts, ask_sender);
+        let source = Source::new(view, installer, texts, self.ends.handle.clone());
         let history = Arc::new(History::new(source, writer, mergers.clone()));
         if !mergers.rules.is_empty() && !is_read_only {
             let notifications = self.device.notifications.subscribe();
@@ -278,7 +278,7 @@ impl<'a> Wiring<'a> {
             disk,
             install,
         };
-        Ok((storage, disk_events, asks))
+        Ok((storage, disk_events))
     }
 
     /// Starts the vault's task, if the folder has a vault.
@@ -290,7 +290,7 @@ impl<'a> Wiring<'a> {
         };
         let dirs = (&*self.options.folder, &*self.options.state_dir);
         let access = (transfers.vault.clone(), shaper(transfers.limits.limiter.clone()));
-        Vault::new(dirs, secret, self.ends.requests.clone(), local, access)
+        Vault::new(dirs, secret, self.ends.handle.clone(), local, access)
     }
 
     /// Sorts the handles into those that the event loop calls and those that shutdown waits for.
@@ -300,7 +300,6 @@ impl<'a> Wiring<'a> {
         scanning: Scanning,
         storage: Storage,
         (saves, vault): (SaveChecks, Vault),
-        judges: mpsc::UnboundedSender<Judge>,
     ) -> Result<(Services, Workers), DaemonError> {
         let (options, opened, service) = (self.options, self.opened, &network.service);
         let (dials, markers) = (service.dial_log(), service.markers());
@@ -331,7 +330,7 @@ impl<'a> Wiring<'a> {
             versions: storage.versions.shared.clone(),
             saves,
             vault: vault.clone(),
-            ledger: Arc::new(Ledger::new(opened.store.ledger(), judges)),
+            ledger: Arc::new(Ledger::new(opened.store.ledger(), self.ends.handle.clone())),
             status: self.ends.status.clone(),
             notifications: self.device.notifications.clone(),
             is_shared: opened.installer.volume().is_shared,

@@ -8,7 +8,7 @@ use p2p_sync_core::engine::Notification;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_daemon_web::LastKnown;
 use p2p_sync_platform::process::open_file_below;
-use tokio::sync::{broadcast, mpsc, oneshot, watch};
+use tokio::sync::{broadcast, watch};
 use tokio::time::timeout;
 
 use super::hosts::FolderEndpoint;
@@ -16,7 +16,8 @@ use super::plan::Plan;
 use super::{Device, FolderError, locked};
 use crate::control::Served;
 use crate::daemon::{Changeable, Changer, DaemonError, Grace};
-use crate::sync::api::{ControlCommand, ControlError, ReplyTo, StatusSnapshot, other_members};
+use crate::sync::api::{ControlError, StatusSnapshot, other_members};
+use crate::sync::handle::LoopHandle;
 use crate::sync::health::OtherFolders;
 use p2p_sync_daemon_network::StreamOpener;
 
@@ -29,8 +30,7 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub(super) struct Run {
     pub(super) served: Served,
-    pub(super) status: watch::Receiver<Arc<StatusSnapshot>>,
-    pub(super) commands: mpsc::Sender<ControlCommand>,
+    pub(super) handle: LoopHandle,
     /// These are `None` while the folder cannot run.
     pub(super) device: Option<DeviceId>,
     pub(super) live: Option<(Changer, StreamOpener)>,
@@ -156,7 +156,7 @@ impl Folder {
         self.ejecting.send_replace(true);
         let is_closed = |stage: &Stage| match stage {
             Stage::Starting => false,
-            Stage::Running(run) => run.status.borrow().ejection().is_some(),
+            Stage::Running(run) => run.handle.status.borrow().ejection().is_some(),
             Stage::Ended => true,
         };
         self.wait_for(is_closed).await;
@@ -188,37 +188,27 @@ impl Folder {
         self.current()
     }
 
-    /// Sends a command to the event loop and waits for the answer.
+    /// Calls the event loop of the current run.
     pub(crate) async fn ask<T>(
         &self,
-        command: impl FnOnce(ReplyTo<T>) -> ControlCommand,
+        request: impl AsyncFnOnce(LoopHandle) -> Result<T, ControlError>,
     ) -> Result<T, ControlError> {
-        let run = self.run().await.ok_or(ControlError::Stopping)?;
-        let (reply, answer) = oneshot::channel();
-        let gone = || match run.status.borrow().why_stopped() {
-            Some(why) => ControlError::Failed(why),
-            None => ControlError::Stopping,
-        };
-        run.commands.send(command(reply)).await.map_err(|_| gone())?;
-        answer.await.map_err(|_| gone())?
+        request(self.run().await.ok_or(ControlError::Stopping)?.handle).await
     }
 
     /// Returns the last published status, which may be outdated.
     pub(super) fn last_status(&self) -> Arc<StatusSnapshot> {
         self.current()
-            .map_or_else(|| starting(&self.plan), |run| run.status.borrow().clone())
+            .map_or_else(|| starting(&self.plan), |run| run.handle.status.borrow().clone())
     }
 
     /// Returns the current status. A folder that hangs is reported as failed, never with its last state.
     pub(crate) async fn status(&self) -> Arc<StatusSnapshot> {
         let is_running = self.current().is_some();
         let is_hung = is_running
-            && timeout(
-                STATUS_PATIENCE,
-                self.ask(|reply| ControlCommand::Refresh { reply }),
-            )
-            .await
-            .is_err();
+            && timeout(STATUS_PATIENCE, self.ask(async |it| it.refresh().await))
+                .await
+                .is_err();
         let mut status = self.last_status();
         if is_hung {
             let why = "The folder is not responding; it is very busy or its disk hangs";

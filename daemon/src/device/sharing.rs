@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::access::{Role, Scopes};
+use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{FolderState, PeerStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
@@ -25,7 +25,7 @@ use super::{Device, Folder, FolderError, locked};
 use crate::config::MAX_LABEL;
 use crate::config::folders::name_for;
 use crate::control::invite_id;
-use crate::sync::api::{ControlCommand, ControlError, Warning, other_members};
+use crate::sync::api::{ControlError, InviteTerms, Warning, other_members};
 use crate::sync::hooks::notices;
 use p2p_sync_daemon_network::{Offer, OfferMessage, ReceivedOffer, StreamOpener};
 
@@ -124,15 +124,8 @@ impl Device {
                 "it is offline; try again later, or {ticket_instead}"
             )));
         }
-        let invite = |reply| ControlCommand::CreateInvite {
-            role: if member.is_some() { Role::Viewer } else { role },
-            expires: Some(SystemTime::now() + valid_for),
-            max_uses: 1,
-            scopes: Scopes::whole(),
-            person: None,
-            reply,
-        };
-        let ticket = timeout(PATIENCE, folder.ask(invite))
+        let terms = InviteTerms::single_use(if member.is_some() { Role::Viewer } else { role }, valid_for);
+        let ticket = timeout(PATIENCE, folder.ask(async |it| it.create_invite(terms).await))
             .await
             .map_err(|_| ControlError::TimedOut)??;
         let record = SentOffer {

@@ -15,7 +15,7 @@ use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::own_dir::Redirect;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
 use tracing::{error, info};
@@ -301,8 +301,7 @@ impl Supervisor {
     fn announce(&self, daemon: &FolderRun) {
         let run = Run {
             served: daemon.served(),
-            status: daemon.status(),
-            commands: daemon.control(),
+            handle: daemon.handle.clone(),
             device: Some(daemon.device()),
             live: Some((daemon.changer(), daemon.opener())),
             grace: Some(daemon.grace()),
@@ -325,13 +324,13 @@ impl Supervisor {
         health.lock().listen = self.device.hosts.addresses.subscribe();
         health.lock().paused = Some(self.device.pauses.devices.subscribe());
         if let Some(metrics) = &self.device.metrics {
-            metrics.attach(self.folder.plan.path(), run.status.clone(), health);
+            metrics.attach(self.folder.plan.path(), run.handle.status.clone(), health);
         }
         if self.device.is_service() {
-            tokio::spawn(report_to_systemd(name.clone(), run.status.clone()));
+            tokio::spawn(report_to_systemd(name.clone(), run.handle.status.clone()));
         }
         let label = move || (folders.borrow().len() > 1).then(|| name.clone());
-        tokio::spawn(self.notifier.clone().run(run.status.clone(), label));
+        tokio::spawn(self.notifier.clone().run(run.handle.status.clone(), label));
         self.folder.stage.send_replace(Stage::Running(run));
     }
 
@@ -379,11 +378,10 @@ impl Supervisor {
             error!(folder = name, error = chain, "Cannot start syncing");
         }
         let (_running, stopping) = watch::channel(false);
-        let (status, service) = standby::report_failure(&self.options, kind, why);
+        let (_status, service) = standby::report_failure(&self.options, kind, why);
         let run = Run {
+            handle: service.handle.clone(),
             served: service.into_served(stopping),
-            status: status.subscribe(),
-            commands: mpsc::channel(1).0,
             device: None,
             live: None,
             grace: None,

@@ -1,9 +1,7 @@
-//! The interface of a running folder: commands, their answers and errors, and the status snapshot.
+//! The types of a running folder's interface: arguments, results, errors and the status snapshot.
 //!
-//! It consists of plain types and channels. The [`control`](crate::control) module translates them to gRPC.
+//! The [`control`](crate::control) module translates them to gRPC.
 
-mod backend;
-mod command;
 mod error;
 pub(crate) mod files;
 pub(crate) mod history;
@@ -17,22 +15,19 @@ mod warnings;
 
 use tokio::sync::oneshot;
 
-pub(crate) use self::backend::{Backend, COMMAND_QUEUE, NOTIFICATION_QUEUE};
-pub(crate) use self::backend::{MergeBackend, MergeText, NameFor, Unmerged, VersionsBackend};
-pub(crate) use self::command::{
-    Approved, ChoiceCommand, ConflictCommand, ControlCommand, JoinStep, Joined, JournalSummary,
-    LedgerCommand, MAX_INVITE_USES, Obstacle, PairingCommand, QuarantineCommand, WhyAnswer,
-};
 pub(crate) use self::error::ControlError;
-pub(crate) use self::error::{blocking, error_text, own_reply};
+pub(crate) use self::error::{blocking, error_text, own_reply, run_to_end};
 pub(crate) use self::request::{
-    DeviceCommand, FetchState, LeaveReply, LoopRequest, PurgeCommand, RulesCommand, ScrubCommand, ScrubReply,
-    UndoCommand, UndoTarget, VaultCommand,
+    Approved, FetchState, InviteTerms, JoinStep, Joined, JournalSummary, MAX_INVITE_USES, Obstacle,
+    UndoTarget, WhyAnswer,
 };
 pub use self::status::StatusSnapshot;
 pub(crate) use self::status::Warning;
 pub(crate) use self::status::{WITHHELD_REASON, other_members, warning};
 pub(crate) use self::warnings::{mass_change_warnings, missing_voters, rejected_by_role};
 
-/// The sender of a command's answer. A closed receiver means that the caller has gone, which is no error.
+/// The sender of a request's reply. A closed receiver means that the caller has gone, which is no error.
 pub(crate) type ReplyTo<T> = oneshot::Sender<Result<T, ControlError>>;
+
+/// Notifications buffered for a slow watcher; one that falls further behind receives the number of dropped ones.
+pub(crate) const NOTIFICATION_QUEUE: usize = 1_024;

@@ -20,13 +20,14 @@ use std::time::Duration;
 use p2p_sync_core::engine::{LockCommand, LockReply, LockReport};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::lock_files::Conventions;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
 use self::lookup::{Look, beside, look};
-use crate::sync::api::{ControlCommand, ControlError, LoopRequest};
+use crate::sync::api::ControlError;
+use crate::sync::handle::LoopHandle;
 use crate::sync::samba::{Bridge, Clients, Samba};
 
 /// The number of locks from which no further document is locked. It leaves a tenth of a device's limit for manual locks.
@@ -43,8 +44,7 @@ pub(crate) struct Documents {
     pub(crate) conventions: Conventions,
     pub(crate) copies: Arc<copies::Copies>,
     pub(crate) samba: Arc<Samba>,
-    pub(crate) control: mpsc::WeakSender<ControlCommand>,
-    pub(crate) requests: mpsc::WeakSender<LoopRequest>,
+    pub(crate) handle: LoopHandle,
     /// `[lock] documents`.
     pub(crate) is_wanted: Arc<AtomicBool>,
     /// The number of open documents beyond [`LOCKS_MAX`].
@@ -81,7 +81,7 @@ impl Documents {
             for (path, look) in looks {
                 if look == Look::Open || clients.bridge == Bridge::Awaited {
                     locked.push(path);
-                } else if let Err(error) = self.ask(LockCommand::DocumentClosed { path }).await {
+                } else if let Err(error) = self.handle.lock(LockCommand::DocumentClosed { path }).await {
                     debug!(%error, "Cannot release a document lock");
                 }
             }
@@ -99,7 +99,7 @@ impl Documents {
 
     /// Returns the explicit locks of all devices, and whether enough voters are online to grant another.
     async fn list(&self) -> Result<(Vec<LockReport>, bool), ControlError> {
-        let LockReply::List { mut locks, voters } = self.ask(LockCommand::List).await? else {
+        let LockReply::List { mut locks, voters } = self.handle.lock(LockCommand::List).await? else {
             return Ok(Default::default());
         };
         locks.retain(|lock| lock.durable);
@@ -107,10 +107,6 @@ impl Documents {
             locks,
             2 * voters.iter().filter(|voter| voter.is_reached).count() > voters.len(),
         ))
-    }
-
-    async fn ask(&self, command: LockCommand) -> Result<LockReply, ControlError> {
-        call(&self.control, |reply| ControlCommand::Lock { command, reply }).await?
     }
 
     /// Checks whether documents are open on this device.
@@ -134,10 +130,7 @@ impl Documents {
             .flat_map(|(files, _)| files)
             .map(|(file, _)| file.clone())
             .collect();
-        let own = call(&self.requests, |reply| {
-            LoopRequest::OwnLockFiles(lock_files, reply)
-        })
-        .await?;
+        let own = self.handle.own_lock_files(lock_files).await?;
         let own = BTreeSet::from_iter(own);
         let looks = found.into_iter().map(|(files, path)| {
             let looks = files
@@ -163,18 +156,4 @@ impl Documents {
             .await
             .unwrap_or_default()
     }
-}
-
-async fn call<M, T>(
-    to: &mpsc::WeakSender<M>,
-    message: impl FnOnce(oneshot::Sender<T>) -> M,
-) -> Result<T, ControlError> {
-    let (reply, answer) = oneshot::channel();
-    let sender = to.upgrade().ok_or(ControlError::Stopping)?;
-    sender
-        .send(message(reply))
-        .await
-        .map_err(|_| ControlError::Stopping)?;
-    drop(sender);
-    answer.await.map_err(|_| ControlError::Stopping)
 }

@@ -1,6 +1,6 @@
 //! The task that owns the engine: it converts service events to inputs and executes the outputs.
 //!
-//! Priority order: shutdown, store commits, install results, timers, commands, transfers, the network, the
+//! Priority order: shutdown, store commits, install results, timers, requests, transfers, the network, the
 //! scanner. The scanner comes last and is throttled while many changes are queued, since the disk can always
 //! be rescanned. This task never waits for a service; services wait for it.
 
@@ -25,6 +25,7 @@ mod network;
 mod omissions;
 mod own_log;
 mod pairing;
+mod pinned;
 mod purging;
 mod refreshing;
 mod repositories;
@@ -52,17 +53,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{
-    BatchNo, Cause, CommandError, Fact, FolderState, Input, JoinChoice, LockReply, OwnLogNotes, Reply,
-    RestoreReport, ScanNo, SyncEngine,
+    BatchNo, Fact, FolderState, Input, JoinChoice, LockReply, OwnLogNotes, Reply, ScanNo, SyncEngine,
 };
-use p2p_sync_core::ids::{ContentHash, GroupId};
+use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_daemon_api::folder::Failure;
 use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::InstallToken;
-use tokio::sync::oneshot;
 use tracing::trace;
 
 pub(crate) use self::activity::Activity;
@@ -71,8 +70,8 @@ use self::driving::Callers;
 use self::echoes::Echoes;
 use self::listening::Listening;
 pub(crate) use self::monitor::Monitor;
+pub(crate) use self::pinned::ContentRequests;
 use self::refreshing::Refreshing;
-pub(crate) use self::requests::Inbox;
 use self::rules::IgnoreState;
 pub(crate) use self::saves::SaveChecks;
 pub(crate) use self::services::{Channels, Services};
@@ -117,25 +116,22 @@ enum Waiting {
     Invite(ReplyTo<Ticket>),
     Join(ReplyTo<Joined>, Option<JoinChoice>),
     Done(ReplyTo<()>),
-    Members(ReplyTo<Reply>),
+    /// Takes the reply as it is.
+    Reply(ReplyTo<Reply>),
     Lock(ReplyTo<LockReply>),
     Why(ReplyTo<WhyAnswer>),
-    Cause(oneshot::Sender<Cause>),
-    Leave(ReplyTo<GroupId>),
-    Departure(crate::sync::api::LeaveReply),
+    Departure(devices::LeaveReply),
     Pair(pairing::WaitingPair),
-    Undo(ReplyTo<RestoreReport>),
-    Scrub(crate::sync::api::ScrubReply<p2p_sync_core::engine::scrub::ScrubReport>),
+    Scrub(scrubbing::ScrubReply),
     Copies,
     Saves(Vec<p2p_sync_core::engine::FileAt>),
-    Then(Box<dyn FnOnce(Result<Reply, CommandError>) + Send>),
     AtStart,
 }
 
 /// Owns the engine, and routes between it, the services, and the parts that keep the state of each job.
 pub(crate) struct EventLoop {
     engine: SyncEngine,
-    services: Services,
+    pub(crate) services: Services,
     transfers: Transfers,
     callers: Callers,
     refreshing: Refreshing,
@@ -288,8 +284,6 @@ impl EventLoop {
                 }
                 Some(request) = channels.requests.recv() => self.request(request)?,
                 Some(change) = channels.changes.recv() => self.change(change),
-                Some(ask) = channels.asks.recv() => self.ask(ask)?,
-                Some(question) = channels.judges.recv() => self.judge(question),
                 event = channels.fetch.recv() => {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("content")) };
                     self.fetch(event)?;

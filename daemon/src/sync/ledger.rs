@@ -1,23 +1,24 @@
 //! Ledger queries: paging, single events, following new events, verification and proofs.
 //!
-//! Each query runs in its own task with its own store connection. The event loop only wakes followers when
-//! events become durable, and decides which items are authorized ([`Judge`]). Followers read from the store,
-//! so a slow one needs no queue. A crash loses only the responses in progress.
+//! Each query has its own store connection. The event loop only names the group, wakes followers when events become
+//! durable, and decides which items are authorized. Followers read from the store, so a slow one needs no queue.
+//! A crash loses only the responses in progress.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::{CommandError, Verdict};
+use futures::executor::block_on;
 use p2p_sync_core::ids::{GroupId, ShortId};
 use p2p_sync_core::ledger::VerifiedEvent;
 use p2p_sync_core::ledger::audit::Depth;
 use p2p_sync_core::ledger::proof::{self, MakeError};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use crate::sync::api::ledger::{
-    EventRef, FollowPart, JudgedEvent, LedgerEvent, LedgerPage, ProveTarget, Proven, VerifyStep,
+    EventRef, FollowPart, JudgedEvent, LedgerEvent, LedgerPage, LedgerQuery, ProveTarget, Proven, VerifyStep,
 };
-use crate::sync::api::{ControlError, LedgerCommand, ReplyTo, blocking};
+use crate::sync::api::{ControlError, blocking};
+use crate::sync::handle::LoopHandle;
 use p2p_sync_daemon_store::{AuditEnd, LedgerFile, LedgerReader, StoreError};
 
 /// Pages, events and proofs that are read at once; more wait.
@@ -29,35 +30,25 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 /// Faults that a check names; a ledger with more is lost anyway.
 const MAX_FAULTS: u64 = 1_000;
 
-/// Asks what of events counts.
-#[derive(Debug)]
-pub(crate) struct Judge {
-    /// The events, each with the log that it is stored in.
-    pub(crate) events: Vec<(ShortId, Arc<VerifiedEvent>)>,
-    /// The verdicts, in the same order.
-    pub(crate) reply: oneshot::Sender<Vec<Verdict>>,
-}
-
-/// See the module.
+/// Reads the ledger of a folder, also after its failure.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     file: LedgerFile,
-    /// Holds as many questions as there are readers and followers, at most.
-    judges: mpsc::UnboundedSender<Judge>,
+    handle: LoopHandle,
     /// Changes when something became durable.
     durable: watch::Sender<()>,
-    reading: Semaphore,
+    reading: Arc<Semaphore>,
     following: Semaphore,
     auditing: Semaphore,
 }
 
 impl Ledger {
-    pub(crate) fn new(file: LedgerFile, judges: mpsc::UnboundedSender<Judge>) -> Self {
+    pub(crate) fn new(file: LedgerFile, handle: LoopHandle) -> Self {
         Self {
             file,
-            judges,
+            handle,
             durable: watch::channel(()).0,
-            reading: Semaphore::new(MAX_READING),
+            reading: Arc::new(Semaphore::new(MAX_READING)),
             following: Semaphore::new(MAX_FOLLOWING),
             auditing: Semaphore::new(1),
         }
@@ -68,72 +59,69 @@ impl Ledger {
         self.durable.send_replace(());
     }
 
-    /// Answers a question about the ledger of a group.
-    pub(crate) fn answer(self: &Arc<Self>, command: LedgerCommand, group: Option<GroupId>) {
-        match command {
-            LedgerCommand::List { query, reply } => {
-                let this = Arc::clone(self);
-                let page = move |reader: &LedgerReader, group| {
-                    let LedgerPage { events, next } = reader.page(&query).map_err(unreadable)?;
-                    let events = this.judge(events)?;
-                    Ok((LedgerPage { events, next }, group))
-                };
-                self.read(group, reply, page);
-            }
-            LedgerCommand::Get { event, reply } => {
-                let this = Arc::clone(self);
-                let event = move |reader: &LedgerReader, group| {
-                    let found = this.judge(vec![find(reader, &event)?])?.pop();
-                    Ok((found.ok_or(ControlError::Stopping)?, group))
-                };
-                self.read(group, reply, event);
-            }
-            LedgerCommand::Prove { target, reply } => {
-                let proof = move |reader: &LedgerReader, group| prove(reader, group, &target);
-                self.read(group, reply, proof);
-            }
-            LedgerCommand::Follow { parts } => {
-                let this = Arc::clone(self);
-                tokio::spawn(async move {
-                    if let Err(error) = this.follow(group, &parts).await {
-                        let _ = parts.send(Err(error)).await;
-                    }
-                });
-            }
-            LedgerCommand::Verify { fast, steps } => {
-                let this = Arc::clone(self);
-                tokio::task::spawn_blocking(move || {
-                    if let Err(error) = this.verify(group, fast, &steps) {
-                        let _ = steps.blocking_send(Err(error));
-                    }
-                });
-            }
-        }
+    /// Returns a page of events, and the group of the ledger.
+    pub(crate) async fn list(
+        self: Arc<Self>,
+        query: LedgerQuery,
+    ) -> Result<(LedgerPage<JudgedEvent>, GroupId), ControlError> {
+        self.read(move |this, reader, group| {
+            let LedgerPage { events, next } = reader.page(&query).map_err(unreadable)?;
+            let events = this.judge(events)?;
+            Ok((LedgerPage { events, next }, group))
+        })
+        .await
     }
 
-    /// Reads on a connection and a thread of its own.
-    fn read<T: Send + 'static>(
-        self: &Arc<Self>,
-        group: Option<GroupId>,
-        reply: ReplyTo<T>,
-        read: impl FnOnce(&LedgerReader, GroupId) -> Result<T, ControlError> + Send + 'static,
-    ) {
-        let this = Arc::clone(self);
+    /// Returns an event, and the group of the ledger.
+    pub(crate) async fn event(
+        self: Arc<Self>,
+        event: EventRef,
+    ) -> Result<(JudgedEvent, GroupId), ControlError> {
+        self.read(move |this, reader, group| {
+            let found = this.judge(vec![find(reader, &event)?])?.pop();
+            Ok((found.ok_or(ControlError::Stopping)?, group))
+        })
+        .await
+    }
+
+    pub(crate) async fn prove(self: Arc<Self>, target: ProveTarget) -> Result<Proven, ControlError> {
+        self.read(move |_, reader, group| prove(reader, group, &target))
+            .await
+    }
+
+    /// Sends events as they arrive, until the receiver is closed.
+    pub(crate) fn follow(self: Arc<Self>, parts: mpsc::Sender<Result<FollowPart, ControlError>>) {
         tokio::spawn(async move {
-            let Ok(_permit) = this.reading.acquire().await else {
-                return;
-            };
-            let file = this.file.clone();
-            let work = move || {
-                let group = group.ok_or(CommandError::NoGroup)?;
-                read(&file.open().map_err(unreadable)?, group)
-            };
-            let done = tokio::task::spawn_blocking(work).await;
-            let _ = reply.send(done.unwrap_or(Err(ControlError::Stopping)));
+            if let Err(error) = self.send_arrivals(&parts).await {
+                let _ = parts.send(Err(error)).await;
+            }
         });
     }
 
-    /// Reads events and asks what of them counts. Waits for the answer; not for the event loop's own thread.
+    /// Checks all events again, or with `fast` only their chains, and reports the progress. A closed receiver cancels it.
+    pub(crate) fn verify(self: Arc<Self>, fast: bool, steps: mpsc::Sender<Result<VerifyStep, ControlError>>) {
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = self.audit(fast, &steps) {
+                let _ = steps.blocking_send(Err(error));
+            }
+        });
+    }
+
+    /// Reads on a connection and a thread of its own.
+    async fn read<T: Send + 'static>(
+        self: Arc<Self>,
+        read: impl FnOnce(&Self, &LedgerReader, GroupId) -> Result<T, ControlError> + Send + 'static,
+    ) -> Result<T, ControlError> {
+        let group = self.handle.group().await?;
+        let permit = Arc::clone(&self.reading).acquire_owned().await;
+        blocking(move || {
+            let _permit = permit;
+            read(&self, &self.file.open().map_err(unreadable)?, group)
+        })
+        .await
+    }
+
+    /// Decodes events, and asks the event loop which of their items are authorized. Blocks.
     fn judge(&self, events: Vec<LedgerEvent>) -> Result<Vec<JudgedEvent>, ControlError> {
         let read = events.iter().map(|event| {
             let stored = &event.stored;
@@ -147,24 +135,17 @@ impl Ledger {
         if read.is_empty() {
             return Ok(Vec::new());
         }
-        let (reply, answer) = oneshot::channel();
-        let asked = self.judges.send(Judge {
-            events: read.clone(),
-            reply,
-        });
-        asked.map_err(|_| ControlError::Stopping)?;
-        let verdicts = answer.blocking_recv().map_err(|_| ControlError::Stopping)?;
+        let verdicts = block_on(self.handle.verdicts(read.clone()))?;
         let judged = events.into_iter().zip(read).zip(verdicts);
         let judged = judged.map(|((event, (_, read)), verdict)| JudgedEvent { event, read, verdict });
         Ok(judged.collect())
     }
 
-    async fn follow(
+    async fn send_arrivals(
         self: &Arc<Self>,
-        group: Option<GroupId>,
         parts: &mpsc::Sender<Result<FollowPart, ControlError>>,
     ) -> Result<(), ControlError> {
-        group.ok_or(CommandError::NoGroup)?;
+        self.handle.group().await?;
         let permit = self.following.try_acquire();
         let _permit = permit.map_err(|_| ControlError::LedgerBusy("too many clients are following it"))?;
         let mut durable = self.durable.subscribe();
@@ -206,13 +187,12 @@ impl Ledger {
         }
     }
 
-    fn verify(
+    fn audit(
         &self,
-        group: Option<GroupId>,
         fast: bool,
         steps: &mpsc::Sender<Result<VerifyStep, ControlError>>,
     ) -> Result<(), ControlError> {
-        let group = group.ok_or(CommandError::NoGroup)?;
+        let group = block_on(self.handle.group())?;
         let permit = self.auditing.try_acquire();
         let _permit = permit.map_err(|_| ControlError::LedgerBusy("another verification is in progress"))?;
         let reader = self.file.open().map_err(unreadable)?;

@@ -21,7 +21,7 @@ use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_platform::ext::DirBuilderExt as _;
 use p2p_sync_proto::words::{counted, span};
 use p2p_sync_vault::{Archive, Error, Shaper, Site, Storage, Writer};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tracing::warn;
 
 pub(crate) use self::location::{LocationError, Place};
@@ -29,7 +29,8 @@ pub(crate) use self::source::{Local, count_files};
 pub(crate) use self::task::Request;
 use self::task::Task;
 use crate::sync::adapters::vault::VaultContents;
-use crate::sync::api::{LoopRequest, Warning, warning};
+use crate::sync::api::{Warning, warning};
+use crate::sync::handle::LoopHandle;
 use crate::sync::health::{VaultReport, VaultState};
 use p2p_sync_daemon_store::StoreView;
 
@@ -69,7 +70,7 @@ struct Shared {
     contents: Arc<VaultContents>,
     shaper: Shaper,
     secret: [u8; 32],
-    requests: mpsc::WeakSender<LoopRequest>,
+    handle: LoopHandle,
     /// `None` once the folder has stopped, so that a blocked task does not keep its store open.
     local: RwLock<Option<Local>>,
     facts: Mutex<FolderFacts>,
@@ -85,7 +86,7 @@ impl Vault {
     pub(crate) fn new(
         (folder, state_dir): (&Path, &Path),
         secret: [u8; 32],
-        requests: mpsc::WeakSender<LoopRequest>,
+        handle: LoopHandle,
         local: Local,
         (contents, shaper): (Arc<VaultContents>, Shaper),
     ) -> Self {
@@ -96,7 +97,7 @@ impl Vault {
             shaper,
             index_dir: state_dir.join(INDEX_DIR),
             secret,
-            requests,
+            handle,
             local: RwLock::new(Some(local)),
             facts: Mutex::new(FolderFacts {
                 halt: Some("the folder is starting".to_owned()),

@@ -11,21 +11,11 @@ use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
 use crate::control::status::{bad_argument, invalid};
-use crate::sync::api::MAX_INVITE_USES;
+use crate::sync::api::{InviteTerms, MAX_INVITE_USES};
 use p2p_sync_daemon_support::address::parse_address;
 
 /// Bytes of a multiaddress as text; far more than any that can be dialled.
 const MAX_ADDRESS_LEN: usize = 1_024;
-
-/// The terms of a [`v1::CreateInviteRequest`].
-#[derive(Debug, PartialEq, Eq)]
-pub(in crate::control) struct InviteTerms {
-    pub(in crate::control) role: Role,
-    pub(in crate::control) expires: Option<SystemTime>,
-    pub(in crate::control) max_uses: u32,
-    pub(in crate::control) scopes: Scopes,
-    pub(in crate::control) person: Option<Person>,
-}
 
 /// Reads the terms of an invite that is made `now`.
 pub(in crate::control) fn invite_terms(

@@ -7,9 +7,9 @@ use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_folder::in_use::Purpose;
 use p2p_sync_proto::v1;
 
-use super::argument::InviteTerms;
 use super::status::{folder, warnings};
 use super::*;
+use crate::sync::api::InviteTerms;
 use crate::sync::api::{JournalSummary, StatusSnapshot, Warning};
 
 fn snapshot() -> StatusSnapshot {

@@ -16,7 +16,6 @@ use super::RuleEditor;
 use crate::control::convert;
 use crate::control::locks::LockClient;
 use crate::control::status::{cannot_run, refused};
-use crate::sync::api::RulesCommand;
 
 /// Ends the lock of an edit that was interrupted.
 const LOCK_FOR: Duration = Duration::from_secs(60);
@@ -66,8 +65,7 @@ impl RuleEditor {
     /// Fails unless this device can publish the file. Returns whether it took a lock for that.
     async fn prepare_group_edit(&self, locks: &LockClient) -> Result<bool, Status> {
         let path = RelPath::parse(GROUP_FILE).map_err(|error| cannot_run(&error.to_string()))?;
-        self.ask_rules(|reply| RulesCommand::CheckWritable(path.clone(), reply))
-            .await?;
+        self.0.handle.may_change_group_rules(path.clone()).await?;
         let report = self.0.why(path).await?.report;
         if let Some(lock) = report.locks.iter().find(|lock| lock.durable && !lock.is_own) {
             let holder = device_text(&convert::named(lock.holder, &self.0.status()));

@@ -7,10 +7,9 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::ignore_match_service_server::IgnoreMatchService;
 use tonic::{Request, Response, Status};
 
-use super::{MAX_PATHS, RuleEditor};
+use super::MAX_PATHS;
 use crate::control::client::LoopClient;
 use crate::control::status::bad_argument;
-use crate::sync::api::RulesCommand;
 
 /// The longest search. A hung disk doubles it, and clients wait five seconds.
 const SEARCH: Duration = Duration::from_secs(2);
@@ -42,7 +41,7 @@ impl IgnoreMatchService for MatchCounter {
             ..Default::default()
         };
         if with_unignored {
-            let (source, _) = RuleEditor(self.0.clone()).ask_rules(RulesCommand::Source).await?;
+            let (source, _) = self.0.handle.rule_source().await?;
             let (found, paths) = matches::unignored(source, SEARCH).await;
             response.unignored = Some(to_proto(found));
             response.unignored_paths = paths.iter().map(|path| path.as_bytes().to_vec()).collect();

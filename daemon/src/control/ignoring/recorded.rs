@@ -9,15 +9,12 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::recorded_file_service_server::RecordedFileService;
 use p2p_sync_proto::words::{counted, device_text, escape, listed};
-use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 use crate::control::client::LoopClient;
 use crate::control::convert;
 use crate::control::service::Rpcs;
-use crate::sync::api::files::{FilesCommand, Withdrawable, WithdrawalScope};
-use crate::sync::api::waiting::{CopyStep, WaitCommand};
-use crate::sync::api::{DeviceCommand, LoopRequest};
+use crate::sync::api::files::{Withdrawable, WithdrawalScope};
 
 const MAX_ENTRIES: usize = 100;
 const MAX_REASONS: usize = 5;
@@ -34,10 +31,7 @@ impl Rpcs {
             members: self.health_report(),
             include_missing: wanted.include_missing,
         };
-        let mut found = self
-            .client
-            .read_files(|reply| FilesCommand::Withdrawable(scope, reply))
-            .await?;
+        let mut found = self.client.history()?.inventory.withdrawable(scope).await?;
         if wanted.only_unsent {
             found.retain(|_, entry| !entry.unsent.is_empty());
             for entry in found.values_mut() {
@@ -50,14 +44,11 @@ impl Rpcs {
 }
 
 /// Waits until the connected members have removed the withdrawn files at some paths, and returns those that have not.
-async fn keepers(client: &LoopClient, paths: &[RelPath]) -> Result<BTreeSet<DeviceId>, Status> {
+async fn keepers(client: &LoopClient, paths: &[RelPath]) -> BTreeSet<DeviceId> {
     let (deadline, mut keepers) = (Instant::now() + REMOVAL_TIMEOUT, BTreeSet::new());
     for paths in paths.chunks(MAX_ENTRIES) {
         loop {
-            let (sender, mut steps) = watch::channel(CopyStep::default());
-            // A request that cannot be sent closes the channel.
-            let request = LoopRequest::Wait(WaitCommand::CheckWithdrawn(paths.to_vec(), sender));
-            let _ = client.request_queue()?.send(request).await;
+            let mut steps = client.handle.check_withdrawn(paths.to_vec()).await;
             drop(tokio::time::timeout(REMOVAL_TIMEOUT, steps.wait_for(|step| step.is_done)).await);
             let answers = steps.borrow().report.devices.clone().into_iter();
             let has_kept = |(device, state): &(DeviceId, CopyState)| {
@@ -71,7 +62,7 @@ async fn keepers(client: &LoopClient, paths: &[RelPath]) -> Result<BTreeSet<Devi
             tokio::time::sleep(REMOVAL_POLL).await;
         }
     }
-    Ok(keepers)
+    keepers
 }
 
 fn preview(found: &Withdrawable) -> v1::PreviewWithdrawalResponse {
@@ -108,7 +99,7 @@ impl RecordedFileService for Rpcs {
         _request: Request<v1::ListRecordedFilesRequest>,
     ) -> Result<Response<v1::ListRecordedFilesResponse>, Status> {
         self.wait_for_status().await;
-        let (paths, total) = self.client.read_files(FilesCommand::IgnoredButRecorded).await?;
+        let (paths, total) = self.client.history()?.inventory.ignored_but_recorded().await?;
         Ok(Response::new(v1::ListRecordedFilesResponse {
             paths: paths.iter().map(|path| path.as_bytes().to_vec()).collect(),
             total,
@@ -169,10 +160,7 @@ impl RecordedFileService for Rpcs {
             }
         }
         let chosen: Vec<RelPath> = paths.keys().cloned().collect();
-        let report = self
-            .client
-            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::Withdraw(paths, reply)))
-            .await?;
+        let report = self.client.handle.withdraw(paths).await?;
         let skipped = report
             .skipped
             .iter()
@@ -192,7 +180,7 @@ impl RecordedFileService for Rpcs {
         let withdrawn = chosen
             .into_iter()
             .filter(|path| !report.skipped.contains_key(path));
-        let keepers = keepers(&self.client, &withdrawn.collect::<Vec<_>>()).await?;
+        let keepers = keepers(&self.client, &withdrawn.collect::<Vec<_>>()).await;
         let names = keepers
             .into_iter()
             .map(|it| device_text(&convert::named(it, &self.client.status())));
@@ -214,9 +202,7 @@ impl RecordedFileService for Rpcs {
         &self,
         _request: Request<v1::ResetLedgerRequest>,
     ) -> Result<Response<v1::ResetLedgerResponse>, Status> {
-        self.client
-            .ask_loop(|reply| LoopRequest::Device(DeviceCommand::ResetLedger(reply)))
-            .await?;
+        self.client.handle.reset_ledger().await?;
         Ok(Response::new(v1::ResetLedgerResponse {}))
     }
 }

@@ -14,8 +14,8 @@ use p2p_sync_proto::v1::other_item::Annotation;
 
 use crate::control::client::LoopClient;
 use crate::control::{convert, history, merges};
+use crate::sync::api::StatusSnapshot;
 use crate::sync::api::ledger::{EventRef, JudgedEvent};
-use crate::sync::api::{ControlCommand, LedgerCommand, StatusSnapshot};
 
 /// The parts of an event that are shown.
 #[derive(Debug, Clone)]
@@ -229,9 +229,7 @@ impl LoopClient {
         let mut leases = BTreeSet::new();
         for grant in ended {
             let event = EventRef::At(grant.device, grant.seq);
-            let found = self
-                .ask(|reply| ControlCommand::Ledger(LedgerCommand::Get { event, reply }))
-                .await;
+            let found = self.ask(async { self.ledger()?.event(event).await }).await;
             let item = found
                 .as_ref()
                 .ok()

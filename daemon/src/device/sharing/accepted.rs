@@ -14,7 +14,7 @@ use super::outbox::INTERVAL;
 use crate::control::{from_error, invite_id};
 use crate::device::registry::StoredOffer;
 use crate::device::{Device, Folder, FolderError, locked};
-use crate::sync::api::{ControlCommand, other_members};
+use crate::sync::api::other_members;
 use p2p_sync_daemon_network::peer_of;
 
 /// Runs until the device is dropped, and is idle while no accepted offer waits.
@@ -113,16 +113,7 @@ impl Device {
             .find(|it| it.plan.state_dir() == state)?;
         let ticket = Ticket::parse(&self.ticket_of(offer)).ok()?;
         let invite = invite_id(&ticket);
-        let error = from_error(
-            &folder
-                .ask(|reply| ControlCommand::Join {
-                    ticket,
-                    choice: None,
-                    reply,
-                })
-                .await
-                .err()?,
-        );
+        let error = from_error(&folder.ask(async |it| it.join(ticket, None).await).await.err()?);
         if matches!(error.code(), Code::Unavailable | Code::DeadlineExceeded) {
             return None;
         }

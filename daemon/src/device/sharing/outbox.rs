@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::{PATIENCE, now_seconds, offer_of};
 use crate::device::registry::SentOffer;
 use crate::device::{Device, Folder, FolderError, locked};
-use crate::sync::api::{ControlCommand, ControlError};
+use crate::sync::api::ControlError;
 use p2p_sync_daemon_network::{OfferMessage, Reach, StreamOpener, is_relayed};
 
 /// How often open offers are compared with the ledger and the connections.
@@ -212,20 +212,13 @@ async fn revoke(folder: &Folder, key: &str) {
         && invite.uses < invite.max_uses
     {
         let command = MembersCommand::CancelInvite { key: invite.key };
-        let _repeated = timeout(
-            PATIENCE,
-            folder.ask(|reply| ControlCommand::Members { command, reply }),
-        )
-        .await;
+        let _repeated = timeout(PATIENCE, folder.ask(async |it| it.manage_members(command).await)).await;
     }
 }
 
 async fn find_invite(folder: &Folder, key: &str) -> Result<Option<InviteReport>, ControlError> {
     let command = MembersCommand::ListInvites;
-    let asked = timeout(
-        PATIENCE,
-        folder.ask(|reply| ControlCommand::Members { command, reply }),
-    );
+    let asked = timeout(PATIENCE, folder.ask(async |it| it.manage_members(command).await));
     match asked.await.map_err(|_| ControlError::TimedOut)?? {
         Reply::Members(MembersReply::Invites(all)) => {
             Ok(all.into_iter().find(|it| HEXLOWER.encode(&it.key) == key))

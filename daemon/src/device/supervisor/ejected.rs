@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use p2p_sync_folder::word_file;
 use p2p_sync_platform::mounts::MountTable;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::{block_in_place, spawn_blocking};
 use tracing::{info, warn};
 
 use super::{Folder, Next, Run, Stage, Supervisor, stopped};
 use crate::daemon::{FolderRun, is_present, standby};
-use crate::sync::api::{COMMAND_QUEUE, ControlCommand, ControlError, LoopRequest, StatusSnapshot};
+use crate::sync::api::{ControlError, StatusSnapshot};
+use crate::sync::handle::{Pause, Request};
 
 /// The file in the state directory of an ejected folder: `1`, followed by ` paused`, ` resumed` or ` until MILLISECONDS` if
 /// its user has changed the pause meanwhile.
@@ -61,13 +62,10 @@ impl Supervisor {
             warn!(%error, "Cannot record that the folder is ejected");
         }
         info!(folder = self.folder.plan.name, "Ejected");
-        let (commands, mut command_inbox) = mpsc::channel(COMMAND_QUEUE);
-        let (requests, mut request_inbox) = mpsc::channel(COMMAND_QUEUE);
         let (_running, stopping) = watch::channel(false);
         let notifications = self.folder.notifications.clone();
-        let (status, mut service) =
-            standby::report(&self.options, last.ejected(), commands.clone(), notifications);
-        service.requests = Some(requests);
+        let (_status, service, mut requests) = standby::report(&self.options, last.ejected(), notifications);
+        let handle = service.handle.clone();
         let served = {
             // This runtime ends on `resume`, and would take that call with it.
             let _device = self.device.runtime.enter();
@@ -75,29 +73,29 @@ impl Supervisor {
         };
         let run = Run {
             served,
-            status: status.subscribe(),
-            commands,
+            handle,
             device: None,
             live: None,
             grace: None,
         };
         self.publish(run, self.options.health());
-        // A dropped command tells its caller that the folder is ejected.
+        // A dropped request tells its caller that the folder is ejected.
         let resumer = loop {
             tokio::select! {
                 () = stopped(&self.folder) => return Next::Exit,
                 Some(()) = mounted.recv() => if is_back() {
                     break None;
                 },
-                Some(command) = command_inbox.recv() => if let ControlCommand::SetPaused { paused, reply } = command {
-                    let result = self.write_record(if paused { "1 paused" } else { "1 resumed" });
-                    if result.is_ok() && !paused && is_back() {
+                Some(request) = requests.recv() => if let Request::Pause(pause, reply) = request {
+                    let result = self.write_record(&match pause {
+                        Pause::Begin => "1 paused".to_owned(),
+                        Pause::Until(end) => format!("1 until {end}"),
+                        Pause::End => "1 resumed".to_owned(),
+                    });
+                    if result.is_ok() && matches!(pause, Pause::End) && is_back() {
                         break Some(reply);
                     }
                     let _gone = reply.send(result);
-                },
-                Some(request) = request_inbox.recv() => if let LoopRequest::PauseUntil(end, reply) = request {
-                    let _gone = reply.send(self.write_record(&format!("1 until {end}")));
                 },
             }
         };
@@ -113,21 +111,20 @@ impl Supervisor {
         let Ok(Some(record)) = word_file::read(&self.record_path()) else {
             return;
         };
-        let (reply, answer) = oneshot::channel();
-        if let Some(Ok(end)) = record.strip_prefix("1 until ").map(str::parse) {
-            let _failed = daemon.requests.send(LoopRequest::PauseUntil(end, reply)).await;
-        } else if let "1 paused" | "1 resumed" = &*record {
-            let paused = record == "1 paused";
-            let _failed = daemon
-                .control()
-                .send(ControlCommand::SetPaused { paused, reply })
-                .await;
-        } else {
-            let _received = reply.send(Ok(()));
-        }
-        if matches!(answer.await, Ok(Ok(())))
-            && let Err(error) = std::fs::remove_file(self.record_path())
+        let pause = match &*record {
+            "1 paused" => Some(Pause::Begin),
+            "1 resumed" => Some(Pause::End),
+            other => other
+                .strip_prefix("1 until ")
+                .and_then(|end| end.parse().ok())
+                .map(Pause::Until),
+        };
+        if let Some(pause) = pause
+            && daemon.handle.pause(pause).await.is_err()
         {
+            return;
+        }
+        if let Err(error) = std::fs::remove_file(self.record_path()) {
             warn!(%error, "Cannot record that the folder is back");
         }
     }

@@ -209,3 +209,15 @@ pub(crate) async fn blocking<T: Send + 'static>(
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or(Err(ControlError::Stopping))
 }
+
+/// Runs work in a task of its own, so that a caller who disconnects does not interrupt it.
+pub(crate) async fn run_to_end<T, E>(
+    work: impl Future<Output = Result<T, E>> + Send + 'static,
+) -> Result<T, E>
+where
+    T: Send + 'static,
+    E: From<ControlError> + Send + 'static,
+{
+    let done = tokio::spawn(work).await;
+    done.unwrap_or_else(|_| Err(ControlError::Stopping.into()))
+}

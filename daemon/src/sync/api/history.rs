@@ -270,3 +270,21 @@ pub(crate) struct OwnFile {
     /// The path of the new file; if that is taken, it gets a number.
     pub path: RelPath,
 }
+
+/// Returns the name for a device's version of a file; `None` if no valid name exists.
+pub(crate) type NameFor = Box<dyn Fn(&RelPath, ShortId) -> Option<RelPath> + Send + Sync>;
+
+/// The result of undoing a merge.
+#[derive(Debug)]
+pub(crate) struct Unmerged {
+    pub(crate) path: RelPath,
+    pub(crate) is_restored: bool,
+    pub(crate) files: Vec<RelPath>,
+}
+
+/// A merge in the words that clients use for it, for the log.
+#[derive(Debug)]
+pub(crate) struct MergeText {
+    pub(crate) sentence: String,
+    pub(crate) version: String,
+}

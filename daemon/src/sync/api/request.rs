@@ -1,52 +1,117 @@
-//! Requests to the event loop.
+//! The arguments and results of the event loop's requests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::time::Instant;
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
 
-use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport};
-use p2p_sync_core::engine::scrub::{ScrubError, ScrubReport};
-use p2p_sync_core::engine::{
-    CommandError, FolderMode, LeaveError, LeaveReport, LockReply, LockStatus, OverrideReport, Remaining,
-    RestoreReport, VaultAccess, VaultErasure, WithdrawalReport,
-};
-use p2p_sync_core::ids::{DeviceId, Dot, EventId, GroupId};
-use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
-use p2p_sync_core::ledger::SignedEvent;
+use p2p_sync_core::access::{Role, Scopes};
+use p2p_sync_core::engine::{LanDevice, PairCode, Remaining, WhyReport};
+use p2p_sync_core::ids::{DeviceId, GroupId};
+use p2p_sync_core::ledger::Person;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_folder::ignore_rules::{RuleSource, Rules};
-use tokio::sync::oneshot;
+use p2p_sync_folder::in_use::Purpose;
 
-use super::files::FilesCommand;
-use super::waiting::WaitCommand;
-use super::{ControlCommand, ReplyTo};
-use p2p_sync_daemon_transfer::ChunkId;
+/// Times that one invite may be redeemed: a classroom, not the internet.
+pub(crate) const MAX_INVITE_USES: u32 = 1_000;
 
-/// A request to the event loop. New ones go here, since [`ControlCommand`] is released and exhaustive.
-#[derive(Debug)]
-pub(crate) enum LoopRequest {
-    Control(ControlCommand),
-    Undo(UndoCommand),
-    Device(DeviceCommand),
-    Scrub(ScrubCommand),
-    Files(FilesCommand),
-    Rules(RulesCommand),
-    Wait(WaitCommand),
-    Vault(VaultCommand),
-    /// Report which of these lock files are this device's: ignored, or published by it.
-    OwnLockFiles(Vec<RelPath>, oneshot::Sender<Vec<RelPath>>),
-    /// Make the outdated files at and below a path writable, and report their number.
-    UnlockOutdated(Option<RelPath>, ReplyTo<usize>),
-    /// Report a number that changes whenever a purge makes progress on any device.
-    PurgeMark(ReplyTo<u64>),
-    /// Pause until this time, in milliseconds since 1970.
-    PauseUntil(u64, ReplyTo<()>),
-    /// Report the end of a timed pause.
-    PauseEnd(ReplyTo<Option<u64>>),
-    Fetch(RelPath, ReplyTo<FetchState>),
-    ReadChunk(ChunkId, ReplyTo<Vec<u8>>),
-    /// Start or end the opt-in mode of selective sync; the reply says whether that was a change.
-    SetOptIn(bool, ReplyTo<bool>),
+/// The terms of an invite.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct InviteTerms {
+    /// Never owner.
+    pub role: Role,
+    /// `None`: never.
+    pub expires: Option<SystemTime>,
+    /// From 1 to [`MAX_INVITE_USES`].
+    pub max_uses: u32,
+    /// The paths that the new member may write.
+    pub scopes: Scopes,
+    /// The person whose devices it admits, if it names one.
+    pub person: Option<Person>,
+}
+
+impl InviteTerms {
+    /// Admits one device to the whole folder.
+    pub(crate) fn single_use(role: Role, valid_for: Duration) -> Self {
+        let expires = Some(SystemTime::now() + valid_for);
+        Self {
+            role,
+            expires,
+            max_uses: 1,
+            scopes: Scopes::whole(),
+            person: None,
+        }
+    }
+}
+
+/// The group that was joined.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Joined {
+    /// The group.
+    pub group: GroupId,
+    /// This device's role in it.
+    pub role: Role,
+}
+
+/// The state of a path, from the engine and from the scanner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct WhyAnswer {
+    /// The engine's.
+    pub report: WhyReport,
+    /// Why the scanner skips it; takes precedence over the engine's report.
+    pub obstacle: Option<Obstacle>,
+    /// Remaining entries of a directory that is to be removed.
+    pub blockers: Vec<RelPath>,
+}
+
+/// The reason why the scanner skips a path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    /// It is ignored by its name or a pattern.
+    Ignored,
+    /// It is unreadable, or of a kind that is not synced.
+    Unreadable(String),
+}
+
+/// The content of the crash journal.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct JournalSummary {
+    /// Whether the last run stopped cleanly; a first run counts as clean.
+    pub last_stop_clean: bool,
+    /// Paths that were in use when the last run crashed, and were looked at first; relative to the folder; `.` is all of it.
+    pub recovered: Vec<PathBuf>,
+    /// Paths in use now, relative to the folder.
+    pub in_use: Vec<PathBuf>,
+    /// The purposes of each of them.
+    pub uses: BTreeMap<PathBuf, BTreeSet<Purpose>>,
+    /// Installs begun and not finished.
+    pub open_installs: u64,
+    /// Bytes of the journal file.
+    pub size_bytes: u64,
+}
+
+/// A step of a join by name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum JoinStep {
+    /// The digits can be typed there.
+    Code {
+        /// The device that was asked.
+        asked: LanDevice,
+        /// The digits.
+        code: PairCode,
+    },
+    /// This device is in; the last step.
+    Joined(Joined),
+}
+
+/// A device that was admitted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Approved {
+    /// The device that was admitted.
+    pub device: DeviceId,
+    /// Its name.
+    pub name: String,
+    /// Its role.
+    pub role: Role,
 }
 
 /// The state of a path that a user wants first.
@@ -68,116 +133,4 @@ pub(crate) struct UndoTarget {
     pub(crate) listed: Option<u64>,
     /// `None` for the whole folder.
     pub(crate) within: Option<RelPath>,
-}
-
-/// A request to undo changes.
-#[derive(Debug)]
-pub(crate) enum UndoCommand {
-    /// Restore files.
-    Restore {
-        /// `None` for the deletions held by the local guard.
-        target: Option<UndoTarget>,
-        dry_run: bool,
-        reply: ReplyTo<RestoreReport>,
-    },
-    /// Make the group's folder equal to this send-only one.
-    Override {
-        dry_run: bool,
-        reply: ReplyTo<OverrideReport>,
-    },
-    /// List the first leftovers, and count all.
-    Leftovers(ReplyTo<(Vec<RelPath>, u64)>),
-    ResolveLeftovers {
-        keep: bool,
-        reply: ReplyTo<u64>,
-    },
-    /// Report the folder's mode.
-    Mode(ReplyTo<FolderMode>),
-}
-
-pub(crate) type LeaveReply = oneshot::Sender<Result<LeaveReport, LeaveError>>;
-
-/// A request about leaving the group or about the lock voters.
-#[derive(Debug)]
-pub(crate) enum DeviceCommand {
-    /// Hand over and leave. Dropping the receiver cancels it.
-    Leave {
-        successor: Option<DeviceId>,
-        reply: LeaveReply,
-    },
-    RenewRecovery(ReplyTo<()>),
-    ResetLedger(ReplyTo<()>),
-    Withdraw(BTreeMap<RelPath, Option<Dot>>, ReplyTo<WithdrawalReport>),
-    AutomateVoters {
-        is_forced: bool,
-        reply: ReplyTo<LockReply>,
-    },
-    LockStatus(oneshot::Sender<LockStatus>),
-}
-
-/// Takes the answer to a [`ScrubCommand`].
-pub(crate) type ScrubReply<T> = oneshot::Sender<Result<T, ScrubError>>;
-
-/// A request about scrubbing.
-#[derive(Debug)]
-pub(crate) enum ScrubCommand {
-    /// Scrub these paths, or the whole folder.
-    Scrub(Vec<RelPath>, ScrubReply<ScrubReport>),
-    /// Publish the suspect bytes at a path.
-    Accept(RelPath, ScrubReply<()>),
-}
-
-/// A request about purges, for the engine.
-#[derive(Debug)]
-pub(crate) enum PurgeCommand {
-    /// Replies `None` while the file has unpublished changes.
-    Preview(RelPath, ReplyTo<Option<PurgePreview>>),
-    Order(RelPath, ReplyTo<()>),
-    List(ReplyTo<Vec<PurgeReport>>),
-    Review {
-        ids: Vec<EventId>,
-        approve: bool,
-        reply: ReplyTo<()>,
-    },
-}
-
-/// A request about the vault, for the engine.
-#[derive(Debug)]
-pub(crate) enum VaultCommand {
-    /// Store its location, or with `None` remove it.
-    Set(Option<Vec<u8>>, ReplyTo<()>),
-    /// Report who may read this group's vault.
-    Access(GroupId, oneshot::Sender<Result<VaultAccess, CommandError>>),
-    /// Apply a page of its events, and count those that lack an earlier one.
-    Import(
-        GroupId,
-        Vec<SignedEvent>,
-        oneshot::Sender<Result<u64, CommandError>>,
-    ),
-    /// It was read completely, or with `false` could not be read.
-    Read(GroupId, bool),
-    /// Report what must be erased from it.
-    Erasure(ReplyTo<VaultErasure>),
-    /// These purges are erased from it.
-    Erased(BTreeSet<EventId>),
-}
-
-/// A request about the ignore rules.
-#[derive(Debug)]
-pub(crate) enum RulesCommand {
-    /// Report where the rules are read from, and the patterns that have followed renames.
-    Source(ReplyTo<(RuleSource, Vec<MovedPattern>)>),
-    /// Apply rules that the caller has read, unless newer ones apply.
-    Apply {
-        rules: Arc<Rules>,
-        read_at: Instant,
-        /// The patterns that the user has just removed from the group's rules.
-        waived: Vec<Arc<dyn IgnoreRules>>,
-        reply: ReplyTo<()>,
-    },
-    /// Fail if this device's role or mode keeps it from publishing the group's ignore file, which has this path.
-    CheckWritable(RelPath, ReplyTo<()>),
-    Withheld(ReplyTo<Vec<RelPath>>),
-    /// Release the withheld entries within these paths, or all.
-    Release(Option<Vec<RelPath>>, ReplyTo<Vec<RelPath>>),
 }

@@ -1,16 +1,10 @@
 //! Requests and results of rewinds and undos.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
-use p2p_sync_core::engine::rewind::{Plan, Reason, RewindRequest};
-use p2p_sync_core::engine::{RestoreReport, Unsettled};
+use p2p_sync_core::engine::rewind::{Plan, RewindRequest};
 use p2p_sync_core::ids::{DeviceId, EventId, ShortId};
-use p2p_sync_core::ledger::Rewind;
 use p2p_sync_core::rel_path::RelPath;
-use tokio::sync::oneshot;
-
-use super::ReplyTo;
 
 /// The changes to take back.
 #[derive(Debug)]
@@ -48,21 +42,4 @@ pub(crate) struct Rewound {
     pub(crate) former_path: Option<RelPath>,
     /// The bursts before the latest one: their last events, times and summaries.
     pub(crate) earlier_bursts: Vec<(EventId, u64, String)>,
-}
-
-/// A rewind's request to the event loop.
-#[derive(Debug)]
-pub(crate) enum RewindAsk {
-    /// Fails if this device cannot publish changes.
-    Unsettled(ReplyTo<Unsettled>),
-    /// Report whether local changes are being scanned or published.
-    IsPublishing(oneshot::Sender<bool>),
-    /// Report why the engine would not publish a change of each path, or would overwrite it. The flag says that the disk is
-    /// expected to differ from the ledger there.
-    Refusals(Vec<(RelPath, bool)>, ReplyTo<Vec<Option<Reason>>>),
-    SetRewinding(Option<Rewind>),
-    /// Undo a device's held changes at these paths.
-    RestoreHeld(DeviceId, BTreeSet<RelPath>, ReplyTo<RestoreReport>),
-    /// Reply once the changes so far are synced, or at once while paused.
-    Settle(ReplyTo<Option<String>>),
 }

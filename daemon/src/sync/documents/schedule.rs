@@ -245,7 +245,8 @@ async fn carry_out(
 ) -> Result<(), ControlError> {
     if let Step::Unlock | Step::Replace = step {
         match service
-            .ask(LockCommand::DocumentClosed { path: path.clone() })
+            .handle
+            .lock(LockCommand::DocumentClosed { path: path.clone() })
             .await
         {
             Ok(_) | Err(ControlError::Command(CommandError::NoLock)) => *had = Had::None,
@@ -255,7 +256,8 @@ async fn carry_out(
     if let Step::Lock | Step::Replace = step {
         let (path, until_ms) = (path.clone(), clock::now().wall_ms + LASTS_MS);
         if let LockReply::Held(lock) = service
-            .ask(LockCommand::DocumentOpened { path, until_ms })
+            .handle
+            .lock(LockCommand::DocumentOpened { path, until_ms })
             .await?
         {
             *had = Had::Lock(lock.until_ms);

@@ -3,16 +3,18 @@
 use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{
-    Command, CommandError, FolderCommand, FolderMode, Input, Reply, SelectionError, StateView as _,
-    SyncEngine,
+    Command, CommandError, EvictionReport, ExcludeRequest, FolderCommand, FolderMode, Input, Reply,
+    SelectionError, StateView as _, SyncEngine,
 };
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::pattern_of;
 use tokio::sync::oneshot;
 
 use super::{EventLoop, IgnoreState, LoopError, Waiting};
-use crate::sync::api::{ChoiceCommand, ControlError, ReplyTo, Warning, other_members, own_reply, warning};
-use crate::sync::history::choice::{Selection, SelectionAsk};
+use crate::sync::api::selection::Amount;
+use crate::sync::api::{ControlError, ReplyTo, Warning, other_members, own_reply, warning};
+use crate::sync::handle::LoopHandle;
+use crate::sync::history::choice::Selection;
 use crate::sync::history::tree::live_children;
 use p2p_sync_daemon_store::StoreView;
 
@@ -21,9 +23,74 @@ const MAX_LISTED: usize = 20;
 /// The number of entries that each status looks at to find those that opt-in mode excludes.
 const MAX_VISITED: usize = 200;
 
-fn refusal(error: CommandError) -> ControlError {
-    let CommandError::Selection(error) = error else {
-        return error.into();
+impl LoopHandle {
+    /// Returns which directories this device leaves out.
+    pub(crate) async fn selection(&self) -> Result<Selection, ControlError> {
+        self.read(|this| {
+            Ok(Selection {
+                rules: this.ignore.rules.clone().ok_or(ControlError::NotReady)?,
+                dirs: this.ignore.omitted_dirs(&this.engine),
+                included: this.engine.included_dirs().cloned(),
+                source: this.services.changing.now.ignore.clone(),
+            })
+        })
+        .await?
+    }
+
+    /// Fails if directories cannot be excluded now.
+    pub(crate) async fn may_choose(&self) -> Result<(), ControlError> {
+        self.read(EventLoop::may_not_choose).await?.map_or(Ok(()), Err)
+    }
+
+    /// Excludes directories; returns when their eviction has ended.
+    pub(crate) async fn exclude(&self, request: ExcludeRequest) -> Result<EvictionReport, ControlError> {
+        let reply = self.command(FolderCommand::Exclude(request)).await;
+        own_reply(reply.map_err(refusal)?, |reply| match reply {
+            Reply::Excluded(report) => Some(report),
+            _ => None,
+        })
+    }
+
+    /// Returns the files and bytes that the running eviction has removed.
+    pub(crate) async fn evicted(&self) -> Result<Amount, ControlError> {
+        self.read(|this| {
+            let mut amount = Amount::default();
+            this.engine
+                .evicted()
+                .iter()
+                .for_each(|(.., file)| amount.add(file.size));
+            amount
+        })
+        .await
+    }
+
+    /// Ends exclusions; returns when that is durable.
+    pub(crate) async fn include(&self, dirs: Vec<RelPath>) -> Result<(), ControlError> {
+        self.call(|this, reply| {
+            let patterns = dirs.iter().filter_map(pattern_of).collect();
+            let (to, mut answered) = oneshot::channel();
+            this.submit(FolderCommand::Include(dirs).into(), Waiting::Done(to))?;
+            // A refusal does not wait for the store.
+            if let Ok(Err(error)) = answered.try_recv() {
+                let _ = reply.send(Err(refusal(error)));
+                return Ok(());
+            }
+            this.input(Input::DropMovedPatterns(patterns))?;
+            this.rescan_when_stored(reply)
+        })
+        .await?
+    }
+
+    /// Starts or ends the opt-in mode; returns whether that was a change.
+    pub(crate) async fn set_opt_in(&self, is_opt_in: bool) -> Result<bool, ControlError> {
+        self.call(move |this, reply| this.set_opt_in(is_opt_in, reply))
+            .await?
+    }
+}
+
+fn refusal(error: ControlError) -> ControlError {
+    let ControlError::Command(CommandError::Selection(error)) = error else {
+        return error;
     };
     match error {
         SelectionError::Busy => ControlError::Choosing,
@@ -65,73 +132,7 @@ impl IgnoreState {
 }
 
 impl EventLoop {
-    /// Starts the task for a `syncctl choose` command. A caller that has gone needs no answer.
-    pub(super) fn choose(&self, command: ChoiceCommand) {
-        let history = &self.services.history.selection;
-        let selection = self.ignore.rules.clone().map(|rules| Selection {
-            dirs: self.ignore.omitted_dirs(&self.engine),
-            included: self.engine.included_dirs().cloned(),
-            rules,
-            source: self.services.changing.now.ignore.clone(),
-        });
-        match (command, selection) {
-            (ChoiceCommand::List(dir, reply), Some(selection)) => history.list_parts(dir, selection, reply),
-            (ChoiceCommand::List(_, reply), None) => drop(reply.send(Err(ControlError::NotReady))),
-            (ChoiceCommand::TakeIn(dirs, reply), Some(selection)) => history.take_in(dirs, selection, reply),
-            (ChoiceCommand::TakeIn(_, reply), None) => drop(reply.send(Err(ControlError::NotReady))),
-            (ChoiceCommand::LeaveOut(dirs, steps), _) => match self.may_not_choose() {
-                // The queue is empty, so there is room.
-                Some(error) => drop(steps.try_send(Err(error))),
-                None => history.leave_out(dirs, steps),
-            },
-        }
-    }
-
-    pub(super) fn selection_asked(&mut self, ask: SelectionAsk) -> Result<(), LoopError> {
-        match ask {
-            SelectionAsk::Exclude(request, to) => {
-                let report = |reply| match reply {
-                    Reply::Excluded(report) => Some(report),
-                    _ => None,
-                };
-                let send = move |reply: Result<Reply, _>| {
-                    drop(to.send(reply.map_err(refusal).and_then(|it| own_reply(it, report))))
-                };
-                self.submit(
-                    FolderCommand::Exclude(request).into(),
-                    Waiting::Then(Box::new(send)),
-                )?;
-            }
-            SelectionAsk::Include(dirs, reply) => {
-                let patterns = dirs.iter().filter_map(pattern_of).collect();
-                let (to, mut answered) = oneshot::channel();
-                self.submit(
-                    FolderCommand::Include(dirs).into(),
-                    Waiting::Then(Box::new(|it| drop(to.send(it)))),
-                )?;
-                // A refusal does not wait for the store.
-                if let Ok(Err(error)) = answered.try_recv() {
-                    drop(reply.send(Err(refusal(error))));
-                    return Ok(());
-                }
-                self.input(Input::DropMovedPatterns(patterns))?;
-                self.rescan_when_stored(reply)?;
-            }
-            SelectionAsk::Progress(reply) => {
-                let sizes = self
-                    .engine
-                    .evicted()
-                    .iter()
-                    .map(|(.., fingerprint)| fingerprint.size);
-                let _ = reply.send(sizes.fold((0, 0), |(files, bytes), size| (files + 1, bytes + size)));
-            }
-            SelectionAsk::ReloadRules => self.ignore.reload(&self.services),
-            SelectionAsk::GroupRulesMissing(reason) => self.ignore.missing = reason,
-        }
-        Ok(())
-    }
-
-    pub(super) fn set_opt_in(&mut self, is_opt_in: bool, reply: ReplyTo<bool>) -> Result<(), LoopError> {
+    fn set_opt_in(&mut self, is_opt_in: bool, reply: ReplyTo<bool>) -> Result<(), LoopError> {
         if is_opt_in == self.engine.included_dirs().is_some() {
             let _ = reply.send(Ok(false));
             return Ok(());

@@ -1,17 +1,69 @@
-//! Users' commands, from the control API to the engine and back.
+//! Commands about members and locks, and the engine's replies and notifications.
 
-use p2p_sync_core::engine::{Command, CommandError, CommandId, LockCommand, LockReply, Notification, Reply};
+use p2p_sync_core::engine::{
+    Command, CommandError, CommandId, JoinChoice, LockCommand, LockReply, MembersCommand, Notification, Reply,
+};
 use p2p_sync_core::ids::GroupId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
 use tracing::{debug, info, trace, warn};
 
 use super::{Callers, EventLoop, LoopError, Services, Waiting};
-use crate::sync::api::{
-    ControlCommand, ControlError, Joined, LedgerCommand, PairingCommand, ReplyTo, own_reply,
-};
-use crate::sync::ledger::Judge;
+use crate::sync::api::{ControlError, InviteTerms, Joined, ReplyTo, own_reply};
+use crate::sync::handle::LoopHandle;
 use p2p_sync_daemon_network::NetworkCommand;
+
+impl LoopHandle {
+    /// Takes, ends or lists locks. A granted lock is released at once if its caller has gone.
+    pub(crate) async fn lock(&self, command: LockCommand) -> Result<LockReply, ControlError> {
+        self.call(|this, reply| this.submit(Command::Lock(command), Waiting::Lock(reply)))
+            .await?
+    }
+
+    pub(crate) async fn manage_members(&self, command: MembersCommand) -> Result<Reply, ControlError> {
+        self.command(Command::Members(command)).await
+    }
+
+    /// Creates an invite, and returns its ticket with this device's addresses.
+    pub(crate) async fn create_invite(&self, terms: InviteTerms) -> Result<Ticket, ControlError> {
+        let secret = p2p_sync_daemon_support::identity::random32()
+            .map_err(|_| ControlError::Internal("cannot get random bytes from the operating system"))?;
+        let command = Command::CreateInvite {
+            role: terms.role,
+            expires_ms: terms.expires.map(clock::wall_ms),
+            max_uses: terms.max_uses,
+            scopes: terms.scopes,
+            person: terms.person,
+            secret,
+        };
+        self.call(|this, reply| this.submit(command, Waiting::Invite(reply)))
+            .await?
+    }
+
+    /// Redeems a ticket. Without a `choice`, differing files are held if there are many.
+    pub(crate) async fn join(
+        &self,
+        ticket: Ticket,
+        choice: Option<JoinChoice>,
+    ) -> Result<Joined, ControlError> {
+        self.call(move |this, reply| {
+            this.make_way_for_user()?;
+            let imported = this.ignore.import_stignore(&this.engine, &this.services);
+            if let Err(error) = imported.and_then(|()| this.direct_to(&ticket)) {
+                let _ = reply.send(Err(error));
+                return Ok(());
+            }
+            let ticket = ticket.to_string();
+            this.submit(Command::Join { ticket }, Waiting::Join(reply, choice))
+        })
+        .await?
+    }
+
+    /// Decides about the files that a join left held.
+    pub(crate) async fn resolve_join(&self, choice: JoinChoice) -> Result<(), ControlError> {
+        self.command(Command::ResolveJoin { choice }).await.map(drop)
+    }
+}
 
 /// Takes the answer to a command out of what the engine made of it.
 pub(super) fn answer<T>(
@@ -103,6 +155,12 @@ impl EventLoop {
         self.submit_unawaited(Command::ResolveJoin { choice })
     }
 
+    /// Cancels the joins that would keep a user's join or leave waiting.
+    pub(super) fn make_way_for_user(&mut self) -> Result<(), LoopError> {
+        self.let_users_join()?;
+        self.give_up_joins(true)
+    }
+
     /// Directs the folder's connections to the group of a ticket, if the engine is about to redeem it.
     pub(super) fn direct_to(&self, ticket: &Ticket) -> Result<(), ControlError> {
         let status = self.engine.status();
@@ -114,136 +172,6 @@ impl EventLoop {
             .slot
             .begin_join(ticket.group)
             .map_err(|_| GROUP_TAKEN.into())
-    }
-
-    pub(super) fn control(&mut self, command: ControlCommand) -> Result<(), LoopError> {
-        if let ControlCommand::Join { .. }
-        | ControlCommand::Leave { .. }
-        | ControlCommand::Pairing(PairingCommand::Join { .. } | PairingCommand::List { .. }) = &command
-        {
-            self.let_users_join()?;
-            self.give_up_joins(true)?;
-        }
-        let Some(command) = self
-            .ignore
-            .prepare_stignore(&self.engine, &self.services, command)
-        else {
-            return Ok(());
-        };
-        match command {
-            ControlCommand::Refresh { reply } => self.refresh(reply)?,
-            ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.services.journal_summary()))),
-            ControlCommand::IgnoreRules { reply } => {
-                let _ = reply.send(self.ignore.rules.clone().ok_or(ControlError::NotReady));
-            }
-            ControlCommand::Limits { choices, reply } => {
-                self.transfers.change_limits(&self.engine, choices, reply);
-            }
-            ControlCommand::GetHistory {
-                path,
-                skip,
-                limit,
-                reply,
-            } => self.services.history.versions.list(path, skip, limit, reply),
-            ControlCommand::Ledger(command) => self.read_ledger(command),
-            ControlCommand::Quarantine(command) => self.quarantine(command),
-            ControlCommand::Conflict(command) => self.conflict(command),
-            ControlCommand::Choice(command) => self.choose(command),
-            ControlCommand::ReadVersion { path, pick, parts } => {
-                self.services.history.versions.read_version(path, pick, parts);
-            }
-            ControlCommand::Restore { path, pick, steps } => match self.may_not_restore() {
-                // The queue is empty, so it accepts this.
-                Some(error) => drop(steps.try_send(Err(error))),
-                None => self.services.history.rewinder.restore(path, pick, steps),
-            },
-            ControlCommand::ConnectPeer { address, reply } => {
-                self.services.send(NetworkCommand::Dial { address });
-                let _ = reply.send(Ok(()));
-            }
-            ControlCommand::CreateInvite {
-                role,
-                expires,
-                max_uses,
-                scopes,
-                person,
-                reply,
-            } => {
-                let Ok(secret) = p2p_sync_daemon_support::identity::random32() else {
-                    let error = ControlError::Internal("cannot get random bytes from the operating system");
-                    let _ = reply.send(Err(error));
-                    return Ok(());
-                };
-                let command = Command::CreateInvite {
-                    role,
-                    expires_ms: expires.map(clock::wall_ms),
-                    max_uses,
-                    scopes,
-                    person,
-                    secret,
-                };
-                self.submit(command, Waiting::Invite(reply))?;
-            }
-            ControlCommand::Lock { command, reply } => {
-                self.submit(Command::Lock(command), Waiting::Lock(reply))?;
-            }
-            ControlCommand::Members { command, reply } => {
-                self.submit(Command::Members(command), Waiting::Members(reply))?;
-            }
-            ControlCommand::Join {
-                ticket,
-                choice,
-                reply,
-            } => {
-                if let Err(error) = self.direct_to(&ticket) {
-                    let _ = reply.send(Err(error));
-                    return Ok(());
-                }
-                let ticket = ticket.to_string();
-                self.submit(Command::Join { ticket }, Waiting::Join(reply, choice))?;
-            }
-            ControlCommand::Pairing(command) => self.pairing(command)?,
-            ControlCommand::ResolveJoin { choice, reply } => {
-                self.submit(Command::ResolveJoin { choice }, Waiting::Done(reply))?;
-            }
-            ControlCommand::Rescan { path, reply } => {
-                // The engine may defer the scan, but new patterns must apply before the next hint is scanned.
-                self.ignore.reload(&self.services);
-                self.submit(Command::Rescan { path }, Waiting::Done(reply))?;
-            }
-            ControlCommand::Why { path, reply } => self.submit(Command::Why { path }, Waiting::Why(reply))?,
-            ControlCommand::SetPaused { paused, reply } => {
-                self.submit(Command::SetPaused { paused }, Waiting::Done(reply))?;
-            }
-            ControlCommand::Leave { reply } => {
-                self.join_choice = None;
-                // The ticket must not be tried again before the reply is sent.
-                self.ticket = None;
-                self.submit(Command::Leave, Waiting::Leave(reply))?;
-            }
-            ControlCommand::ConfirmDeletes { restore, reply } => {
-                self.submit(Command::ConfirmDeletes { restore }, Waiting::Done(reply))?;
-            }
-            ControlCommand::ReviewChanges {
-                device,
-                restore,
-                reply,
-            } => self.submit(Command::ReviewChanges { device, restore }, Waiting::Done(reply))?,
-        }
-        Ok(())
-    }
-
-    /// Hands a question about the ledger over; reading it needs nothing of the loop but verdicts.
-    pub(super) fn read_ledger(&self, command: LedgerCommand) {
-        self.services.ledger.answer(command, self.engine.status().group);
-    }
-
-    /// Judges which items of events are authorised.
-    pub(super) fn judge(&self, question: Judge) {
-        let events = question.events.iter();
-        let verdicts = events.map(|(log, event)| self.engine.verdict(*log, event));
-        // A reader that went away wants no answer.
-        let _ = question.reply.send(verdicts.collect());
     }
 
     /// Sends the engine's reply to the caller; a closed receiver means that the caller has gone.
@@ -277,28 +205,14 @@ impl EventLoop {
                 let _ = to.send(joined);
             }
             Some(Waiting::Done(to)) => drop(to.send(reply.map(|_| ()).map_err(ControlError::from))),
-            Some(Waiting::Members(to)) => drop(to.send(reply.map_err(ControlError::from))),
+            Some(Waiting::Reply(to)) => drop(to.send(reply.map_err(ControlError::from))),
             Some(Waiting::Lock(to)) => self.callers.answer_lock(to, reply),
             Some(Waiting::Why(to)) => self.answer_why(to, reply),
-            Some(Waiting::Cause(to)) => {
-                if let Ok(Reply::Why(report)) = reply {
-                    let _ = to.send(report.cause);
-                }
-            }
-            Some(Waiting::Leave(to)) => {
-                let group = answer(reply, |reply| match reply {
-                    Reply::Left { group } => Some(group),
-                    _ => None,
-                });
-                let _ = to.send(group);
-            }
             Some(Waiting::Departure(to)) => self.answer_departure(to, reply),
             Some(Waiting::Pair(waiting)) => self.answer_pairing(id, waiting, reply),
-            Some(Waiting::Undo(to)) => super::undo::answer_undo(to, reply),
             Some(Waiting::Scrub(to)) => super::scrubbing::answer_scrub(to, reply),
             Some(Waiting::Copies) => self.waits.end_check(id, reply),
             Some(Waiting::Saves(files)) => self.services.saves.collect(&files, reply),
-            Some(Waiting::Then(send)) => send(reply),
             Some(Waiting::AtStart) => self.answered_at_start(reply),
             None => {}
         }

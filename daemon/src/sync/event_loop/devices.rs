@@ -1,54 +1,97 @@
 //! Passes commands about leaving and automatic voters to the engine, and reports problems with locks.
 
+use std::collections::BTreeMap;
+
 use p2p_sync_core::engine::{
-    BrokenLock, Command, CommandError, CommandId, Fact, FolderCommand, LeaveError, Reply, Status,
+    BrokenLock, Command, CommandError, CommandId, Fact, FolderCommand, LeaveError, LeaveReport, LockStatus,
+    Reply, Status, WithdrawalReport,
 };
+use p2p_sync_core::ids::{DeviceId, Dot, GroupId};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::escape;
+use tokio::sync::oneshot;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{DeviceCommand, LeaveReply, Warning, missing_voters, other_members, warning};
+use super::{EventLoop, Waiting};
+use crate::sync::api::{ControlError, Warning, missing_voters, other_members, own_reply, warning};
+use crate::sync::handle::LoopHandle;
 
-impl EventLoop {
-    pub(super) fn device_command(&mut self, command: DeviceCommand) -> Result<(), LoopError> {
-        match command {
-            DeviceCommand::Leave { reply, .. }
-                if self.scan_problems.has_unsent_database() && !self.engine.is_leave_unfinished() =>
-            {
+pub(super) type LeaveReply = oneshot::Sender<Result<LeaveReport, LeaveError>>;
+
+impl LoopHandle {
+    /// Hands over to the other members, and leaves the group. Dropping the future cancels it.
+    pub(crate) async fn leave(
+        &self,
+        successor: Option<DeviceId>,
+    ) -> Result<Result<LeaveReport, LeaveError>, ControlError> {
+        self.call(move |this, reply| {
+            if this.scan_problems.has_unsent_database() && !this.engine.is_leave_unfinished() {
                 let _ = reply.send(Err(LeaveError::Unpublished));
+                return Ok(());
             }
-            DeviceCommand::Leave { successor, reply } => {
-                self.cancel_abandoned_leave();
-                self.let_users_join()?;
-                // The ticket from the command line must not be tried again before the answer is out.
-                self.ticket = None;
-                self.submit(Command::Depart { successor }, Waiting::Departure(reply))?;
-            }
-            DeviceCommand::AutomateVoters { is_forced, reply } => {
-                self.submit(Command::AutomateVoters { is_forced }, Waiting::Lock(reply))?;
-            }
-            DeviceCommand::RenewRecovery(reply) => {
-                self.submit(Command::RenewRecovery, Waiting::Done(reply))?;
-            }
-            DeviceCommand::ResetLedger(reply) => {
-                self.services.monitor.forget_omissions();
-                self.submit(Command::ResetLedger, Waiting::Done(reply))?;
-            }
-            DeviceCommand::Withdraw(paths, reply) => {
-                self.services.monitor.forget_omissions();
-                self.submit_for(FolderCommand::Withdraw(paths), reply, |it| match it {
-                    Reply::Withdrawn(report) => Some(report),
-                    _ => None,
-                })?;
-            }
-            DeviceCommand::LockStatus(reply) => {
-                let _ = reply.send(self.engine.lock_status(clock::now().wall_ms));
-            }
-        }
-        Ok(())
+            this.cancel_abandoned_leave();
+            this.let_users_join()?;
+            // The ticket from the command line must not be tried again before the reply is sent.
+            this.ticket = None;
+            this.submit(Command::Depart { successor }, Waiting::Departure(reply))
+        })
+        .await
     }
 
+    /// Leaves without any check; returns the new group, in which this device is alone.
+    pub(crate) async fn force_leave(&self) -> Result<GroupId, ControlError> {
+        let reply = self.call(|this, reply| {
+            this.make_way_for_user()?;
+            (this.join_choice, this.ticket) = (None, None);
+            this.submit(Command::Leave, Waiting::Reply(reply))
+        });
+        own_reply(reply.await??, |reply| match reply {
+            Reply::Left { group } => Some(group),
+            _ => None,
+        })
+    }
+
+    pub(crate) async fn automate_voters(&self, is_forced: bool) -> Result<(), ControlError> {
+        self.command(Command::AutomateVoters { is_forced })
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn lock_status(&self) -> Result<LockStatus, ControlError> {
+        self.read(|this| this.engine.lock_status(clock::now().wall_ms))
+            .await
+    }
+
+    pub(crate) async fn renew_recovery(&self) -> Result<(), ControlError> {
+        self.command(Command::RenewRecovery).await.map(drop)
+    }
+
+    pub(crate) async fn reset_ledger(&self) -> Result<(), ControlError> {
+        self.call(|this, reply| {
+            this.services.monitor.forget_omissions();
+            this.submit(Command::ResetLedger, Waiting::Done(reply))
+        })
+        .await?
+    }
+
+    /// Withdraws ignored files from the group. One with a version returns to that version instead.
+    pub(crate) async fn withdraw(
+        &self,
+        paths: BTreeMap<RelPath, Option<Dot>>,
+    ) -> Result<WithdrawalReport, ControlError> {
+        let reply = self.call(|this, reply| {
+            this.services.monitor.forget_omissions();
+            this.submit(FolderCommand::Withdraw(paths).into(), Waiting::Reply(reply))
+        });
+        own_reply(reply.await??, |reply| match reply {
+            Reply::Withdrawn(report) => Some(report),
+            _ => None,
+        })
+    }
+}
+
+impl EventLoop {
     pub(super) fn answer_departure(&mut self, to: LeaveReply, reply: Result<Reply, CommandError>) {
         if reply.is_ok() {
             self.join_choice = None;

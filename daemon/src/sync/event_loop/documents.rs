@@ -3,27 +3,42 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use p2p_sync_core::engine::Notification;
+use p2p_sync_core::engine::{FolderCommand, Notification};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
 use super::EventLoop;
-use crate::sync::api::{Warning, warning};
+use crate::sync::api::{ControlError, Warning, warning};
 use crate::sync::documents::{Documents, LOCKS_MAX};
+use crate::sync::handle::LoopHandle;
 use crate::sync::samba::Bridge;
 
 const MAX_LISTED: usize = 5;
 
+impl LoopHandle {
+    /// Returns those of the lock files that are this device's: ignored, or published by it.
+    pub(crate) async fn own_lock_files(&self, mut paths: Vec<RelPath>) -> Result<Vec<RelPath>, ControlError> {
+        self.read(|this| {
+            let is_ignored = |path: &RelPath| this.ignore.is_ignored(path, false);
+            paths.retain(|path| is_ignored(path) || this.engine.has_written(path, &this.services.view));
+            paths
+        })
+        .await
+    }
+
+    /// Makes the outdated files at and below a path writable, and returns their number.
+    pub(crate) async fn unlock_outdated(&self, path: Option<RelPath>) -> Result<usize, ControlError> {
+        Ok(self
+            .command_for_paths(FolderCommand::UnlockOutdated(path))
+            .await?
+            .len())
+    }
+}
+
 impl EventLoop {
     pub(crate) fn documents(&self) -> Documents {
         self.services.lock_files.documents.clone()
-    }
-
-    pub(super) fn own_lock_files(&self, mut paths: Vec<RelPath>) -> Vec<RelPath> {
-        let is_ignored = |path: &RelPath| self.ignore.is_ignored(path, false);
-        paths.retain(|path| is_ignored(path) || self.engine.has_written(path, &self.services.view));
-        paths
     }
 }
 

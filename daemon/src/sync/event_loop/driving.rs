@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use p2p_sync_core::engine::{Command, CommandId, Fact, Input, Output, Reply};
+use p2p_sync_core::engine::{Command, CommandId, Fact, Input, Output};
 use p2p_sync_core::lock::Resource;
 use p2p_sync_folder::clock;
 
-use super::commands::answer;
 use super::{EventLoop, LoopError, Waiting, scrubbing};
-use crate::sync::api::ReplyTo;
 use crate::sync::tasks::install::DiskCommand;
 use crate::sync::tasks::scan::ScanCommand;
 use p2p_sync_daemon_network::NetworkCommand;
@@ -60,17 +58,6 @@ impl EventLoop {
     pub(super) fn submit(&mut self, command: Command, waiting: Waiting) -> Result<(), LoopError> {
         let id = self.callers.await_reply(waiting);
         self.input(Input::Command { id, command })
-    }
-
-    /// Passes a command to the engine, and sends the caller the part of the reply that `own` takes.
-    pub(super) fn submit_for<T: Send + 'static>(
-        &mut self,
-        command: impl Into<Command>,
-        to: ReplyTo<T>,
-        own: fn(Reply) -> Option<T>,
-    ) -> Result<(), LoopError> {
-        let send = move |reply| drop(to.send(answer(reply, own)));
-        self.submit(command.into(), Waiting::Then(Box::new(send)))
     }
 
     pub(super) fn record(&mut self, fact: Fact) {

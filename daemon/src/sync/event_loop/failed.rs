@@ -11,7 +11,7 @@ use p2p_sync_daemon_api::folder::Failure;
 use tracing::error;
 
 use super::{Channels, EventLoop, LoopError};
-use crate::sync::api::{ControlCommand, LoopRequest};
+use crate::sync::handle::Request;
 use p2p_sync_daemon_network::NetworkEvent;
 use p2p_sync_daemon_store::StoreError;
 
@@ -72,6 +72,7 @@ impl EventLoop {
         let why = format!("{}; {next_step}", p2p_sync_folder::error_chain(error));
         error!(error = %why, "Sync stopped");
         self.stand_still(kind, why);
+        channels.requests.mark_failed();
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
         let mut alive = p2p_sync_daemon_support::systemd::alive_ticks();
         loop {
@@ -80,8 +81,10 @@ impl EventLoop {
                 _ = channels.shutdown.changed() => return,
                 _ = alive.tick() => p2p_sync_daemon_support::systemd::alive(),
                 _ = status.tick() => self.publish_status(),
-                Some(request) = channels.requests.recv() => self.answer_failed(request),
-                Some(question) = channels.judges.recv() => self.judge(question),
+                // The caller of any other request finds the reason in the status.
+                Some(request) = channels.requests.recv() => if let Request::Inspect(read) = request {
+                    read(self);
+                },
                 // Only contents are served: any other answer could rest on state that is not durable.
                 Some(event) = channels.network.recv() => if let NetworkEvent::Stream { from, stream } = event {
                     self.transfers.serve(from, stream);
@@ -111,18 +114,5 @@ impl EventLoop {
         self.callers.waiting.clear();
         self.refreshing = super::Refreshing::default();
         self.waits = super::waits::Waits::default();
-    }
-
-    /// Answers what needs no more than the journal or the ledger as it is stored; all else is dropped, and the caller
-    /// finds the reason in the status.
-    fn answer_failed(&self, request: LoopRequest) {
-        let LoopRequest::Control(command) = request else {
-            return;
-        };
-        match command {
-            ControlCommand::GetJournal { reply } => drop(reply.send(Ok(self.services.journal_summary()))),
-            ControlCommand::Ledger(command) => self.read_ledger(command),
-            _ => {}
-        }
     }
 }

@@ -1,100 +1,151 @@
-//! Handles requests from the tasks that read and restore versions.
+//! The requests of the jobs in `history`, and the checks before they write.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{
-    Command, CommandError, FolderCommand, FolderState, Input, Reply, StateView as _,
+    Cause, Command, CommandError, FetchFailure, FolderCommand, FolderState, InstallJob, PeerStatus, Reply,
+    StateView as _,
 };
+use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_transfer::Holdings;
+use p2p_sync_folder::installer::RestoreJob;
+use tokio::sync::oneshot;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ConflictCommand, ControlError, QuarantineCommand, ReplyTo, other_members};
-use crate::sync::history::{Ask, HeldDecision};
+use super::EventLoop;
+use crate::sync::api::history::Content;
+use crate::sync::api::{ControlError, other_members, own_reply};
+use crate::sync::handle::LoopHandle;
+use crate::sync::history::{Driver, Outcomes};
 use crate::sync::tasks::install::DiskCommand;
 
-impl EventLoop {
-    pub(super) fn ask(&mut self, ask: Ask) -> Result<(), LoopError> {
-        match ask {
-            Ask::Get { content, size, reply } => {
-                self.transfers.wanted.add(content, reply);
-                self.transfers.fetch_for_task(&self.engine, content, size);
-            }
-            Ask::Survey {
-                contents,
-                limit,
-                reply,
-            } => {
-                let status = self.engine.status();
-                let members: Vec<_> = other_members(&status)
-                    .cloned()
-                    .chain(super::vault::as_holder(self))
-                    .collect();
-                let connected = members.iter().filter(|it| it.connected).map(|it| it.device);
-                let answers = self
-                    .transfers
-                    .fetcher
-                    .find_holders(contents, connected.collect(), limit);
-                let _ = reply.send((members, answers));
-            }
-            Ask::Rewind(ask) => return super::rewinding::answer(self, ask),
-            Ask::Purge(command) => return self.purge_command(command),
-            Ask::Purged(job, outcome) => return self.input(Input::Purged(*job, outcome)),
-            Ask::Merge(ask) => return self.answer_merge(*ask),
-            Ask::Release(content) => {
-                let is_awaited = self.transfers.wanted.is_awaited(&content);
-                if self.transfers.wanted.release(&content) && !self.engine.uses_content(&content) {
-                    if is_awaited {
-                        self.transfers.cancel_for_task(content);
-                    } else {
-                        self.drop_content(vec![content]);
-                    }
-                }
-            }
-            Ask::Drop(content) if self.engine.uses_content(&content) => {}
-            Ask::Drop(content) => self.drop_content(vec![content]),
-            Ask::Restore { jobs, reply } => self.services.to_disk(DiskCommand::Restore { jobs, reply }),
-            Ask::Change { jobs, reply } => self.services.to_disk(DiskCommand::Change { jobs, reply }),
-            Ask::DecideHeld(decision, reply) => return self.decide_held(decision, reply),
-            Ask::Rescan(paths) => self.services.rescan(paths),
-            Ask::Selection(ask) => return self.selection_asked(ask),
-            Ask::Roles { events, reply } => {
-                let role = |(log, seq)| self.engine.role_at(log, seq);
-                // The caller may have been cancelled.
-                let _ = reply.send(events.into_iter().map(role).collect());
-            }
-            Ask::Writable { path, reply } => match self.may_not_accept(&path) {
-                Some(error) => drop(reply.send(Err(error))),
-                None => return self.submit(Command::Why { path }, Waiting::Why(reply)),
-            },
-            Ask::Rules(reply) => drop(reply.send(self.ignore.rules.clone())),
-            Ask::KeepsVersions(reply) => {
-                let _ = reply.send(!self.services.changing.now.retention.keep.is_zero());
-            }
-            Ask::Why { path, reply } => return self.submit(Command::Why { path }, Waiting::Why(reply)),
-            Ask::Name { device, reply } => drop(reply.send(self.name_of(device))),
-            Ask::Cause { path, reply } => return self.submit(Command::Why { path }, Waiting::Cause(reply)),
-        }
-        Ok(())
+impl LoopHandle {
+    /// Fails if versions cannot be restored on this device.
+    pub(crate) async fn may_restore(&self) -> Result<(), ControlError> {
+        self.read(EventLoop::may_not_restore).await?.map_or(Ok(()), Err)
     }
 
-    pub(super) fn name_of(&self, device: p2p_sync_core::ids::DeviceId) -> String {
+    /// Fails if a change of a path would not be published.
+    pub(crate) async fn may_write(&self, path: RelPath) -> Result<(), ControlError> {
+        self.read(move |this| this.may_not_accept(&path))
+            .await?
+            .map_or(Ok(()), Err)
+    }
+
+    pub(crate) async fn keeps_versions(&self) -> Result<bool, ControlError> {
+        self.read(|this| !this.services.changing.now.retention.keep.is_zero())
+            .await
+    }
+
+    /// Returns the name of another device, or its short id.
+    pub(crate) async fn device_name(&self, device: DeviceId) -> Result<String, ControlError> {
+        self.read(move |this| this.name_of(device)).await
+    }
+
+    /// Asks the connected members which of these contents they have. Returns all other members, and their answers within `limit`.
+    pub(crate) async fn find_holders(
+        &self,
+        contents: BTreeSet<Content>,
+        limit: Duration,
+    ) -> Result<(Vec<PeerStatus>, BTreeMap<DeviceId, Holdings>), ControlError> {
+        let asked = self.read(move |this| {
+            let status = this.engine.status();
+            let members: Vec<_> = other_members(&status)
+                .cloned()
+                .chain(super::vault::vault_as_peer(this))
+                .collect();
+            let connected = members.iter().filter(|it| it.connected).map(|it| it.device);
+            let answers = this
+                .transfers
+                .fetcher
+                .find_holders(contents, connected.collect(), limit);
+            (members, answers)
+        });
+        let (members, answers) = asked.await?;
+        Ok((members, self.reply(answers).await?))
+    }
+
+    /// Has the installer change the folder as its user. The inner error concerns all jobs.
+    pub(crate) async fn change_files(&self, jobs: Vec<InstallJob>) -> Result<Outcomes, ControlError> {
+        self.call(|this, reply| {
+            this.services.to_disk(DiskCommand::Change { jobs, reply });
+            Ok(())
+        })
+        .await
+    }
+
+    /// Reports paths that a job has changed to the scanner.
+    pub(crate) fn scan_paths(&self, paths: Vec<RelPath>) {
+        self.post(|this| {
+            this.services.rescan(paths);
+            Ok(())
+        });
+    }
+
+    /// Accepts or releases the held entries of removed devices at and below a path, or all; returns their paths.
+    pub(crate) async fn decide_held(
+        &self,
+        within: Option<RelPath>,
+        accept: bool,
+    ) -> Result<Vec<RelPath>, ControlError> {
+        self.command_for_paths(FolderCommand::DecideHeld { within, accept })
+            .await
+    }
+}
+
+impl Driver for LoopHandle {
+    fn pin(&self, content: ContentHash, size: u64) -> oneshot::Receiver<Result<(), FetchFailure>> {
+        let (reply, fetched) = oneshot::channel();
+        self.post(move |this| {
+            this.transfers.wanted.add(content, reply);
+            this.transfers.fetch_for_task(&this.engine, content, size);
+            Ok(())
+        });
+        fetched
+    }
+
+    fn unpin(&self, content: ContentHash) {
+        self.post(move |this| {
+            this.unpin(content);
+            Ok(())
+        });
+    }
+
+    fn restore(&self, jobs: Vec<RestoreJob>) -> BoxFuture<'_, Result<Outcomes, ControlError>> {
+        Box::pin(self.call(|this, reply| {
+            this.services.to_disk(DiskCommand::Restore { jobs, reply });
+            Ok(())
+        }))
+    }
+
+    fn roles(&self, events: Vec<(ShortId, u64)>) -> BoxFuture<'_, Result<Vec<Option<Role>>, ControlError>> {
+        Box::pin(self.read(|this| {
+            events
+                .into_iter()
+                .map(|(log, seq)| this.engine.role_at(log, seq))
+                .collect()
+        }))
+    }
+
+    fn cause(&self, path: RelPath) -> BoxFuture<'_, Result<Cause, ControlError>> {
+        Box::pin(async {
+            own_reply(self.command(Command::Why { path }).await?, |reply| match reply {
+                Reply::Why(report) => Some(report.cause),
+                _ => None,
+            })
+        })
+    }
+}
+
+impl EventLoop {
+    pub(super) fn name_of(&self, device: DeviceId) -> String {
         let status = self.services.status.borrow();
         let peer = status.engine.known_devices().find(|peer| peer.device == device);
         let name = peer.map(|peer| peer.name.clone()).filter(|name| !name.is_empty());
         name.unwrap_or_else(|| device.short().to_hex())
-    }
-
-    fn decide_held(
-        &mut self,
-        HeldDecision { within, accept }: HeldDecision,
-        reply: ReplyTo<Vec<RelPath>>,
-    ) -> Result<(), LoopError> {
-        self.submit_for(
-            FolderCommand::DecideHeld { within, accept },
-            reply,
-            |it| match it {
-                Reply::Paths(paths) => Some(paths),
-                _ => None,
-            },
-        )
     }
 
     /// Returns why versions cannot be restored on this device; `None` if they can.
@@ -121,46 +172,6 @@ impl EventLoop {
             _ if status.role.is_none() => Some(CommandError::NoGroup.into()),
             FolderState::Starting | FolderState::Scanning => Some(ControlError::NotReady),
             _ => None,
-        }
-    }
-
-    /// Hands on what is asked about the quarantine.
-    pub(super) fn quarantine(&self, command: QuarantineCommand) {
-        let history = &self.services.history;
-        match command {
-            QuarantineCommand::List { after, limit, reply } => history.quarantine.list(after, limit, reply),
-            QuarantineCommand::Accept { path, version, reply } => {
-                match (path.as_ref()).map_or_else(|| self.may_not_restore(), |path| self.may_not_accept(path))
-                {
-                    // The caller may have gone.
-                    Some(error) => drop(reply.send(Err(error))),
-                    None => history.quarantine.accept(path, version, reply),
-                }
-            }
-            QuarantineCommand::Drop { path, version, reply } => {
-                history.quarantine.drop_quarantined(path, version, reply);
-            }
-        }
-    }
-
-    /// Hands on what is asked about conflicts.
-    pub(super) fn conflict(&self, command: ConflictCommand) {
-        let history = &self.services.history;
-        match command {
-            ConflictCommand::List(wanted, reply) => history.conflicts.list(wanted, reply),
-            ConflictCommand::Merge(path, reply) => match self.may_not_accept(&path) {
-                // The caller may have gone.
-                Some(error) => drop(reply.send(Err(error))),
-                None => history.merges.merge_with_program(path, reply),
-            },
-            ConflictCommand::Settle(choice, reply) => {
-                let mut places = std::iter::once(&choice.path).chain(choice.own.iter().map(|own| &own.path));
-                match places.find_map(|path| self.may_not_accept(path)) {
-                    // The caller may have gone.
-                    Some(error) => drop(reply.send(Err(error))),
-                    None => history.conflicts.settle(choice, reply),
-                }
-            }
         }
     }
 

@@ -1,14 +1,42 @@
 //! Passes merges between the engine and the tasks that carry them out.
 
-use std::sync::{Arc, Weak};
-
-use p2p_sync_core::engine::merging::MergeRecord;
+use p2p_sync_core::engine::merging::{MergeChange, MergeError, MergePlan, MergeRecord, MergeWrite};
 use p2p_sync_core::engine::{FolderCommand, Input, Reply, SyncEngine};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 
-use super::{EventLoop, LoopError, Services};
-use crate::sync::api::MergeBackend;
-use crate::sync::history::{History, MergeAsk};
+use super::Services;
+use crate::sync::api::{ControlError, own_reply};
+use crate::sync::handle::LoopHandle;
+
+impl LoopHandle {
+    /// Has the engine approve a change; returns when it may be written.
+    pub(crate) async fn begin_merge(&self, change: MergeChange) -> Result<MergeWrite, ControlError> {
+        own_reply(
+            self.command(FolderCommand::BeginMerge(change)).await?,
+            |reply| match reply {
+                Reply::MergeBegun(write) => Some(*write),
+                _ => None,
+            },
+        )
+    }
+
+    /// Reports that the approved change of a file was not written.
+    pub(crate) fn cancel_merge(&self, path: RelPath) {
+        self.post(|this| this.input(Input::MergeCancelled(path)));
+    }
+
+    /// Reports the end of an automatic merge.
+    pub(crate) fn finish_merge(&self, plan: MergePlan, result: Result<(), MergeError>) {
+        self.post(move |this| this.input(Input::MergeFinished(plan.into(), result)));
+    }
+
+    /// Returns the file of the merge with this version id.
+    pub(crate) async fn path_of_merge(&self, version: String) -> Result<Option<RelPath>, ControlError> {
+        self.read(move |this| this.engine.path_of_merge(&version, &this.services.view))
+            .await
+    }
+}
 
 impl Services {
     pub(super) fn log_merge(&self, record: &MergeRecord) {
@@ -22,32 +50,5 @@ impl Services {
     pub(super) fn publish_merges(&self, engine: &SyncEngine) {
         let recent = engine.recent_merges(clock::now().wall_ms, &self.view);
         self.history.merges.set_recent(recent);
-    }
-}
-
-impl EventLoop {
-    pub(crate) fn merge_backend(&self) -> Weak<dyn MergeBackend> {
-        Arc::<History>::downgrade(&self.services.history)
-    }
-
-    /// Answers a task; one that has ended needs no reply.
-    pub(super) fn answer_merge(&mut self, ask: MergeAsk) -> Result<(), LoopError> {
-        match ask {
-            MergeAsk::Begin { change, reply } => {
-                self.submit_for(FolderCommand::BeginMerge(change), reply, |it| match it {
-                    Reply::MergeBegun(write) => Some(*write),
-                    _ => None,
-                })?
-            }
-            MergeAsk::Cancel(path) => self.input(Input::MergeCancelled(path))?,
-            MergeAsk::Finish(plan, result) => self.input(Input::MergeFinished(plan.into(), result))?,
-            MergeAsk::PathOf(version, reply) => {
-                let _ = reply.send(self.engine.path_of_merge(&version, &self.services.view));
-            }
-            MergeAsk::MayWrite(path, reply) => {
-                let _ = reply.send(self.may_not_accept(&path).map_or(Ok(()), Err));
-            }
-        }
-        Ok(())
     }
 }

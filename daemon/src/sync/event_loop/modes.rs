@@ -5,28 +5,32 @@ use p2p_sync_core::engine::{
 };
 use p2p_sync_proto::words::counted;
 
-use super::{EventLoop, LoopError, Notices};
-use crate::sync::api::{ControlError, ReplyTo, Warning, rejected_by_role, warning};
+use super::Notices;
+use crate::sync::api::{ControlError, Warning, own_reply, rejected_by_role, warning};
+use crate::sync::handle::LoopHandle;
 
-impl EventLoop {
-    /// Previews or runs an override. A caller that has gone needs no answer.
-    pub(super) fn override_group(
-        &mut self,
-        dry_run: bool,
-        reply: ReplyTo<OverrideReport>,
-    ) -> Result<(), LoopError> {
+impl LoopHandle {
+    pub(crate) async fn mode(&self) -> Result<FolderMode, ControlError> {
+        self.read(|this| this.engine.mode()).await
+    }
+
+    /// Makes the group's folder equal to this send-only one, or previews that.
+    pub(crate) async fn override_group(&self, dry_run: bool) -> Result<OverrideReport, ControlError> {
         if dry_run {
-            let report = self
-                .services
-                .view
-                .together(|view| self.engine.preview_override(view));
-            let _ = reply.send(report.map_err(ControlError::from));
-            return Ok(());
+            let preview = self.read(|this| {
+                this.services
+                    .view
+                    .together(|view| this.engine.preview_override(view))
+            });
+            return Ok(preview.await??);
         }
-        self.submit_for(FolderCommand::Override, reply, |it| match it {
-            Reply::Overridden(report) => Some(report),
-            _ => None,
-        })
+        own_reply(
+            self.command(FolderCommand::Override).await?,
+            |reply| match reply {
+                Reply::Overridden(report) => Some(report),
+                _ => None,
+            },
+        )
     }
 }
 

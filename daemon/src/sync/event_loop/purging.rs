@@ -1,56 +1,61 @@
 //! Passes purges between the control service, the engine and the old versions.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::{Arc, Weak};
 
-use p2p_sync_core::engine::Command;
+use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome, PurgePreview, PurgeReport};
+use p2p_sync_core::engine::{Command, Input};
+use p2p_sync_core::ids::EventId;
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_proto::words::counted;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend, Warning, warning};
-use crate::sync::tasks::versions::OldVersions;
+use super::EventLoop;
+use crate::sync::api::{ControlError, Warning, warning};
+use crate::sync::handle::LoopHandle;
 
-impl EventLoop {
-    pub(crate) fn versions_backend(&self) -> Weak<dyn VersionsBackend> {
-        Arc::<OldVersions>::downgrade(&self.services.versions)
+impl LoopHandle {
+    /// Returns `None` while the file has unpublished changes.
+    pub(crate) async fn preview_purge(&self, path: RelPath) -> Result<Option<PurgePreview>, ControlError> {
+        let preview = self.read(move |this| {
+            let view = &this.services.view;
+            let is_published = !this.services.versions.has_changed(&path, view);
+            is_published.then(|| this.engine.preview_purge(&path, view))
+        });
+        Ok(preview.await?.transpose()?)
     }
 
-    /// A caller that has gone needs no reply.
-    pub(super) fn purge_command(&mut self, command: PurgeCommand) -> Result<(), LoopError> {
-        match command {
-            PurgeCommand::Preview(path, reply)
-                if self.services.versions.has_changed(&path, &self.services.view) =>
-            {
-                let _ = reply.send(Ok(None));
-            }
-            PurgeCommand::Preview(path, reply) => {
-                let preview = self.engine.preview_purge(&path, &self.services.view);
-                let _ = reply.send(preview.map(Some).map_err(ControlError::from));
-            }
-            PurgeCommand::List(reply) => {
-                let _ = reply.send(Ok(self.engine.purges()));
-            }
-            PurgeCommand::Order(path, reply) => self.submit(Command::Purge(path), Waiting::Done(reply))?,
-            PurgeCommand::Review {
-                ids: purges,
-                approve,
-                reply,
-            } => {
-                self.submit(Command::ReviewPurges { purges, approve }, Waiting::Done(reply))?;
-            }
-        }
-        Ok(())
+    pub(crate) async fn order_purge(&self, path: RelPath) -> Result<(), ControlError> {
+        self.command(Command::Purge(path)).await.map(drop)
+    }
+
+    pub(crate) async fn purges(&self) -> Result<Vec<PurgeReport>, ControlError> {
+        self.read(|this| this.engine.purges()).await
+    }
+
+    pub(crate) async fn review_purges(
+        &self,
+        purges: Vec<EventId>,
+        approve: bool,
+    ) -> Result<(), ControlError> {
+        self.command(Command::ReviewPurges { purges, approve })
+            .await
+            .map(drop)
+    }
+
+    pub(crate) fn finish_purge(&self, job: PurgeJob, outcome: PurgeOutcome) {
+        self.post(move |this| this.input(Input::Purged(job, outcome)));
     }
 
     /// Returns a number that changes whenever a purge is ordered, or carried out on any device.
-    pub(super) fn purge_mark(&self) -> u64 {
+    pub(crate) async fn purge_mark(&self) -> Result<u64, ControlError> {
         let mut hasher = DefaultHasher::new();
-        for purge in self.engine.purges() {
+        for purge in self.purges().await? {
             (purge.id.as_bytes(), purge.stage as u8, purge.confirmed.len()).hash(&mut hasher);
         }
-        hasher.finish()
+        Ok(hasher.finish())
     }
+}
 
+impl EventLoop {
     pub(super) fn purge_warning(&self) -> Option<Warning> {
         let held = self.engine.held_purges() as u64;
         (held > 0).then(|| {

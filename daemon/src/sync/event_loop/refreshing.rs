@@ -2,7 +2,8 @@
 //! `cp file folder && syncctl wait --for others && systemctl suspend`.
 
 use super::{EventLoop, LoopError};
-use crate::sync::api::ReplyTo;
+use crate::sync::api::{ControlError, ReplyTo};
+use crate::sync::handle::LoopHandle;
 use crate::sync::tasks::scan::ScanCommand;
 
 /// Callers that wait for a snapshot.
@@ -14,16 +15,22 @@ pub(super) struct Refreshing {
     next: Vec<ReplyTo<()>>,
 }
 
-impl EventLoop {
-    pub(super) fn refresh(&mut self, reply: ReplyTo<()>) -> Result<(), LoopError> {
-        self.refreshing.next.push(reply);
-        if self.refreshing.now.is_empty() {
-            self.begin_refresh()
-        } else {
-            Ok(())
-        }
+impl LoopHandle {
+    /// Returns once a new snapshot is published.
+    pub(crate) async fn refresh(&self) -> Result<(), ControlError> {
+        self.call(|this, reply| {
+            this.refreshing.next.push(reply);
+            if this.refreshing.now.is_empty() {
+                this.begin_refresh()
+            } else {
+                Ok(())
+            }
+        })
+        .await?
     }
+}
 
+impl EventLoop {
     fn begin_refresh(&mut self) -> Result<(), LoopError> {
         self.refreshing.now = std::mem::take(&mut self.refreshing.next);
         self.services.to_scan(ScanCommand::Hasten);

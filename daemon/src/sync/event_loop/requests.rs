@@ -1,82 +1,106 @@
-//! Receives and dispatches the requests of the control service and of other tasks.
+//! Runs the requests of the queue, and defines those that belong to no other subject.
 
 use std::sync::Arc;
 
-use p2p_sync_core::engine::{FolderCommand, Reply};
-use tokio::sync::mpsc;
+use p2p_sync_core::engine::{Command, CommandError, FolderCommand, Reply, Verdict};
+use p2p_sync_core::ids::{GroupId, ShortId};
+use p2p_sync_core::ledger::VerifiedEvent;
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_network::NetworkCommand;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlCommand, LoopRequest, other_members};
-
-/// The queues of requests. Released programs hold a sender of [`ControlCommand`], which therefore has its own.
-#[derive(Debug)]
-pub(crate) struct Inbox {
-    control: mpsc::Receiver<ControlCommand>,
-    requests: mpsc::Receiver<LoopRequest>,
-}
-
-impl Inbox {
-    pub(crate) const fn new(
-        control: mpsc::Receiver<ControlCommand>,
-        requests: mpsc::Receiver<LoopRequest>,
-    ) -> Self {
-        Self { control, requests }
-    }
-
-    /// Returns the next request. Cancelling the call loses none.
-    pub(crate) async fn recv(&mut self) -> Option<LoopRequest> {
-        tokio::select! {
-            biased;
-            Some(command) = self.control.recv() => Some(LoopRequest::Control(command)),
-            Some(request) = self.requests.recv() => Some(request),
-            else => None,
-        }
-    }
-}
+use crate::sync::api::{ControlError, JournalSummary, own_reply};
+use crate::sync::handle::{LoopHandle, Pause, Request};
 
 impl EventLoop {
-    /// Handles a request. A caller that has gone needs no reply.
-    pub(super) fn request(&mut self, request: LoopRequest) -> Result<(), LoopError> {
+    pub(super) fn request(&mut self, request: Request) -> Result<(), LoopError> {
         match request {
-            LoopRequest::Control(command) => self.control(command)?,
-            LoopRequest::Undo(command) => self.undo(command)?,
-            LoopRequest::Device(command) => self.device_command(command)?,
-            LoopRequest::Scrub(command) => self.scrub_command(command)?,
-            LoopRequest::Rules(command) => self.rules_command(command)?,
-            LoopRequest::Wait(command) => self.wait_command(command)?,
-            LoopRequest::Vault(command) => super::vault::command(self, command)?,
-            LoopRequest::OwnLockFiles(paths, reply) => drop(reply.send(self.own_lock_files(paths))),
-            LoopRequest::UnlockOutdated(path, reply) => {
-                self.submit_for(FolderCommand::UnlockOutdated(path), reply, |it| match it {
-                    Reply::Paths(paths) => Some(paths.len()),
-                    _ => None,
-                })?
+            Request::Run(action) => action(self),
+            Request::Inspect(read) => {
+                read(self);
+                Ok(())
             }
-            LoopRequest::PurgeMark(reply) => drop(reply.send(Ok(self.purge_mark()))),
-            LoopRequest::Files(command) => self.services.history.browse(command),
-            LoopRequest::ReadChunk(chunk, reply) => {
-                let status = Arc::clone(&self.services.status.borrow());
-                let members = other_members(&status.engine).filter(|peer| peer.connected);
-                let members = members
-                    .map(|peer| peer.device)
-                    .chain(self.transfers.vault.source())
-                    .collect();
-                let reader = Arc::clone(&self.transfers.chunk_reader);
-                self.services
-                    .history
-                    .tree
-                    .read_chunk(reader, chunk, members, reply);
+            Request::Pause(pause, reply) => {
+                let command = match pause {
+                    Pause::Begin => Command::SetPaused { paused: true },
+                    Pause::Until(wall_ms) => FolderCommand::PauseUntil(wall_ms).into(),
+                    Pause::End => Command::SetPaused { paused: false },
+                };
+                self.submit(command, Waiting::Done(reply))
             }
-            LoopRequest::SetOptIn(is_opt_in, reply) => self.set_opt_in(is_opt_in, reply)?,
-            LoopRequest::PauseUntil(wall_ms, reply) => {
-                self.submit(FolderCommand::PauseUntil(wall_ms).into(), Waiting::Done(reply))?;
-            }
-            LoopRequest::PauseEnd(reply) => drop(reply.send(Ok(self.engine.paused_until()))),
-            LoopRequest::Fetch(path, reply) => match self.may_not_choose() {
-                Some(error) => drop(reply.send(Err(error))),
-                None => drop(reply.send(Ok(self.fetch_first(&path)?))),
-            },
         }
-        Ok(())
+    }
+}
+
+impl LoopHandle {
+    /// Passes a command to the engine, and returns its reply.
+    pub(super) async fn command(&self, command: impl Into<Command>) -> Result<Reply, ControlError> {
+        let command = command.into();
+        self.call(|this, reply| this.submit(command, Waiting::Reply(reply)))
+            .await?
+    }
+
+    /// Like [`Self::command`], for a reply that lists paths.
+    pub(super) async fn command_for_paths(
+        &self,
+        command: FolderCommand,
+    ) -> Result<Vec<RelPath>, ControlError> {
+        own_reply(self.command(command).await?, |reply| match reply {
+            Reply::Paths(paths) => Some(paths),
+            _ => None,
+        })
+    }
+
+    /// Like [`Self::command`], for a reply that is a number.
+    pub(super) async fn command_for_count(&self, command: FolderCommand) -> Result<u64, ControlError> {
+        own_reply(self.command(command).await?, |reply| match reply {
+            Reply::Count(count) => Some(count),
+            _ => None,
+        })
+    }
+
+    /// Starts a scan of a path, or of the whole folder.
+    pub(crate) async fn rescan(&self, path: Option<RelPath>) -> Result<(), ControlError> {
+        self.call(|this, reply| {
+            this.ignore.read_stignore_problems();
+            // The engine may defer the scan, but new patterns must apply before the next hint is scanned.
+            this.ignore.reload(&this.services);
+            this.submit(Command::Rescan { path }, Waiting::Done(reply))
+        })
+        .await?
+    }
+
+    /// Keeps dialling an address.
+    pub(crate) async fn connect_peer(&self, address: String) -> Result<(), ControlError> {
+        self.read(|this| this.services.send(NetworkCommand::Dial { address }))
+            .await
+    }
+
+    /// Returns the end of a timed pause, in milliseconds since 1970.
+    pub(crate) async fn paused_until(&self) -> Result<Option<u64>, ControlError> {
+        self.read(|this| this.engine.paused_until()).await
+    }
+
+    pub(crate) async fn journal(&self) -> Result<JournalSummary, ControlError> {
+        self.inspect(|this| this.services.journal_summary()).await
+    }
+
+    pub(crate) async fn group(&self) -> Result<GroupId, ControlError> {
+        let group = self.inspect(|this| this.engine.status().group).await?;
+        Ok(group.ok_or(CommandError::NoGroup)?)
+    }
+
+    /// Returns which items of each event are authorized; an event comes with the log that stores it.
+    pub(crate) async fn verdicts(
+        &self,
+        events: Vec<(ShortId, Arc<VerifiedEvent>)>,
+    ) -> Result<Vec<Verdict>, ControlError> {
+        self.inspect(move |this| {
+            events
+                .iter()
+                .map(|(log, event)| this.engine.verdict(*log, event))
+                .collect()
+        })
+        .await
     }
 }

@@ -1,61 +1,88 @@
 //! Handles the requests of a rewind.
 
+use std::collections::BTreeSet;
+
 use p2p_sync_core::engine::rewind::Reason;
-use p2p_sync_core::engine::{Cause, Command, Fact, WhyReport};
+use p2p_sync_core::engine::{Cause, Command, Fact, Unsettled, WhyReport};
 use p2p_sync_core::file_set::IN_USE;
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::ledger::Rewind;
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::words::escape;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::rewind::RewindAsk;
-use crate::sync::api::waiting::WaitCommand;
+use super::EventLoop;
 use crate::sync::api::{ControlError, Obstacle};
+use crate::sync::handle::LoopHandle;
 
-/// A task that has gone needs no reply.
-pub(super) fn answer(event_loop: &mut EventLoop, ask: RewindAsk) -> Result<(), LoopError> {
-    match ask {
-        RewindAsk::Unsettled(reply) => {
-            let unsettled = || Ok(event_loop.engine.unsettled(clock::now().wall_ms));
-            drop(reply.send(event_loop.may_not_restore().map_or_else(unsettled, Err)));
-        }
-        RewindAsk::IsPublishing(reply) => {
-            let _ = reply.send(event_loop.has_unscanned_changes() || event_loop.engine.local_backlog() > 0);
-        }
-        RewindAsk::Refusals(_, reply) if let Some(error) = event_loop.may_not_restore() => {
-            drop(reply.send(Err(error)));
-        }
-        RewindAsk::Refusals(paths, reply) => {
+impl LoopHandle {
+    /// Returns the changes that the ledger does not show yet. Fails if this device cannot publish changes.
+    pub(crate) async fn unsettled(&self) -> Result<Unsettled, ControlError> {
+        self.may_restore().await?;
+        self.read(|this| this.engine.unsettled(clock::now().wall_ms))
+            .await
+    }
+
+    /// Returns whether local changes are being scanned or published.
+    pub(crate) async fn is_publishing(&self) -> Result<bool, ControlError> {
+        self.read(|this| this.has_unscanned_changes() || this.engine.local_backlog() > 0)
+            .await
+    }
+
+    /// Returns why the engine would not publish a change of each path, or would overwrite it. The flag says that the disk is
+    /// expected to differ from the ledger there.
+    pub(crate) async fn refusals(
+        &self,
+        paths: Vec<(RelPath, bool)>,
+    ) -> Result<Vec<Option<Reason>>, ControlError> {
+        self.may_restore().await?;
+        self.run(|this| {
             let (paths, expected): (_, Vec<bool>) = paths.into_iter().unzip();
-            let explain =
-                |view: &StoreView| WhyReport::of_all(paths, &mut event_loop.engine, clock::now(), view);
-            let reports = event_loop
-                .services
-                .view
-                .together(explain)
-                .into_iter()
-                .zip(expected);
-            let reasons = reports.map(|(report, is_expected)| refusal(event_loop, report, is_expected));
-            drop(reply.send(Ok(reasons.collect())));
-            event_loop.drain()?;
-        }
-        RewindAsk::SetRewinding(rewind) => event_loop.record(Fact::Rewinding(rewind)),
-        RewindAsk::RestoreHeld(device, paths, reply) => {
-            let (change, within) = ((device, None), Some(paths));
-            event_loop.submit(Command::RestoreChanges { change, within }, Waiting::Undo(reply))?;
-        }
-        RewindAsk::Settle(reply) if event_loop.engine.is_paused() => drop(reply.send(Ok(None))),
-        RewindAsk::Settle(reply) => {
-            // The wait must cover the scans that the rewind asked for, which no watcher has to report.
-            event_loop.begin_look();
-            event_loop.wait_command(WaitCommand::Settle {
-                until_synced: true,
-                scan: false,
-                reply,
-            })?;
+            let explain = |view: &StoreView| WhyReport::of_all(paths, &mut this.engine, clock::now(), view);
+            let reports = this.services.view.together(explain).into_iter().zip(expected);
+            let reasons = reports
+                .map(|(report, is_expected)| refusal(this, report, is_expected))
+                .collect();
+            this.drain().map(|()| reasons)
+        })
+        .await
+    }
+
+    /// Marks the changes that are published from now on as those of a rewind, or ends that.
+    pub(crate) fn set_rewinding(&self, rewind: Option<Rewind>) {
+        self.post(|this| {
+            this.record(Fact::Rewinding(rewind));
+            Ok(())
+        });
+    }
+
+    /// Undoes a device's held changes at these paths, as far as the engine can.
+    pub(crate) async fn restore_held(
+        &self,
+        device: DeviceId,
+        paths: BTreeSet<RelPath>,
+    ) -> Result<(), ControlError> {
+        let (change, within) = ((device, None), Some(paths));
+        match self.command(Command::RestoreChanges { change, within }).await {
+            Ok(_) | Err(ControlError::Command(_)) => Ok(()),
+            Err(error) => Err(error),
         }
     }
-    Ok(())
+
+    /// Returns once the changes so far are synced, or at once while paused.
+    pub(crate) async fn wait_for_rewind(&self) -> Result<(), ControlError> {
+        let settled = self.call(|this, reply| {
+            if this.engine.is_paused() {
+                let _ = reply.send(Ok(None));
+                return Ok(());
+            }
+            // The wait must cover the scans that the rewind asked for, which no watcher has to report.
+            this.begin_look();
+            this.settle(true, false, reply)
+        });
+        settled.await?.map(drop)
+    }
 }
 
 fn refusal(event_loop: &EventLoop, why: WhyReport, is_expected: bool) -> Option<Reason> {

@@ -6,16 +6,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use p2p_sync_core::engine::{CommandError, Fact, FolderCommand, Input, SyncEngine};
-use p2p_sync_core::ignore::{IgnoreRules as _, MovedPattern};
+use p2p_sync_core::ignore::{IgnoreRules, MovedPattern};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
-use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, Rules};
+use p2p_sync_folder::ignore_rules::{GROUP_FILE, Pattern, Place, RuleSource, Rules};
 use tokio::sync::{mpsc, watch};
 use tracing::info;
 
 use super::withheld::send_private_files;
 use super::{EventLoop, LoopError, Services, Waiting};
-use crate::sync::api::{RulesCommand, Warning, warning};
+use crate::sync::api::{ControlError, Warning, warning};
+use crate::sync::handle::LoopHandle;
 use crate::sync::history::group_rules::CurrentRules;
 use crate::sync::tasks::install::DiskCommand;
 use crate::sync::tasks::scan::ScanCommand;
@@ -43,6 +44,73 @@ pub(super) struct IgnoreState {
     pub(super) record: Option<mpsc::UnboundedSender<BTreeMap<u8, Vec<u8>>>>,
     /// Why a version of the group's ignore file is not stored.
     pub(super) missing: Option<String>,
+}
+
+impl LoopHandle {
+    /// Returns the rules in force.
+    pub(crate) async fn ignore_rules(&self) -> Result<Arc<Rules>, ControlError> {
+        self.read(|this| this.ignore.rules.clone())
+            .await?
+            .ok_or(ControlError::NotReady)
+    }
+
+    /// Returns where the rules are read from, and the patterns that have followed renames.
+    pub(crate) async fn rule_source(&self) -> Result<(RuleSource, Vec<MovedPattern>), ControlError> {
+        self.read(|this| {
+            (
+                this.services.changing.now.ignore.clone(),
+                this.ignore.moved.clone(),
+            )
+        })
+        .await
+    }
+
+    /// Applies rules that the caller has read, unless newer ones apply. `waived` are the patterns that the user has just removed
+    /// from the group's rules.
+    pub(crate) async fn apply_rules(
+        &self,
+        rules: Arc<Rules>,
+        read_at: Instant,
+        waived: Vec<Arc<dyn IgnoreRules>>,
+    ) -> Result<(), ControlError> {
+        self.call(move |this, reply| {
+            this.new_rules(rules, read_at)?;
+            for pattern in waived {
+                this.input(Input::WaivePattern(pattern))?;
+            }
+            // The caller reads the problems of its patterns from the status.
+            this.publish_status();
+            // It also reads from the store which files are still shared.
+            this.submit(FolderCommand::Flush.into(), Waiting::Done(reply))
+        })
+        .await?
+    }
+
+    /// Has the scanner read the rules again.
+    pub(crate) fn reload_rules(&self) {
+        self.post(|this| {
+            this.ignore.reload(&this.services);
+            Ok(())
+        });
+    }
+
+    /// Fails if this device's role or mode keeps it from publishing the group's ignore file, which has this path.
+    pub(crate) async fn may_change_group_rules(&self, path: RelPath) -> Result<(), ControlError> {
+        let is_barred =
+            self.read(move |this| this.engine.status().role.is_some() && !this.engine.may_write(&path));
+        match is_barred.await? {
+            true => Err(CommandError::Invalid(MAY_NOT_WRITE).into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Shows why a version of the group's ignore file is missing; `None` if all are stored.
+    pub(crate) fn report_missing_group_rules(&self, reason: Option<String>) {
+        self.post(|this| {
+            this.ignore.missing = reason;
+            Ok(())
+        });
+    }
 }
 
 impl IgnoreState {
@@ -79,42 +147,6 @@ impl IgnoreState {
 }
 
 impl EventLoop {
-    /// Handles a request about the ignore rules. A caller that has gone needs no reply.
-    pub(super) fn rules_command(&mut self, command: RulesCommand) -> Result<(), LoopError> {
-        match command {
-            RulesCommand::Source(reply) => {
-                let source = self.services.changing.now.ignore.clone();
-                let _ = reply.send(Ok((source, self.ignore.moved.clone())));
-            }
-            RulesCommand::Apply {
-                rules,
-                read_at,
-                waived,
-                reply,
-            } => {
-                self.new_rules(rules, read_at)?;
-                for pattern in waived {
-                    self.input(Input::WaivePattern(pattern))?;
-                }
-                // The caller reads the problems of its patterns from the status.
-                self.publish_status();
-                // It also reads from the store which files are still shared.
-                self.submit(FolderCommand::Flush.into(), Waiting::Done(reply))?;
-            }
-            RulesCommand::CheckWritable(path, reply) => {
-                let is_barred = self.engine.status().role.is_some() && !self.engine.may_write(&path);
-                let _ = reply.send(if is_barred {
-                    Err(CommandError::Invalid(MAY_NOT_WRITE).into())
-                } else {
-                    Ok(())
-                });
-            }
-            RulesCommand::Withheld(reply) => drop(reply.send(Ok(self.engine.withheld().cloned().collect()))),
-            RulesCommand::Release(paths, reply) => drop(reply.send(Ok(self.release_withheld(paths)?))),
-        }
-        Ok(())
-    }
-
     pub(super) fn new_rules(&mut self, rules: Arc<Rules>, read_at: Instant) -> Result<(), LoopError> {
         if Some(read_at) < self.ignore.read_at {
             return Ok(());

@@ -2,13 +2,42 @@
 
 use p2p_sync_core::engine::scrub::{Damage, DamageKind, DamageState, ScrubError, ScrubReport};
 use p2p_sync_core::engine::{CommandError, Fact, FolderCommand, Reply};
+use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
+use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ScrubCommand, ScrubReply, Warning};
+use super::{EventLoop, Waiting};
+use crate::sync::api::{ControlError, Warning};
+use crate::sync::handle::LoopHandle;
+
+pub(super) type ScrubReply = oneshot::Sender<Result<ScrubReport, ScrubError>>;
+
+impl LoopHandle {
+    /// Scrubs these paths, or the whole folder. Dropping the future cancels it.
+    pub(crate) async fn scrub(
+        &self,
+        paths: Vec<RelPath>,
+    ) -> Result<Result<ScrubReport, ScrubError>, ControlError> {
+        self.call(|this, reply| this.submit(FolderCommand::Scrub(paths).into(), Waiting::Scrub(reply)))
+            .await
+    }
+
+    /// Publishes the suspect bytes at a path.
+    pub(crate) async fn accept_damage(&self, path: RelPath) -> Result<Result<(), ScrubError>, ControlError> {
+        let accepted = self.call(|this, reply| {
+            this.submit(FolderCommand::AcceptDamage(path).into(), Waiting::Done(reply))?;
+            this.begin_look();
+            Ok(())
+        });
+        match accepted.await? {
+            Err(ControlError::Command(error)) => Ok(Err(refusal(error))),
+            accepted => accepted.map(Ok),
+        }
+    }
+}
 
 pub(super) fn log_report(report: &ScrubReport) {
     let (files, bytes, skipped, damaged) = (report.files, report.bytes, report.skipped, report.damage.len());
@@ -25,7 +54,7 @@ fn refusal(error: CommandError) -> ScrubError {
     }
 }
 
-pub(super) fn answer_scrub(to: ScrubReply<ScrubReport>, reply: Result<Reply, CommandError>) {
+pub(super) fn answer_scrub(to: ScrubReply, reply: Result<Reply, CommandError>) {
     match reply {
         Ok(Reply::Scrubbed(report)) => {
             log_report(&report);
@@ -36,24 +65,6 @@ pub(super) fn answer_scrub(to: ScrubReply<ScrubReport>, reply: Result<Reply, Com
 }
 
 impl EventLoop {
-    /// A caller that has gone needs no reply.
-    pub(super) fn scrub_command(&mut self, command: ScrubCommand) -> Result<(), LoopError> {
-        match command {
-            ScrubCommand::Scrub(paths, reply) => {
-                self.submit(FolderCommand::Scrub(paths).into(), Waiting::Scrub(reply))
-            }
-            ScrubCommand::Accept(path, to) => {
-                let send = move |reply: Result<Reply, _>| drop(to.send(reply.map(drop).map_err(refusal)));
-                self.submit(
-                    FolderCommand::AcceptDamage(path).into(),
-                    Waiting::Then(Box::new(send)),
-                )?;
-                self.begin_look();
-                Ok(())
-            }
-        }
-    }
-
     pub(super) fn cancel_abandoned_scrubs(&mut self) {
         for id in self
             .callers

@@ -9,10 +9,12 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tokio::sync::{broadcast, mpsc, watch};
 
-use super::{Activity, Inbox, LoopError, Monitor, changing};
-use crate::sync::api::{MergeText, StatusSnapshot};
-use crate::sync::history::{Ask, History};
-use crate::sync::ledger::{Judge, Ledger};
+use super::{Activity, LoopError, Monitor, changing};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::api::history::MergeText;
+use crate::sync::handle::Requests;
+use crate::sync::history::History;
+use crate::sync::ledger::Ledger;
 use crate::sync::tasks::install::{DiskCommand, DiskEvent};
 use crate::sync::tasks::scan::{ScanCommand, ScanEvent};
 use crate::sync::tasks::scrub::{Scrubbed, Scrubber};
@@ -34,10 +36,8 @@ pub(crate) struct Channels {
     pub(crate) summaries: mpsc::Receiver<(DeviceId, Summary)>,
     pub(crate) fetch: mpsc::Receiver<FetchEvent>,
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
-    pub(crate) requests: Inbox,
+    pub(crate) requests: Requests,
     pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
-    pub(crate) asks: mpsc::UnboundedReceiver<Ask>,
-    pub(crate) judges: mpsc::UnboundedReceiver<Judge>,
     pub(crate) changes: changing::Changes,
     pub(crate) shutdown: watch::Receiver<bool>,
 }

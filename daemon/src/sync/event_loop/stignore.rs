@@ -5,41 +5,26 @@ use p2p_sync_folder::ignore_rules::IGNORE_FILE;
 use p2p_sync_folder::{own_dir, stignore};
 
 use super::{IgnoreState, Services};
-use crate::sync::api::{ControlCommand, ControlError, PairingCommand, Warning, other_members, warning};
+use crate::sync::api::{ControlError, Warning, other_members, warning};
 
 impl IgnoreState {
-    /// Runs before each command. Returns `None` after refusing a join whose patterns cannot be stored.
-    pub(super) fn prepare_stignore(
+    /// Runs before a join, which must not begin if the patterns cannot be stored.
+    pub(super) fn import_stignore(
         &mut self,
         engine: &SyncEngine,
         services: &Services,
-        command: ControlCommand,
-    ) -> Option<ControlCommand> {
-        match &command {
-            ControlCommand::Join { .. } | ControlCommand::Pairing(PairingCommand::Join { .. }) => {}
-            ControlCommand::Rescan { .. } => {
-                self.read_stignore_problems();
-                return Some(command);
-            }
-            _ => return Some(command),
-        }
+    ) -> Result<(), ControlError> {
         // In a shared folder, the file may come from another device.
         if other_members(&engine.status()).next().is_some() {
-            return Some(command);
+            return Ok(());
         }
-        let Err(source) = stignore::import(&self.folder) else {
-            self.read_stignore_problems();
-            self.reload(services);
-            return Some(command);
-        };
-        let path = own_dir::resolve(&self.folder, IGNORE_FILE);
-        let error = ControlError::Write { path, source };
-        match command {
-            ControlCommand::Join { reply, .. } => drop(reply.send(Err(error))),
-            ControlCommand::Pairing(PairingCommand::Join { steps, .. }) => drop(steps.try_send(Err(error))),
-            _ => {}
-        }
-        None
+        stignore::import(&self.folder).map_err(|source| ControlError::Write {
+            path: own_dir::resolve(&self.folder, IGNORE_FILE),
+            source,
+        })?;
+        self.read_stignore_problems();
+        self.reload(services);
+        Ok(())
     }
 
     pub(super) fn read_stignore_problems(&mut self) {

@@ -6,17 +6,18 @@ use std::sync::Arc;
 use p2p_sync_core::engine::{
     FetchChanges, FetchFailure, FetchJob, Input, Notification, StateView as _, SyncEngine,
 };
-use p2p_sync_core::ids::ContentHash;
+use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_transfer::bandwidth::{Choice, Report};
 use p2p_sync_folder::ignore_rules::Rules;
 use tokio::sync::watch;
 
-use super::{EventLoop, LoopError};
+use super::{ContentRequests, EventLoop, LoopError};
 use crate::sync::adapters::StreamLimits;
 use crate::sync::adapters::lending::Lender;
 use crate::sync::adapters::vault::VaultContents;
-use crate::sync::api::FetchState;
-use crate::sync::history::ContentRequests;
+use crate::sync::api::{ControlError, FetchState, other_members};
+use crate::sync::handle::LoopHandle;
 use crate::sync::tasks::scan::ScanCommand;
 use p2p_sync_daemon_transfer::{ChunkReader, FetchEvent, FetchHandle, Provider, TransferStats};
 
@@ -45,6 +46,36 @@ pub(crate) struct Transfers {
     pub(crate) wanted: ContentRequests,
     /// Cancellations that the fetcher has not answered yet.
     pub(crate) cancelled: BTreeMap<ContentHash, Canceller>,
+}
+
+impl LoopHandle {
+    /// Downloads a path before all others, and returns what remains of it.
+    pub(crate) async fn fetch_first(&self, path: RelPath) -> Result<FetchState, ControlError> {
+        self.may_choose().await?;
+        self.run(move |this| this.fetch_first(&path)).await
+    }
+
+    /// Returns the reader of single chunks, and the devices that it may ask.
+    pub(crate) async fn chunk_sources(&self) -> Result<(Arc<ChunkReader>, Vec<DeviceId>), ControlError> {
+        self.read(|this| {
+            let status = Arc::clone(&this.services.status.borrow());
+            let members = other_members(&status.engine).filter(|peer| peer.connected);
+            let sources = members
+                .map(|peer| peer.device)
+                .chain(this.transfers.vault.source());
+            (Arc::clone(&this.transfers.chunk_reader), sources.collect())
+        })
+        .await
+    }
+
+    /// Applies the bandwidth limits that a user chose, and returns all limits.
+    pub(crate) async fn change_limits(&self, choices: Vec<Choice>) -> Result<Report, ControlError> {
+        self.call(|this, reply| {
+            this.transfers.change_limits(&this.engine, choices, reply);
+            Ok(())
+        })
+        .await?
+    }
 }
 
 impl Transfers {
@@ -151,7 +182,7 @@ impl EventLoop {
         self.input(Input::FetchFailed { content, reason })
     }
 
-    pub(super) fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
+    fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
         if self.engine.is_paused() {
             return Ok(FetchState::Paused);
         }

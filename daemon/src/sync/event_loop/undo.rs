@@ -6,53 +6,72 @@ use std::sync::Arc;
 use p2p_sync_core::engine::{
     Command, CommandError, FolderCommand, Reply, RestoreFailure, RestoreOutcome, RestoreReport,
 };
+use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::rel_path::RelPath;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{ControlError, ReplyTo, UndoCommand, UndoTarget, other_members};
+use super::EventLoop;
+use crate::sync::api::{ControlError, ReplyTo, UndoTarget, other_members};
+use crate::sync::handle::LoopHandle;
 
 /// With the longest paths, a list stays below gRPC's limit of 4 MiB.
 const MAX_LISTED: usize = 1000;
 
-impl EventLoop {
-    pub(super) fn undo(&mut self, command: UndoCommand) -> Result<(), LoopError> {
-        match command {
-            UndoCommand::Restore {
-                target,
-                dry_run: true,
-                reply,
-            } => self.preview_undo(target, reply),
-            UndoCommand::Restore { target, reply, .. } => self.begin_undo(target, reply)?,
-            UndoCommand::Override { dry_run, reply } => self.override_group(dry_run, reply)?,
-            UndoCommand::Leftovers(reply) => {
-                let all = self.engine.leftovers();
-                let _ = reply.send(Ok((
-                    all.iter().take(MAX_LISTED).cloned().collect(),
-                    all.len() as u64,
-                )));
-            }
-            UndoCommand::ResolveLeftovers { keep, reply } => {
-                self.submit_for(FolderCommand::ResolveLeftovers { keep }, reply, |it| match it {
-                    Reply::Count(count) => Some(count),
-                    _ => None,
-                })?
-            }
-            UndoCommand::Mode(reply) => drop(reply.send(Ok(self.engine.mode()))),
-        }
-        Ok(())
+impl LoopHandle {
+    /// Publishes the deletions that the local guard holds, or starts restoring their files.
+    pub(crate) async fn confirm_deletes(&self, restore: bool) -> Result<(), ControlError> {
+        self.command(Command::ConfirmDeletes { restore }).await.map(drop)
     }
 
-    fn begin_undo(
-        &mut self,
-        target: Option<UndoTarget>,
-        reply: ReplyTo<RestoreReport>,
-    ) -> Result<(), LoopError> {
+    /// Applies the held changes of a device, or starts restoring their files.
+    pub(crate) async fn review_changes(&self, device: DeviceId, restore: bool) -> Result<(), ControlError> {
+        self.command(Command::ReviewChanges { device, restore })
+            .await
+            .map(drop)
+    }
+
+    /// Restores the files of a mass change; without a target, those of the deletions that the local guard holds.
+    pub(crate) async fn undo(&self, target: Option<UndoTarget>) -> Result<RestoreReport, ControlError> {
         let command = target.map_or(Command::RestoreDeletions, |it| Command::RestoreChanges {
             change: (it.device, it.listed),
             within: it.within.map(|dir| [dir].into()),
         });
-        self.submit(command, Waiting::Undo(reply))
+        match self.command(command).await {
+            Ok(Reply::Restored(report)) | Err(ControlError::Command(CommandError::NotRestored(report))) => {
+                Ok(report)
+            }
+            reply => reply.map(|_| Vec::new()),
+        }
     }
 
+    /// Returns the expected result of [`Self::undo`].
+    pub(crate) async fn preview_undo(
+        &self,
+        target: Option<UndoTarget>,
+    ) -> Result<RestoreReport, ControlError> {
+        self.call(|this, reply| {
+            this.preview_undo(target, reply);
+            Ok(())
+        })
+        .await?
+    }
+
+    /// Lists the first leftovers, and counts all.
+    pub(crate) async fn leftovers(&self) -> Result<(Vec<RelPath>, u64), ControlError> {
+        self.read(|this| {
+            let all = this.engine.leftovers();
+            (all.iter().take(MAX_LISTED).cloned().collect(), all.len() as u64)
+        })
+        .await
+    }
+
+    /// Keeps or removes all leftovers, and returns their number.
+    pub(crate) async fn resolve_leftovers(&self, keep: bool) -> Result<u64, ControlError> {
+        self.command_for_count(FolderCommand::ResolveLeftovers { keep })
+            .await
+    }
+}
+
+impl EventLoop {
     /// Replies with the expected outcomes, once the connected members have said which contents they have.
     fn preview_undo(&self, target: Option<UndoTarget>, reply: ReplyTo<RestoreReport>) {
         let (device, change, within) = target
@@ -111,11 +130,4 @@ impl EventLoop {
             let _ = reply.send(report.map_err(ControlError::from));
         });
     }
-}
-
-pub(super) fn answer_undo(to: ReplyTo<RestoreReport>, reply: Result<Reply, CommandError>) {
-    let _ = to.send(match reply {
-        Ok(Reply::Restored(report)) | Err(CommandError::NotRestored(report)) => Ok(report),
-        reply => reply.map(|_| Vec::new()).map_err(ControlError::from),
-    });
 }

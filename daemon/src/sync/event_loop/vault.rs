@@ -1,66 +1,75 @@
 //! Connects the vault service to the engine and to the status.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use p2p_sync_core::engine::purging::{PurgeReport, PurgeStage};
 use p2p_sync_core::engine::{
-    Command, CommandError, FolderCommand, FolderState, Input, PeerStatus, Reply, Status,
+    Command, FolderCommand, FolderState, Input, PeerStatus, Status, VaultAccess, VaultErasure,
 };
-use p2p_sync_core::ids::DeviceId;
+use p2p_sync_core::ids::{DeviceId, EventId, GroupId};
+use p2p_sync_core::ledger::SignedEvent;
 use p2p_sync_proto::words::escape;
 
-use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::{VaultCommand, Warning, other_members};
-use crate::sync::vault::{self, FolderFacts, Vault};
+use super::EventLoop;
+use crate::sync::api::{ControlError, Warning, other_members};
+use crate::sync::handle::LoopHandle;
+use crate::sync::vault::{self, FolderFacts};
 use p2p_sync_daemon_transfer::vault::VAULT;
 
-impl EventLoop {
-    pub(crate) fn vault(&self) -> Vault {
-        self.services.vault.clone()
+impl LoopHandle {
+    /// Stores the vault's location, or with `None` removes it.
+    pub(crate) async fn set_vault(&self, location: Option<Vec<u8>>) -> Result<(), ControlError> {
+        self.command(Command::SetVault(location.map(Into::into)))
+            .await
+            .map(drop)
     }
-}
 
-/// A caller that has gone needs no reply.
-pub(super) fn command(this: &mut EventLoop, command: VaultCommand) -> Result<(), LoopError> {
-    match command {
-        VaultCommand::Set(location, reply) => {
-            this.submit(Command::SetVault(location.map(Into::into)), Waiting::Done(reply))?
-        }
-        VaultCommand::Access(group, reply) => {
-            let _ = reply.send(
-                this.services
-                    .view
-                    .together(|view| this.engine.vault_access(group, view)),
-            );
-        }
-        VaultCommand::Import(group, events, to) => {
-            let count = |reply| match reply {
-                Reply::Count(count) => count,
-                _ => 0,
-            };
-            let send = move |reply: Result<Reply, CommandError>| drop(to.send(reply.map(count)));
-            this.submit(
-                FolderCommand::ImportVault(group, events).into(),
-                Waiting::Then(Box::new(send)),
-            )?;
-        }
-        VaultCommand::Read(group, is_online) => this.input(Input::VaultRead { group, is_online })?,
-        VaultCommand::Erasure(reply) => {
+    /// Returns who may read a group's vault.
+    pub(crate) async fn vault_access(&self, group: GroupId) -> Result<VaultAccess, ControlError> {
+        let access = self.read(move |this| {
+            this.services
+                .view
+                .together(|view| this.engine.vault_access(group, view))
+        });
+        Ok(access.await??)
+    }
+
+    /// Applies a page of the vault's events, and counts those that lack an earlier one.
+    pub(crate) async fn import_from_vault(
+        &self,
+        group: GroupId,
+        events: Vec<SignedEvent>,
+    ) -> Result<u64, ControlError> {
+        self.command_for_count(FolderCommand::ImportVault(group, events))
+            .await
+    }
+
+    /// Reports that the vault was read completely, or is offline.
+    pub(crate) fn report_vault_read(&self, group: GroupId, is_online: bool) {
+        self.post(move |this| this.input(Input::VaultRead { group, is_online }));
+    }
+
+    /// Returns what must be erased from the vault.
+    pub(crate) async fn vault_erasure(&self) -> Result<VaultErasure, ControlError> {
+        self.run(|this| {
             let erasure = this
                 .services
                 .view
                 .together(|view| this.engine.vault_erasure(view));
             // A failed read ends the loop here, so the answer is never incomplete.
-            this.drain()?;
-            let _ = reply.send(Ok(erasure));
-        }
-        VaultCommand::Erased(purges) => this.input(Input::VaultErased(purges))?,
+            this.drain().map(|()| erasure)
+        })
+        .await
     }
-    Ok(())
+
+    pub(crate) fn report_vault_erased(&self, purges: BTreeSet<EventId>) {
+        self.post(|this| this.input(Input::VaultErased(purges)));
+    }
 }
 
 /// Returns the vault as one of the devices that may have a version.
-pub(super) fn as_holder(this: &EventLoop) -> Option<PeerStatus> {
+pub(super) fn vault_as_peer(this: &EventLoop) -> Option<PeerStatus> {
     this.services.vault.is_set().then(|| PeerStatus {
         device: VAULT,
         name: p2p_sync_proto::vault::HOLDER.to_owned(),

@@ -7,11 +7,13 @@ use p2p_sync_core::engine::{
     BatchNo, CommandError, CommandId, CopyCheck, CopyDepth, CopyReport, Fact, FolderCommand, Input, Reply,
     StateView as _,
 };
+use p2p_sync_core::rel_path::RelPath;
 use tokio::sync::watch;
 
 use super::{EventLoop, LoopError, Waiting};
-use crate::sync::api::ReplyTo;
-use crate::sync::api::waiting::{CopyStep, WaitCommand};
+use crate::sync::api::waiting::{CopyStep, Outgoing};
+use crate::sync::api::{ControlError, ReplyTo};
+use crate::sync::handle::LoopHandle;
 use crate::watcher::Hint;
 
 /// A check of one file reads no more than this on each member, so that `why` answers at once.
@@ -22,6 +24,75 @@ const MAX_POLLED_BYTES: u64 = 64 << 20;
 pub(super) struct Waits {
     settling: Vec<(Stage, ReplyTo<Option<String>>)>,
     checks: BTreeMap<CommandId, watch::Sender<CopyStep>>,
+}
+
+impl LoopHandle {
+    /// Waits until the changes that the watcher has received are scanned and, with `until_synced`, synced. `scan` adds a full
+    /// scan. Describes the files that could not be read.
+    pub(crate) async fn settle(
+        &self,
+        until_synced: bool,
+        scan: bool,
+    ) -> Result<Option<String>, ControlError> {
+        self.call(move |this, reply| this.settle(until_synced, scan, reply))
+            .await?
+    }
+
+    /// Waits until everything that the engine has recorded so far is durable.
+    pub(crate) async fn wait_until_stored(&self) -> Result<(), ControlError> {
+        let stored = self.call(|this, reply| {
+            this.waits.settling.push((Stage::Stored(this.submitted), reply));
+            Ok(())
+        });
+        stored.await?.map(drop)
+    }
+
+    /// Returns what remains to be sent; `None` if nothing can be. `hurry` ends the watcher's debouncing.
+    pub(crate) async fn outgoing(&self, hurry: bool) -> Option<Outgoing> {
+        let outgoing = self.run(move |this| {
+            if hurry {
+                this.services.watcher.hurry();
+            }
+            Ok(this.outgoing())
+        });
+        outgoing.await.ok()?
+    }
+
+    /// Checks the copies of one file, or of all. Dropping the receiver cancels it.
+    pub(crate) async fn check_copies(
+        &self,
+        path: Option<RelPath>,
+        depth: CopyDepth,
+    ) -> watch::Receiver<CopyStep> {
+        self.start_check(move |this| {
+            let row = path.as_ref().and_then(|path| this.services.view.installed(path));
+            let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);
+            let depth = if is_large { CopyDepth::Records } else { depth };
+            path.map_or(CopyCheck::Folder(depth), |path| CopyCheck::File(path, depth))
+        })
+        .await
+    }
+
+    /// Asks which members still have the files that were withdrawn at these paths.
+    pub(crate) async fn check_withdrawn(&self, paths: Vec<RelPath>) -> watch::Receiver<CopyStep> {
+        self.start_check(|_| CopyCheck::Withdrawn(paths)).await
+    }
+
+    /// The channel is closed if the folder does not run.
+    async fn start_check(
+        &self,
+        check: impl FnOnce(&EventLoop) -> CopyCheck + Send + 'static,
+    ) -> watch::Receiver<CopyStep> {
+        let (steps, receiver) = watch::channel(CopyStep::default());
+        self.send(|this| {
+            let command = FolderCommand::CheckCopies(check(this)).into();
+            let id = this.callers.await_reply(Waiting::Copies);
+            this.waits.checks.insert(id, steps);
+            this.input(Input::Command { id, command })
+        })
+        .await;
+        receiver
+    }
 }
 
 impl Waits {
@@ -46,48 +117,20 @@ enum Stage {
 }
 
 impl EventLoop {
-    pub(super) fn wait_command(&mut self, command: WaitCommand) -> Result<(), LoopError> {
-        match command {
-            WaitCommand::Settle {
-                until_synced,
-                scan,
-                reply,
-            } => {
-                self.services.watcher.hurry();
-                if scan || self.services.is_shared || self.services.watcher.degraded().is_some() {
-                    // Only a full scan finds the changes that the watcher cannot see.
-                    self.hint(Hint::Overflow)?;
-                }
-                self.waits.settling.push((Stage::Scanned { until_synced }, reply));
-            }
-            WaitCommand::Stored(reply) => self.waits.settling.push((Stage::Stored(self.submitted), reply)),
-            WaitCommand::Outgoing { hurry, reply } => {
-                if hurry {
-                    self.services.watcher.hurry();
-                }
-                let _ = reply.send(self.outgoing());
-            }
-            WaitCommand::CheckWithdrawn(paths, steps) => {
-                self.check_copies(CopyCheck::Withdrawn(paths), steps)?
-            }
-            WaitCommand::CheckCopies { path, depth, steps } => {
-                let row = path.as_ref().and_then(|path| self.services.view.installed(path));
-                let is_large = row.is_some_and(|row| row.entry.node.size() > MAX_POLLED_BYTES);
-                let depth = if is_large { CopyDepth::Records } else { depth };
-                let check = path.map_or(CopyCheck::Folder(depth), |path| CopyCheck::File(path, depth));
-                self.check_copies(check, steps)?;
-            }
+    /// See [`LoopHandle::settle`].
+    pub(super) fn settle(
+        &mut self,
+        until_synced: bool,
+        scan: bool,
+        reply: ReplyTo<Option<String>>,
+    ) -> Result<(), LoopError> {
+        self.services.watcher.hurry();
+        if scan || self.services.is_shared || self.services.watcher.degraded().is_some() {
+            // Only a full scan finds the changes that the watcher cannot see.
+            self.hint(Hint::Overflow)?;
         }
+        self.waits.settling.push((Stage::Scanned { until_synced }, reply));
         Ok(())
-    }
-
-    fn check_copies(&mut self, check: CopyCheck, steps: watch::Sender<CopyStep>) -> Result<(), LoopError> {
-        let (id, command) = (
-            self.callers.await_reply(Waiting::Copies),
-            FolderCommand::CheckCopies(check).into(),
-        );
-        self.waits.checks.insert(id, steps);
-        self.input(Input::Command { id, command })
     }
 
     /// Answers the callers whose wait is over. It runs after every event.

@@ -3,18 +3,27 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use p2p_sync_core::engine::{Cause, CommandError, Reply, StateView as _};
+use p2p_sync_core::engine::{Cause, Command, CommandError, Reply, StateView as _};
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::vfs::Root;
 use p2p_sync_platform::ext::OsStrExt as _;
 
-use super::EventLoop;
 use super::commands::answer;
-use crate::sync::api::{Obstacle, ReplyTo, WITHHELD_REASON, WhyAnswer};
+use super::{EventLoop, Waiting};
+use crate::sync::api::{ControlError, Obstacle, ReplyTo, WITHHELD_REASON, WhyAnswer};
+use crate::sync::handle::LoopHandle;
 
 /// Names listed of a directory whose content blocks its removal.
 const MAX_BLOCKERS: usize = 20;
+
+impl LoopHandle {
+    /// Reports what blocks or delays a path.
+    pub(crate) async fn why(&self, path: RelPath) -> Result<WhyAnswer, ControlError> {
+        self.call(|this, reply| this.submit(Command::Why { path }, Waiting::Why(reply)))
+            .await?
+    }
+}
 
 impl EventLoop {
     /// Completes the engine's report about a path. The directory is read by another thread: its disk may be slow.

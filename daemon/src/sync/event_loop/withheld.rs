@@ -15,7 +15,8 @@ use tokio::sync::mpsc;
 use tracing::debug;
 
 use super::{EventLoop, IgnoreState, LoopError, Services};
-use crate::sync::api::{Warning, warning};
+use crate::sync::api::{ControlError, Warning, warning};
+use crate::sync::handle::LoopHandle;
 use crate::sync::tasks::scan::ScanCommand;
 
 /// The first page of the copy, and the directory of the others.
@@ -23,6 +24,20 @@ const FIRST_PAGE: &str = ".p2p-sync/kept-back";
 const PAGES: &str = ".p2p-sync/kept-back.d";
 /// The number of entries that the warning names.
 const MAX_LISTED: usize = 10;
+
+impl LoopHandle {
+    pub(crate) async fn withheld(&self) -> Result<Vec<RelPath>, ControlError> {
+        self.read(|this| this.engine.withheld().cloned().collect()).await
+    }
+
+    /// Releases the entries at and below these paths, or all; returns the outermost of them.
+    pub(crate) async fn release_withheld(
+        &self,
+        paths: Option<Vec<RelPath>>,
+    ) -> Result<Vec<RelPath>, ControlError> {
+        self.run(|this| this.release_withheld(paths)).await
+    }
+}
 
 impl IgnoreState {
     pub(super) fn withheld_warning(engine: &SyncEngine) -> Option<Warning> {
@@ -88,11 +103,7 @@ impl IgnoreState {
 }
 
 impl EventLoop {
-    /// Releases the entries at and below these paths, or all; returns the outermost of them.
-    pub(super) fn release_withheld(
-        &mut self,
-        paths: Option<Vec<RelPath>>,
-    ) -> Result<Vec<RelPath>, LoopError> {
+    fn release_withheld(&mut self, paths: Option<Vec<RelPath>>) -> Result<Vec<RelPath>, LoopError> {
         let is_named = |entry: &&RelPath| {
             paths
                 .as_ref()

@@ -12,10 +12,9 @@ use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_proto::words::{escape, listed};
-use tokio::sync::oneshot;
 
 use super::source::Source;
-use super::{Ask, browsing, lookup};
+use super::{browsing, lookup};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::NameFilter;
 use crate::sync::api::history::{
@@ -66,14 +65,7 @@ impl Availability {
         contents: BTreeSet<Content>,
         limit: Duration,
     ) -> Result<Survey, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.source.ask(Ask::Survey {
-            contents,
-            limit,
-            reply,
-        })?;
-        let (members, answers) = answer.await.map_err(|_| ControlError::Stopping)?;
-        let mut answers = answers.await.map_err(|_| ControlError::Stopping)?;
+        let (members, mut answers) = self.source.handle.find_holders(contents, limit).await?;
         let with_answer = |member: PeerStatus| {
             let holdings = answers.remove(&member.device).unwrap_or_default();
             (member, holdings)
@@ -81,6 +73,7 @@ impl Availability {
         Ok(Survey(members.into_iter().map(with_answer).collect()))
     }
 
+    /// Finds the devices that store these contents.
     pub(crate) async fn locate(&self, contents: BTreeSet<Content>) -> Result<Locations, ControlError> {
         let mut lacking = contents.clone();
         let lacking = self.source.blocking(move |source| {
@@ -195,7 +188,7 @@ impl Availability {
         let this = self.clone();
         let mut stored = self.source.query(move |view| this.stored_deletions(view)).await?;
         // No member could get these from this device anyway.
-        let rules = self.source.ignore_rules().await?;
+        let rules = self.source.handle.ignore_rules().await?;
         stored.retain(|file| !rules.is_ignored(&file.copy.path, false));
         let contents = stored.iter().flat_map(|file| file.contents.iter().copied());
         let mut survey = self.ask_members(contents.collect(), LEAVING_PATIENCE).await?;

@@ -12,106 +12,18 @@ use p2p_sync_core::ids::Dot;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::Entry;
-use tokio::sync::oneshot;
 
 use super::events::Events;
-use super::lookup::path_then;
+use super::lookup::{self, path_then};
 use super::renames::Renamed;
 use super::source::Source;
 use super::tree::Tree;
-use super::{History, lookup};
 use crate::sync::api::ControlError;
-use crate::sync::api::files::{Deleted, FilesCommand, Listed, MAX_MATCHES, NameFilter};
+use crate::sync::api::files::{Deleted, Listed, MAX_MATCHES, NameFilter};
 use p2p_sync_daemon_store::StoreView;
 
 /// Deletions this close before that of their directory count as part of it.
 const SAME_DELETION_MS: u64 = 60_000;
-
-impl History {
-    /// Runs a command in a task of its own. Reads end when their caller has gone.
-    pub(crate) fn browse(self: &Arc<Self>, command: FilesCommand) {
-        let this = Arc::clone(self);
-        tokio::spawn(async move {
-            match command {
-                FilesCommand::Missing(dir, reply) => {
-                    answer(reply, this.tree.missing(dir)).await;
-                }
-                FilesCommand::IgnoredButRecorded(reply) => {
-                    answer(reply, this.inventory.ignored_but_recorded()).await
-                }
-                FilesCommand::Withdrawable(scope, reply) => {
-                    answer(reply, this.inventory.withdrawable(scope)).await
-                }
-                FilesCommand::LocalSize(reply) => answer(reply, this.inventory.local_size()).await,
-                FilesCommand::Backlogs(report, query, reply) => {
-                    answer(reply, this.inventory.backlogs(report, query)).await;
-                }
-                FilesCommand::SavedBy(dots, reply) => {
-                    answer(reply, this.versions.saved_by(dots)).await;
-                }
-                FilesCommand::Search(dir, filter, reply) => {
-                    answer(reply, this.tree.search(dir, filter)).await;
-                }
-                FilesCommand::Before(dir, time, reply) => {
-                    answer(reply, this.tree.before(dir, time)).await;
-                }
-                FilesCommand::Entry {
-                    path,
-                    before,
-                    follows_renames,
-                    reply,
-                } => {
-                    answer(reply, this.tree.entry(path, before, follows_renames)).await;
-                }
-                FilesCommand::Children(dir, before, reply) => {
-                    answer(reply, this.tree.children(dir, before)).await;
-                }
-                FilesCommand::Deleted {
-                    dir,
-                    filter,
-                    skip,
-                    limit,
-                    reply,
-                } => {
-                    answer(reply, this.tree.deleted(dir, filter, skip, limit)).await;
-                }
-                FilesCommand::Locate(contents, reply) => {
-                    answer(reply, this.availability.locate(contents)).await
-                }
-                FilesCommand::ExplainMissing(path, pick, reply) => {
-                    answer(reply, this.availability.explain_pick(path, pick)).await;
-                }
-                FilesCommand::LastCopies(reply) => answer(reply, this.availability.last_copies()).await,
-                FilesCommand::Rewind(command, reply) => this.rewinder.rewind(command, reply).await,
-                FilesCommand::PreviewRestore(path, time, reply) => {
-                    answer(reply, this.rewinder.preview_restore(path, time)).await;
-                }
-                FilesCommand::Open(path, pick, most, reply) => {
-                    answer(reply, this.versions.open_version(path, pick, most)).await;
-                }
-                FilesCommand::BeginUpload(request, reply) => {
-                    answer(reply, this.uploads.begin_upload(request)).await
-                }
-                FilesCommand::FinishUpload(upload, reply) => {
-                    drop(reply.send(this.uploads.finish_upload(*upload).await));
-                }
-                FilesCommand::MakeDirectory(path, reply) => {
-                    drop(reply.send(this.uploads.make_directory(path).await))
-                }
-                FilesCommand::Rename(moves, reply) => drop(reply.send(this.file_actions.rename(moves).await)),
-                FilesCommand::PreviewDelete(paths, reply) => {
-                    answer(reply, this.file_actions.preview_delete(paths)).await
-                }
-                FilesCommand::Delete(paths, state, reply) => {
-                    drop(reply.send(this.file_actions.delete(paths, state).await));
-                }
-                FilesCommand::WaitUntilPublished(path, node, reply) => {
-                    answer(reply, this.uploads.wait_until_published(path, node)).await;
-                }
-            }
-        });
-    }
-}
 
 impl Tree {
     /// Lists the children of a directory that may not be on this device.
@@ -157,14 +69,6 @@ impl Tree {
             .query(move |view| deleted(view, dir.as_ref(), &filter, skip, limit, &source))
             .await
     }
-}
-
-pub(super) async fn answer<T>(mut reply: oneshot::Sender<T>, work: impl Future<Output = T>) {
-    let result = tokio::select! {
-        () = reply.closed() => return,
-        result = work => result,
-    };
-    let _ = reply.send(result);
 }
 
 pub(super) fn listed(entries: BTreeMap<RelPath, Option<Entry>>) -> Vec<Listed> {

@@ -7,24 +7,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::sync::api::selection::Amount;
-use p2p_sync_core::engine::{EvictionReport, ExcludeRequest};
+use p2p_sync_core::engine::ExcludeRequest;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::Installed;
+use p2p_sync_core::tree::{Installed, Node};
 use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
 use p2p_sync_folder::installer::{KnownFile, Survey};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_platform::process;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
+use super::parts;
 pub(crate) use super::parts::Selection;
 use super::source::Source;
-use super::{Ask, parts};
-use crate::sync::api::selection::{LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
-use crate::sync::api::{ControlError, ReplyTo};
+use crate::sync::api::selection::{Amount, LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
+use crate::sync::api::{ControlError, run_to_end};
 
 /// Paths of one directory that are removed at once: they are kept in memory, at about 300 bytes each.
 const MAX_PATHS: usize = 1 << 20;
@@ -34,21 +33,6 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const PAUSE: Duration = Duration::from_millis(2_500);
 
 type Steps = mpsc::Sender<Result<LeaveStep, ControlError>>;
-
-/// A request to the event loop about selective sync or the ignore rules.
-#[derive(Debug)]
-pub(crate) enum SelectionAsk {
-    /// Exclude directories; answered when the eviction has ended.
-    Exclude(ExcludeRequest, ReplyTo<EvictionReport>),
-    /// Return the files and bytes that the eviction has removed so far.
-    Progress(oneshot::Sender<(u64, u64)>),
-    /// End exclusions; answered when that is durable.
-    Include(Vec<RelPath>, ReplyTo<()>),
-    /// Read the ignore patterns again.
-    ReloadRules,
-    /// Show why a version of the group's ignore file is missing; `None` if all are stored.
-    GroupRulesMissing(Option<String>),
-}
 
 /// Lists, excludes and includes directories.
 #[derive(Debug, Clone)]
@@ -64,22 +48,14 @@ impl SelectiveSync {
     }
 
     /// Lists a directory of the group's folder.
-    pub(crate) fn list_parts(&self, dir: Option<RelPath>, selection: Selection, reply: ReplyTo<Parts>) {
-        let this = self.clone();
-        tokio::spawn(async move {
-            let list = move |source: &Source| {
-                let parts = source.read(|view| {
-                    Ok(parts::list(
-                        view,
-                        &selection,
-                        source.installer.folder(),
-                        dir.as_ref(),
-                    ))
-                })?;
-                parts.ok_or(ControlError::NoDirectory { path: dir })
-            };
-            let _ = reply.send(this.source.blocking(list).await);
-        });
+    pub(crate) async fn list(&self, dir: Option<RelPath>) -> Result<Parts, ControlError> {
+        let selection = self.source.handle.selection().await?;
+        let list = move |source: &Source| {
+            let folder = source.installer.folder();
+            let parts = source.read(|view| Ok(parts::list(view, &selection, folder, dir.as_ref())))?;
+            parts.ok_or(ControlError::NoDirectory { path: dir })
+        };
+        self.source.blocking(list).await
     }
 
     /// Excludes directories and reports the progress of their removal.
@@ -93,6 +69,7 @@ impl SelectiveSync {
     }
 
     async fn run_leave_out(&self, dirs: Vec<RelPath>, steps: &Steps) -> Result<LeaveStep, ControlError> {
+        self.source.handle.may_choose().await?;
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
         let surveyed = dirs.clone();
         let request = self
@@ -130,33 +107,30 @@ impl SelectiveSync {
         request: ExcludeRequest,
         steps: &Steps,
     ) -> Result<(LeaveStep, Vec<KnownFile>), ControlError> {
-        let (reply, mut ended) = oneshot::channel();
-        self.source
-            .ask(Ask::Selection(SelectionAsk::Exclude(request, reply)))?;
-        let (mut total, mut removed) = (LeaveStep::default(), Vec::new());
+        let mut ended = std::pin::pin!(self.source.handle.exclude(request));
+        let mut total = LeaveStep::default();
         let report = loop {
-            if let Ok(end) = timeout(REPORT_INTERVAL, &mut ended).await {
-                break end.map_err(|_| ControlError::Stopping)??;
+            if let Ok(report) = timeout(REPORT_INTERVAL, &mut ended).await {
+                break report?;
             }
-            let (reply, progress) = oneshot::channel();
-            self.source.ask(Ask::Selection(SelectionAsk::Progress(reply)))?;
-            let (files, bytes) = progress.await.map_err(|_| ControlError::Stopping)?;
-            // There are none before the first removal, and again after the last.
-            if files > 0 {
-                total.removed = Amount { files, bytes };
+            let removed = self.source.handle.evicted().await?;
+            // The engine forgets an eviction when it ends, which may be before its reply.
+            if removed.files >= total.removed.files {
+                total.removed = removed;
             }
             // The caller may have gone, or be slow.
             let _ = steps.try_send(Ok(total.clone()));
         };
+        let known = |(path, node, fingerprint): (_, Node, _)| KnownFile {
+            path,
+            content: node.content(),
+            fingerprint,
+        };
+        let removed: Vec<KnownFile> = report.removed.into_iter().map(known).collect();
         total.removed = Amount::default();
-        for (path, node, fingerprint) in report.removed {
-            total.removed.add(fingerprint.size);
-            removed.push(KnownFile {
-                path,
-                content: node.content(),
-                fingerprint,
-            });
-        }
+        removed
+            .iter()
+            .for_each(|file| total.removed.add(file.fingerprint.size));
         total.obstacles_total = report.obstacles.len() as u64;
         let named = report.obstacles.into_iter().take(MAX_NAMED);
         total.obstacles = named.map(|(path, reason)| Obstacle { path, reason }).collect();
@@ -164,14 +138,13 @@ impl SelectiveSync {
     }
 
     /// Includes directories again.
-    pub(crate) fn take_in(&self, dirs: Vec<RelPath>, selection: Selection, reply: ReplyTo<TakenIn>) {
+    pub(crate) async fn take_in(&self, dirs: Vec<RelPath>) -> Result<TakenIn, ControlError> {
         let this = self.clone();
-        tokio::spawn(async move {
-            let _ = reply.send(this.run_take_in(dirs, selection).await);
-        });
+        run_to_end(async move { this.run_take_in(dirs).await }).await
     }
 
-    async fn run_take_in(&self, dirs: Vec<RelPath>, selection: Selection) -> Result<TakenIn, ControlError> {
+    async fn run_take_in(&self, dirs: Vec<RelPath>) -> Result<TakenIn, ControlError> {
+        let selection = self.source.handle.selection().await?;
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
         let (named, mut out) = (dirs.clone(), selection.dirs.clone());
         if selection.included.is_some() {
@@ -190,10 +163,7 @@ impl SelectiveSync {
             Ok(taken)
         };
         let mut taken = self.source.blocking(check).await?;
-        let (reply, stored) = oneshot::channel();
-        self.source
-            .ask(Ask::Selection(SelectionAsk::Include(dirs.clone(), reply)))?;
-        stored.await.map_err(|_| ControlError::Stopping)??;
+        self.source.handle.include(dirs.clone()).await?;
         self.source
             .blocking(move |source| {
                 remove_patterns(source, &dirs)?;
@@ -326,5 +296,6 @@ fn remove_patterns(source: &Source, dirs: &[RelPath]) -> Result<(), ControlError
         path: own_dir::resolve(folder, IGNORE_FILE),
         source: error,
     })?;
-    source.ask(Ask::Selection(SelectionAsk::ReloadRules))
+    source.handle.reload_rules();
+    Ok(())
 }

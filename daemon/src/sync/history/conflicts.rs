@@ -21,14 +21,14 @@ use p2p_sync_core::tree::{Entry, Fingerprint, Node};
 use p2p_sync_folder::installer::{Installer, Kept};
 use p2p_sync_proto::conflict::split_name;
 
+use super::lookup;
 use super::merging::Merges;
 use super::source::Source;
 use super::source::writing::done;
-use super::{Ask, lookup};
 use crate::sync::api::history::{
     Conflict, ConflictChoice, ConflictPage, ConflictVersion, ConflictsWanted, NewFile, OwnFile,
 };
-use crate::sync::api::{ControlError, ReplyTo};
+use crate::sync::api::{ControlError, run_to_end};
 use p2p_sync_daemon_store::StoreView;
 
 /// Names that are tried for a copy that becomes a file of its own.
@@ -96,17 +96,7 @@ pub(crate) struct Conflicts {
 }
 
 impl Conflicts {
-    /// Answers which conflicts there are.
-    pub(crate) fn list(&self, wanted: ConflictsWanted, reply: ReplyTo<ConflictPage>) {
-        let this = self.clone();
-        tokio::spawn(async move {
-            let page = this.conflict_page(wanted).await;
-            // The caller may have gone.
-            let _ = reply.send(page);
-        });
-    }
-
-    async fn conflict_page(&self, wanted: ConflictsWanted) -> Result<ConflictPage, ControlError> {
+    pub(crate) async fn list(&self, wanted: ConflictsWanted) -> Result<ConflictPage, ControlError> {
         let mut page = self
             .source
             .blocking(move |source| source.read(|view| Ok(page(view, &source.old_versions, &wanted))))
@@ -120,16 +110,16 @@ impl Conflicts {
         Ok(page)
     }
 
-    /// Does what its user decided about a conflict.
-    pub(crate) fn settle(&self, choice: ConflictChoice, reply: ReplyTo<Vec<OwnFile>>) {
+    /// Carries out a user's decision about a conflict; returns the files that copies became.
+    pub(crate) async fn settle(&self, choice: ConflictChoice) -> Result<Vec<OwnFile>, ControlError> {
         let this = self.clone();
-        tokio::spawn(async move {
-            let result = this.run_settle(choice).await;
-            let _ = reply.send(result);
-        });
+        run_to_end(async move { this.run_settle(choice).await }).await
     }
 
     async fn run_settle(&self, choice: ConflictChoice) -> Result<Vec<OwnFile>, ControlError> {
+        for path in std::iter::once(&choice.path).chain(choice.own.iter().map(|own| &own.path)) {
+            self.source.handle.may_write(path.clone()).await?;
+        }
         let _permit = self.source.begin_restore()?;
         let choice = Arc::new(choice);
         let plan = {
@@ -164,7 +154,8 @@ impl Conflicts {
         }
         let changed = plan.puts.iter().chain(&plan.removals);
         self.source
-            .ask(Ask::Rescan(changed.map(|job| job.path.clone()).collect()))?;
+            .handle
+            .scan_paths(changed.map(|job| job.path.clone()).collect());
         self.source.recorded(&choice.path, &plan.gone, plan.node).await?;
         Ok(plan.own)
     }

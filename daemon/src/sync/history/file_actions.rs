@@ -15,13 +15,11 @@ use p2p_sync_core::tree::Fingerprint;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::{Installer, RestoreOutcome, untracked_move};
 use p2p_sync_folder::vfs::{Root, is_dir_fingerprint};
-use tokio::sync::oneshot;
 
-use super::Ask;
 use super::source::Source;
 use super::uploads::Uploads;
-use crate::sync::api::ControlError;
 use crate::sync::api::files::{DeletePreview, UploadError};
+use crate::sync::api::{ControlError, run_to_end};
 use p2p_sync_daemon_store::StoreView;
 
 /// Bounds the time between the first check and the change.
@@ -64,8 +62,14 @@ pub(crate) struct FileActions {
 }
 
 impl FileActions {
+    /// Moves each entry to its new path.
     pub(crate) async fn rename(&self, moves: Vec<(RelPath, RelPath)>) -> Result<(), UploadError> {
-        let rules = self.source.ignore_rules().await?;
+        let this = self.clone();
+        run_to_end(async move { this.move_entries(moves).await }).await
+    }
+
+    async fn move_entries(&self, moves: Vec<(RelPath, RelPath)>) -> Result<(), UploadError> {
+        let rules = self.source.handle.ignore_rules().await?;
         let (mut jobs, mut room) = (Vec::<InstallJob>::new(), MAX_ENTRIES);
         for (from, to) in &moves {
             if jobs.iter().any(|job| job.path == *to) {
@@ -90,13 +94,13 @@ impl FileActions {
         }
         if let Some(dir) = to.parent().filter(|_| to.parent() != from.parent()) {
             let is_dir = matches!(self.uploads.existing(dir.clone()).await, Ok(Some(found)) if is_dir_fingerprint(&found));
-            if !is_dir || self.source.cause(dir.clone()).await? != Cause::InSync {
+            if !is_dir || self.source.driver.cause(dir.clone()).await? != Cause::InSync {
                 return Err(refusal(&from, format!("{dir} is not a synced directory")));
             }
         }
         // A file that has not arrived yet also has its name.
         let is_free = matches!(
-            self.source.cause(to.clone()).await?,
+            self.source.driver.cause(to.clone()).await?,
             Cause::Unknown | Cause::Deleted
         );
         if !is_free || self.uploads.existing(to.clone()).await?.is_some() {
@@ -134,7 +138,13 @@ impl FileActions {
         })
     }
 
+    /// Deletes paths if they still have the state of a preview.
     pub(crate) async fn delete(&self, paths: Vec<RelPath>, state: String) -> Result<(), UploadError> {
+        let this = self.clone();
+        run_to_end(async move { this.delete_entries(paths, state).await }).await
+    }
+
+    async fn delete_entries(&self, paths: Vec<RelPath>, state: String) -> Result<(), UploadError> {
         let tree = self.deletable_subtrees(&paths).await?;
         match &paths[..] {
             [path] if tree.state() != state => {
@@ -169,7 +179,7 @@ impl FileActions {
 
     async fn deletable_subtree(&self, top: &RelPath, room: &mut usize) -> Result<Subtree, UploadError> {
         let tree = self
-            .synced_subtree(top, &self.source.ignore_rules().await?, room)
+            .synced_subtree(top, &self.source.handle.ignore_rules().await?, room)
             .await?;
         if let Some(path) = tree.ignored.keys().next() {
             return Err(refusal(
@@ -177,9 +187,7 @@ impl FileActions {
                 format!("{path} is ignored, so it could not be restored; use a file manager"),
             ));
         }
-        let (reply, answer) = oneshot::channel();
-        self.source.ask(Ask::KeepsVersions(reply))?;
-        if !answer.await.map_err(|_| ControlError::Stopping)? {
+        if !self.source.handle.keeps_versions().await? {
             return Err(refusal(
                 top,
                 "this device keeps no old versions, so it could not be restored",
@@ -219,7 +227,7 @@ impl FileActions {
             .await?;
         if let Some(path) = unsynced {
             // On a disk with coarse times, a fresh file's record is provisional until the next scan.
-            self.source.ask(Ask::Rescan(tree.entries.into_keys().collect()))?;
+            self.source.handle.scan_paths(tree.entries.into_keys().collect());
             return Err(not_synced(&path));
         }
         if is_paused {
@@ -247,7 +255,8 @@ impl FileActions {
         let outcomes = self.source.change(jobs).await?;
         let targets = outcomes.iter().map(|(job, _)| job.path.clone());
         self.source
-            .ask(Ask::Rescan(targets.chain(sources.clone()).collect()))?;
+            .handle
+            .scan_paths(targets.chain(sources.clone()).collect());
         let is_partial = outcomes
             .iter()
             .any(|(_, outcome)| *outcome == RestoreOutcome::Done);

@@ -27,12 +27,10 @@ use p2p_sync_folder::clock;
 use p2p_sync_folder::ignore_rules::register_git_dir;
 use p2p_sync_folder::installer::{RestoreOutcome, removal};
 use p2p_sync_platform::ext::OsStrExt as _;
-use tokio::sync::oneshot;
+use tokio::runtime::Handle;
 
 use self::objects::ObjectStore;
 use self::survey::{Row, Survey, names_refs};
-use super::Ask;
-use super::choice::SelectionAsk;
 use super::source::Source;
 use crate::sync::api::ControlError;
 
@@ -153,7 +151,7 @@ impl GitRepair {
         locks: &UserLocks,
     ) -> Result<Findings, CheckError> {
         if register_git_dir(self.source.installer.folder(), dir.path())? {
-            self.source.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
+            self.source.handle.reload_rules();
             return Err(CheckError::Changing);
         }
         let survey = self
@@ -186,7 +184,7 @@ impl GitRepair {
                 objects: self.on_disk(&objects),
                 is_sha256: repository.roots().first().is_some_and(|id| id.len() == 64),
                 shallow: repository.shallow(),
-                is_stopping: &|| self.source.asks.is_closed(),
+                is_stopping: &|| self.source.handle.check_running().is_err(),
                 scratch: OnceCell::new(),
             };
             let check = Check {
@@ -223,13 +221,9 @@ impl GitRepair {
 
     fn change_repository(&self, jobs: Vec<InstallJob>) -> Result<(), CheckError> {
         let paths = jobs.iter().map(|job| job.path.clone()).collect();
-        let (reply, answer) = oneshot::channel();
-        self.source.ask(Ask::Change { jobs, reply })?;
-        let outcomes = answer
-            .blocking_recv()
-            .map_err(|_| ControlError::Stopping)?
-            .map_err(CheckError::Failed)?;
-        self.source.ask(Ask::Rescan(paths))?;
+        let changed = self.source.handle.change_files(jobs);
+        let outcomes = Handle::current().block_on(changed)?.map_err(CheckError::Failed)?;
+        self.source.handle.scan_paths(paths);
         outcomes.into_iter().try_for_each(|outcome| match outcome {
             RestoreOutcome::Done => Ok(()),
             RestoreOutcome::ContentMissing => Err(CheckError::Changing),
@@ -434,7 +428,7 @@ impl Check<'_> {
             expect,
             action: InstallAction::Put { entry, keep: true },
         }]);
-        self.git.source.ask(Ask::Drop(content))?;
+        self.git.source.handle.discard_content(content);
         written
     }
 

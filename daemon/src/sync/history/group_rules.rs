@@ -8,8 +8,6 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_folder::ignore_rules::GroupVersions;
 use tokio::sync::watch;
 
-use super::Ask;
-use super::choice::SelectionAsk;
 use super::source::Source;
 use crate::sync::api::ControlError;
 use p2p_sync_daemon_support::backoff::next_wait;
@@ -44,10 +42,7 @@ impl GroupRules {
                 let CurrentRules { versions, keeps_old } = current.borrow_and_update().clone();
                 let failure = this.store_versions(versions, !keeps_old).await.err();
                 let reason = failure.as_ref().map(|error| p2p_sync_folder::error_chain(error));
-                // The loop is gone only at shutdown.
-                let _ = this
-                    .source
-                    .ask(Ask::Selection(SelectionAsk::GroupRulesMissing(reason)));
+                this.source.handle.report_missing_group_rules(reason);
                 drop(this);
                 tokio::select! {
                     changed = current.changed() => match changed {
@@ -79,7 +74,7 @@ impl GroupRules {
         {
             self.with_group_versions(move |store| store.retain(&current))
                 .await?;
-            self.source.ask(Ask::Selection(SelectionAsk::ReloadRules))?;
+            self.source.handle.reload_rules();
         }
         result
     }
@@ -95,7 +90,8 @@ impl GroupRules {
             store.add(&text)
         })
         .await?;
-        self.source.ask(Ask::Selection(SelectionAsk::ReloadRules))
+        self.source.handle.reload_rules();
+        Ok(())
     }
 
     async fn with_group_versions<T: Send + 'static>(

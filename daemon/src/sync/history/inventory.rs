@@ -40,7 +40,7 @@ impl Inventory {
     pub(crate) async fn local_size(&self) -> Result<LocalSize, ControlError> {
         let mut size = self.source.query(installed_size).await?;
         let of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
-        if let Ok(rules) = self.source.ignore_rules().await
+        if let Ok(rules) = self.source.handle.ignore_rules().await
             && rules.patterns().iter().any(of_group)
         {
             let ignored = self
@@ -56,7 +56,7 @@ impl Inventory {
     /// Lists the first ignored files that the ledger has, and counts all. Asks the rules, not the
     /// installed rows, which learn of a new rule only gradually.
     pub(crate) async fn ignored_but_recorded(&self) -> Result<(Vec<RelPath>, u64), ControlError> {
-        let rules = self.source.ignore_rules().await?;
+        let rules = self.source.handle.ignore_rules().await?;
         self.fold_live((Vec::new(), 0), move |(named, total), view, path| {
             if rules.is_ignored(path, false) && file_size(view, path).is_some() {
                 named.extend((named.len() < MAX_NAMED).then(|| path.clone()));

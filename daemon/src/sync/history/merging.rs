@@ -9,33 +9,13 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Entry;
 use p2p_sync_folder::error_chain;
-use tokio::sync::oneshot;
 
-use super::browsing::answer;
 use super::conflicts::check;
+use super::lookup;
 use super::merge_program::{Mergers, Program, Sides};
 use super::source::{Source, read_part};
-use super::{Ask, lookup};
+use crate::sync::api::ControlError;
 use crate::sync::api::history::{ConflictChoice, NewFile};
-use crate::sync::api::{ControlError, ReplyTo};
-
-/// A merge task's request to the engine.
-#[derive(Debug)]
-pub(crate) enum MergeAsk {
-    /// Approve a change; answered when it may be written.
-    Begin {
-        change: MergeChange,
-        reply: ReplyTo<MergeWrite>,
-    },
-    /// The approved change of this file was not written.
-    Cancel(RelPath),
-    /// An automatic merge has ended.
-    Finish(MergePlan, Result<(), MergeError>),
-    /// Return the file of the merge with this version id.
-    PathOf(String, oneshot::Sender<Option<RelPath>>),
-    /// Check that a change of this file would be published.
-    MayWrite(RelPath, ReplyTo<()>),
-}
 
 /// Carries out, lists and undoes merges.
 #[derive(Debug, Clone)]
@@ -65,10 +45,7 @@ impl Merges {
             if let Err(reason) = result {
                 tracing::debug!(path = %plan.path(), %reason, "A conflict was not merged");
             }
-            // The event loop is gone only at shutdown.
-            let _ = this
-                .source
-                .ask(Ask::Merge(Box::new(MergeAsk::Finish(plan, result))));
+            this.source.handle.finish_merge(plan, result);
         });
     }
 
@@ -100,18 +77,13 @@ impl Merges {
         }
     }
 
-    /// Runs the file's merge program for a user. Answers with its name and the choice that resolves the conflict; `None` if
-    /// the file has no program, or not all versions are available files.
-    pub(crate) fn merge_with_program(&self, path: RelPath, reply: ReplyTo<Option<(String, ConflictChoice)>>) {
-        let this = self.clone();
-        // The program ends when its caller has gone.
-        tokio::spawn(async move { answer(reply, this.choose_by_program(path)).await });
-    }
-
-    async fn choose_by_program(
+    /// Runs the file's merge program for a user, and ends it if the caller goes. Returns its name and the choice that resolves the
+    /// conflict; `None` if the file has no program, or not all versions are available files.
+    pub(crate) async fn choose_by_program(
         &self,
         path: RelPath,
     ) -> Result<Option<(String, ConflictChoice)>, ControlError> {
+        self.source.handle.may_write(path.clone()).await?;
         let Some(program) = self.mergers.program(&path) else {
             return Ok(None);
         };
@@ -147,7 +119,7 @@ impl Merges {
             let base = step.base.as_ref().and_then(bytes).unwrap_or_default();
             let theirs = bytes(&step.theirs).ok_or(ControlError::NotAtHand)?;
             let merged = tokio::select! {
-                () = self.source.asks.closed() => return Err(ControlError::Stopping),
+                () = self.source.handle.closed() => return Err(ControlError::Stopping),
                 merged = Arc::clone(program).merge(plan.path(), Sides { base, ours, theirs }) => merged,
             };
             ours = merged.map_err(|error| ControlError::NotMerged {
@@ -188,11 +160,10 @@ impl Merges {
         first: Vec<InstallJob>,
     ) -> Result<(), ControlError> {
         let path = change.path().clone();
-        let write = self.ask_engine(|reply| MergeAsk::Begin { change, reply }).await?;
-        let MergeWrite { copies, job, .. } = write.map_err(|error| match error {
-            ControlError::Command(CommandError::Merge(error)) => refusal(&path, error),
-            other => other,
-        })?;
+        let MergeWrite { copies, job, .. } = match self.source.handle.begin_merge(change).await {
+            Err(ControlError::Command(CommandError::Merge(error))) => return Err(refusal(&path, error)),
+            approved => approved?,
+        };
         let written = async {
             let unchanged = move |source: &Source| {
                 copies
@@ -204,25 +175,15 @@ impl Merges {
             self.source.put_files(bytes, vec![job]).await
         };
         let written = written.await;
-        // After these two errors the file may have been written all the same.
+        // After these errors the file may have been written all the same.
         if !matches!(
             written,
-            Ok(()) | Err(ControlError::Stopping | ControlError::Read(_))
+            Ok(()) | Err(ControlError::Stopping | ControlError::Failed(_) | ControlError::Read(_))
         ) {
-            self.source
-                .ask(Ask::Merge(Box::new(MergeAsk::Cancel(path.clone()))))?;
+            self.source.handle.cancel_merge(path.clone());
         }
-        self.source.ask(Ask::Rescan(vec![path]))?;
+        self.source.handle.scan_paths(vec![path]);
         written
-    }
-
-    pub(super) async fn ask_engine<T>(
-        &self,
-        ask: impl FnOnce(oneshot::Sender<T>) -> MergeAsk,
-    ) -> Result<T, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.source.ask(Ask::Merge(Box::new(ask(reply))))?;
-        answer.await.map_err(|_| ControlError::Stopping)
     }
 }
 

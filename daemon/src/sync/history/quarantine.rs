@@ -18,51 +18,21 @@ use p2p_sync_core::ids::{ContentHash, Dot};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::installer::{Kept, KeptFile};
-use tokio::sync::oneshot;
 
-use super::browsing::answer;
 use super::events::Events;
+use super::lookup;
 use super::rewind::Rewinder;
-use super::source::Source;
-use super::source::settling;
-use super::{Ask, lookup};
+use super::source::{Source, settling};
 use crate::sync::api::history::{
     Accepted, Dropped, PathVersion, QuarantinePage, QuarantinePlace, Quarantined, RestoreStep,
 };
-use crate::sync::api::{ControlError, ReplyTo, blocking};
+use crate::sync::api::{ControlError, blocking, run_to_end};
 use p2p_sync_daemon_store::{StoreView, StoreWriter};
 
 /// Mentions read at once.
 const ROWS: usize = 256;
 /// Mentions read for one page; after that the page ends with what was found.
 const MAX_LOOKED_AT: usize = 10_000;
-
-/// A user's decision about the held entries at and below a path; `None`: all.
-#[derive(Debug)]
-pub(crate) struct HeldDecision {
-    pub(crate) within: Option<RelPath>,
-    pub(crate) accept: bool,
-}
-
-impl HeldDecision {
-    /// Passes the decision to the engine, unless another version than the held one is wanted; returns the paths that it concerns.
-    async fn apply(self, source: &Arc<Source>, wanted: Option<String>) -> Result<Vec<RelPath>, ControlError> {
-        if let Some(id) = wanted {
-            let path = self.within.clone().ok_or_else(no_path)?;
-            let is_installed = move |view: &StoreView| {
-                let versions = of_path(view, &path);
-                let version = &versions[by_id(&versions, &path, &id)?..][..1];
-                Ok(stand(view, &settling::places(view, &path, version), version))
-            };
-            if !source.blocking(move |source| source.read(is_installed)).await? {
-                return Ok(Vec::new());
-            }
-        }
-        let (reply, answer) = oneshot::channel();
-        source.ask(Ask::DecideHeld(self, reply))?;
-        answer.await.map_err(|_| ControlError::Stopping)?
-    }
-}
 
 /// Lists, accepts and drops the versions in quarantine.
 #[derive(Debug, Clone)]
@@ -73,37 +43,54 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    /// Answers what is in quarantine.
-    pub(crate) fn list(&self, after: Option<QuarantinePlace>, limit: usize, reply: ReplyTo<QuarantinePage>) {
-        let this = self.clone();
-        tokio::spawn(async move {
-            let page = this
+    /// Lists at most `limit` versions, from the one after a place.
+    pub(crate) async fn list(
+        &self,
+        after: Option<QuarantinePlace>,
+        limit: usize,
+    ) -> Result<QuarantinePage, ControlError> {
+        let list =
+            move |source: &Source| source.read(|view| Ok(page(view, &source.old_versions, after, limit)));
+        self.source.blocking(list).await
+    }
+
+    /// Passes a decision about the held entries at and below a path, or all, to the engine, unless another version than the held
+    /// one is wanted. Returns the paths that it concerns.
+    async fn decide_held(
+        &self,
+        within: Option<RelPath>,
+        wanted: Option<String>,
+        accept: bool,
+    ) -> Result<Vec<RelPath>, ControlError> {
+        if let Some(id) = wanted {
+            let path = within.clone().ok_or_else(no_path)?;
+            let is_installed = move |view: &StoreView| {
+                let versions = of_path(view, &path);
+                let version = &versions[by_id(&versions, &path, &id)?..][..1];
+                Ok(stand(view, &settling::places(view, &path, version), version))
+            };
+            if !self
                 .source
-                .blocking(move |source| {
-                    source.read(|view| Ok(page(view, &source.old_versions, after, limit)))
-                })
-                .await;
-            // The caller may have gone.
-            let _ = reply.send(page);
-        });
+                .blocking(move |source| source.read(is_installed))
+                .await?
+            {
+                return Ok(Vec::new());
+            }
+        }
+        self.source.handle.decide_held(within, accept).await
     }
 
-    /// Restores a version in quarantine, and lists it no more.
-    pub(crate) fn accept(&self, path: Option<RelPath>, wanted: Option<String>, reply: ReplyTo<Accepted>) {
-        let this = self.clone();
-        tokio::spawn(async move { answer(reply, this.run_accept(path, wanted)).await });
-    }
-
-    async fn run_accept(
+    /// Restores the newest or the wanted version of a path, and lists it no more. Without a path, accepts all held entries.
+    pub(crate) async fn accept(
         &self,
         path: Option<RelPath>,
         wanted: Option<String>,
     ) -> Result<Accepted, ControlError> {
-        let decision = HeldDecision {
-            within: path.clone(),
-            accept: true,
-        };
-        let held = decision.apply(&self.source, wanted.clone()).await?;
+        match path.clone() {
+            Some(path) => self.source.handle.may_write(path).await?,
+            None => self.source.handle.may_restore().await?,
+        }
+        let held = self.decide_held(path.clone(), wanted.clone(), true).await?;
         if !held.is_empty() {
             let read = move |source: &Source| {
                 source.read(|view| Ok(accepted(view, &source.old_versions, path, held)))
@@ -112,7 +99,10 @@ impl Quarantine {
             self.settle(settled).await?;
             return Ok(accepted);
         }
-        let path = path.ok_or_else(no_path)?;
+        self.accept_version(path.ok_or_else(no_path)?, wanted).await
+    }
+
+    async fn accept_version(&self, path: RelPath, wanted: Option<String>) -> Result<Accepted, ControlError> {
         self.undone(&path).await?;
         let _permit = self.source.begin_restore()?;
         let (version, settled, is_contained) = {
@@ -162,7 +152,7 @@ impl Quarantine {
         if versions.is_empty() {
             return Err(nothing(path));
         }
-        let cause = self.source.cause(path.clone()).await?;
+        let cause = self.source.driver.cause(path.clone()).await?;
         let is_held =
             matches!(cause, Cause::Parked { reason: Some(reason), .. } if reason == QUARANTINE_HELD);
         if is_held || self.source.settled(places.clone()).await? {
@@ -184,34 +174,29 @@ impl Quarantine {
         .await
     }
 
-    /// Forgets the bytes of versions in quarantine, and lists them no more.
-    pub(crate) fn drop_quarantined(
+    /// Deletes the bytes of the wanted or of all versions of a path, and lists them no more.
+    pub(crate) async fn drop_versions(
         &self,
         path: Option<RelPath>,
         wanted: Option<String>,
-        reply: ReplyTo<Dropped>,
-    ) {
+    ) -> Result<Dropped, ControlError> {
         let this = self.clone();
-        tokio::spawn(async move {
-            let result = this.run_drop(path, wanted).await;
-            let _ = reply.send(result);
-        });
+        run_to_end(async move { this.run_drop(path, wanted).await }).await
     }
 
     async fn run_drop(&self, path: Option<RelPath>, wanted: Option<String>) -> Result<Dropped, ControlError> {
-        let decision = HeldDecision {
-            within: path.clone(),
-            accept: false,
-        };
         // Held entries only become ordinary quarantined versions: a repository or a missing file may still need their bytes.
-        let held = decision.apply(&self.source, wanted.clone()).await?.len() as u64;
+        let held = self.decide_held(path.clone(), wanted.clone(), false).await?.len() as u64;
         if held > 0 {
             return Ok(Dropped {
                 held,
                 ..Dropped::default()
             });
         }
-        let path = path.ok_or_else(no_path)?;
+        self.erase(path.ok_or_else(no_path)?, wanted).await
+    }
+
+    async fn erase(&self, path: RelPath, wanted: Option<String>) -> Result<Dropped, ControlError> {
         self.undone(&path).await?;
         let of = path.clone();
         let read = move |source: &Source| {

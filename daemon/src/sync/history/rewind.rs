@@ -19,16 +19,15 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::file_set::is_locked;
 use p2p_sync_folder::vfs::Root;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use self::facts::Known;
-use super::Ask;
 use super::availability::Availability;
 use super::source::Source;
 use super::source::settling::PATIENCE;
-use crate::sync::api::rewind::{RewindAsk, RewindCommand, Rewound};
-use crate::sync::api::{ControlError, ReplyTo};
+use crate::sync::api::rewind::{RewindCommand, Rewound};
+use crate::sync::api::{ControlError, run_to_end};
+use crate::sync::handle::LoopHandle;
 
 /// How often a rewind waits [`PATIENCE`] for local changes to be published. A program may write for ever.
 const MAX_WAITS: usize = 15;
@@ -41,32 +40,32 @@ pub(crate) struct Rewinder {
 }
 
 /// Marks the changes that are published until it is dropped.
-struct RewindMark<'r>(&'r Rewinder);
+struct RewindMark<'r>(&'r LoopHandle);
 
 impl Drop for RewindMark<'_> {
     fn drop(&mut self) {
-        let _ = self.0.source.ask(Ask::Rewind(RewindAsk::SetRewinding(None)));
+        self.0.set_rewinding(None);
     }
 }
 
 impl Rewinder {
     /// Runs a command. If its caller goes, it ends between two batches of steps.
-    pub(crate) async fn rewind(&self, command: RewindCommand, reply: ReplyTo<Rewound>) {
-        let result = self.run(command, &|| reply.is_closed()).await;
-        let _ = reply.send(result);
-    }
-
-    async fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> RewindAsk) -> Result<T, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.source.ask(Ask::Rewind(ask(reply)))?;
-        answer.await.map_err(|_| ControlError::Stopping)
+    pub(crate) async fn rewind(&self, command: RewindCommand) -> Result<Rewound, ControlError> {
+        let (this, caller) = (self.clone(), Arc::new(()));
+        let waiting = Arc::downgrade(&caller);
+        let result =
+            run_to_end(async move { this.run(command, &|| waiting.strong_count() == 0).await }).await;
+        drop(caller);
+        result
     }
 
     /// Waits until the local changes so far are in the ledger, but not for a long download.
     async fn publish(&self) -> Result<(), ControlError> {
         for _ in 0..MAX_WAITS {
-            if timeout(PATIENCE, self.ask(RewindAsk::Settle)).await.is_ok()
-                || !self.ask(RewindAsk::IsPublishing).await?
+            if timeout(PATIENCE, self.source.handle.wait_for_rewind())
+                .await
+                .is_ok()
+                || !self.source.handle.is_publishing().await?
             {
                 break;
             }
@@ -82,7 +81,7 @@ impl Rewinder {
         let permit = (!command.dry_run).then(|| self.source.begin_restore());
         let _permit = permit.transpose()?;
         self.publish().await?;
-        let unsettled = self.ask(RewindAsk::Unsettled).await??;
+        let unsettled = self.source.handle.unsettled().await?;
         selection::check_recorded(&command, &unsettled)?;
         let (source, missing) = (Arc::clone(&self.source), unsettled.missing.clone());
         let command = Arc::new(command);
@@ -106,7 +105,7 @@ impl Rewinder {
             let planned = (!held.is_empty()).then(|| result.plan.clone());
             if planned.is_some() {
                 changes = self.restore_held(changes, &unsettled, held).await?;
-                known = Known::new(&self.ask(RewindAsk::Unsettled).await??, false);
+                known = Known::new(&self.source.handle.unsettled().await?, false);
                 result.plan = self.plan(&changes, &mut known).await?;
             }
             let rewind = Rewind {
@@ -114,9 +113,8 @@ impl Rewinder {
                 is_undo: result.burst.is_some(),
                 path: command.request.path.clone(),
             };
-            self.source
-                .ask(Ask::Rewind(RewindAsk::SetRewinding(Some(rewind))))?;
-            let _mark = RewindMark(self);
+            self.source.handle.set_rewinding(Some(rewind));
+            let _mark = RewindMark(&self.source.handle);
             self.apply(&mut result.plan, known.fingerprints, is_cancelled)
                 .await?;
             if let Some(Plan { steps, earlier, .. }) = planned {
@@ -137,9 +135,7 @@ impl Rewinder {
     }
 
     async fn check_keeps_versions(&self, plan: &Plan) -> Result<(), ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.source.ask(Ask::KeepsVersions(reply))?;
-        let keeps_versions = answer.await.map_err(|_| ControlError::Stopping)?;
+        let keeps_versions = self.source.handle.keeps_versions().await?;
         match plan
             .steps
             .iter()
@@ -162,9 +158,7 @@ impl Rewinder {
     ) -> Result<Arc<Reversal>, ControlError> {
         for device in &unsettled.questioned {
             // A file that is still held afterwards fails in the next plan.
-            let _report = self
-                .ask(|reply| RewindAsk::RestoreHeld(*device, paths.clone(), reply))
-                .await?;
+            self.source.handle.restore_held(*device, paths.clone()).await?;
         }
         self.publish().await?;
         let mut changes = Arc::unwrap_or_clone(changes);

@@ -7,28 +7,48 @@ pub(super) mod locked;
 pub(super) mod settling;
 pub(super) mod writing;
 
+use std::fmt::Debug;
 use std::fs::File;
 use std::io::Read as _;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use p2p_sync_core::engine::FetchFailure;
-use p2p_sync_core::ids::ContentHash;
+use futures::future::BoxFuture;
+use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{Cause, FetchFailure};
+use p2p_sync_core::ids::{ContentHash, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Installed;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::file_set::find_snapshot;
-use p2p_sync_folder::ignore_rules::{GroupVersions, Rules};
-use p2p_sync_folder::installer::{Installer, Kept};
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
+use p2p_sync_folder::ignore_rules::GroupVersions;
+use p2p_sync_folder::installer::{Installer, Kept, RestoreJob, RestoreOutcome};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
-use super::{AncestorCache, Ask, lookup};
+use super::{AncestorCache, lookup};
 use crate::sync::api::history::{AtHand, PathVersion, Pick};
 use crate::sync::api::{ControlError, blocking};
+use crate::sync::handle::LoopHandle;
 
 /// The number of attempts to get a content that was taken from the temporary directory before it was used.
 pub(super) const TRIES: u32 = 3;
 /// The files with one content that are examined.
 const MAX_COPIES: usize = 16;
+
+/// The outcome of each job of the installer, or the reason why none was run.
+pub(crate) type Outcomes = Result<Vec<RestoreOutcome>, String>;
+
+/// The event loop's part in getting and restoring contents. It is a trait so that tests can choose what races with a job.
+pub(crate) trait Driver: Debug + Send + Sync {
+    /// Starts fetching a content into the temporary directory, and keeps it there until [`Self::unpin`], even if the fetch fails.
+    fn pin(&self, content: ContentHash, size: u64) -> oneshot::Receiver<Result<(), FetchFailure>>;
+    fn unpin(&self, content: ContentHash);
+    /// Puts versions at their paths, after all installs in progress.
+    fn restore(&self, jobs: Vec<RestoreJob>) -> BoxFuture<'_, Result<Outcomes, ControlError>>;
+    /// Returns the role in which each event was made; an event is named by its log and its number.
+    fn roles(&self, events: Vec<(ShortId, u64)>) -> BoxFuture<'_, Result<Vec<Option<Role>>, ControlError>>;
+    /// Returns why a path differs from the group's version.
+    fn cause(&self, path: RelPath) -> BoxFuture<'_, Result<Cause, ControlError>>;
+}
 
 /// Reads the store, and gets and writes contents.
 #[derive(Debug)]
@@ -39,7 +59,8 @@ pub(crate) struct Source {
     pub(super) installer: Arc<Installer>,
     pub(super) old_versions: Arc<Kept>,
     pub(super) ancestors: AncestorCache,
-    pub(super) asks: mpsc::UnboundedSender<Ask>,
+    pub(super) handle: LoopHandle,
+    pub(super) driver: Arc<dyn Driver>,
     restoring: Semaphore,
 }
 
@@ -48,7 +69,7 @@ impl Source {
         view: StoreView,
         installer: Arc<Installer>,
         ancestors: AncestorCache,
-        asks: mpsc::UnboundedSender<Ask>,
+        handle: LoopHandle,
     ) -> Self {
         Self {
             view: Mutex::new(view),
@@ -56,7 +77,8 @@ impl Source {
             old_versions: installer.kept(),
             installer,
             ancestors,
-            asks,
+            driver: Arc::new(handle.clone()),
+            handle,
             restoring: Semaphore::new(1),
         }
     }
@@ -85,10 +107,6 @@ impl Source {
     ) -> Result<T, ControlError> {
         let this = Arc::clone(self);
         blocking(move || work(&this)).await
-    }
-
-    pub(super) fn ask(&self, ask: Ask) -> Result<(), ControlError> {
-        self.asks.send(ask).map_err(|_| ControlError::Stopping)
     }
 
     pub(super) async fn picked(
@@ -120,9 +138,7 @@ impl Source {
                 authored.push(version);
             }
         }
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Roles { events, reply })?;
-        let roles = answer.await.map_err(|_| ControlError::Stopping)?;
+        let roles = self.driver.roles(events).await?;
         for (version, role) in authored.into_iter().zip(roles) {
             version.role_then = role;
         }
@@ -170,13 +186,9 @@ impl Source {
     }
 
     async fn get_once(&self, content: ContentHash, size: u64) -> Result<PinnedContent, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        let held = PinnedContent {
-            content,
-            asks: self.asks.clone(),
-        };
-        self.ask(Ask::Get { content, size, reply })?;
-        match answer.await.map_err(|_| ControlError::Stopping)? {
+        let driver = Arc::clone(&self.driver);
+        let held = PinnedContent { content, driver };
+        match self.handle.reply(self.driver.pin(content, size)).await? {
             Ok(()) => Ok(held),
             Err(FetchFailure::NoSource) => Err(ControlError::NotAtHand),
             Err(FetchFailure::Disk(why)) => Err(ControlError::Read(why)),
@@ -218,28 +230,19 @@ impl Source {
             AtHand::No
         }
     }
-
-    pub(super) async fn ignore_rules(&self) -> Result<Arc<Rules>, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Rules(reply))?;
-        answer
-            .await
-            .map_err(|_| ControlError::Stopping)?
-            .ok_or(ControlError::NotReady)
-    }
 }
 
 /// A content in the temporary directory that stays there until this is dropped.
 #[derive(Debug)]
 pub(super) struct PinnedContent {
     content: ContentHash,
-    asks: mpsc::UnboundedSender<Ask>,
+    driver: Arc<dyn Driver>,
 }
 
 impl Drop for PinnedContent {
     fn drop(&mut self) {
-        // The loop is gone only at shutdown; the next start sweeps.
-        let _ = self.asks.send(Ask::Release(self.content));
+        // After a shutdown, the next start removes it.
+        self.driver.unpin(self.content);
     }
 }
 

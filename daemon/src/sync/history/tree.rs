@@ -9,17 +9,16 @@ use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::rewind::Moment;
 use p2p_sync_core::fold::names::{self, Here};
 use p2p_sync_core::fold::{PathState, Version};
-use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 
-use super::browsing::{answer, before, listed};
+use super::browsing::{before, listed};
 use super::lookup;
 use super::source::Source;
+use crate::sync::api::ControlError;
 use crate::sync::api::files::Listed;
-use crate::sync::api::{ControlError, ReplyTo};
 use p2p_sync_daemon_store::StoreView;
-use p2p_sync_daemon_transfer::{ChunkId, ChunkReader};
+use p2p_sync_daemon_transfer::ChunkId;
 
 /// Reads the group's tree. A directory of `None` is the whole folder.
 #[derive(Debug, Clone)]
@@ -63,28 +62,19 @@ impl Tree {
         self.source.query(list).await?.ok_or(missing)
     }
 
-    /// Reads a chunk in a task of its own, which ends when the caller has gone.
-    pub(crate) fn read_chunk(
-        &self,
-        reader: Arc<ChunkReader>,
-        chunk: ChunkId,
-        members: Vec<DeviceId>,
-        reply: ReplyTo<Vec<u8>>,
-    ) {
-        let this = self.clone();
-        tokio::spawn(answer(reply, async move {
-            if let Some(bytes) = reader.read(chunk, members).await {
-                return Ok(bytes);
-            }
-            this.source
-                .blocking(move |source| {
-                    let size = chunk.whole_size().ok_or(ControlError::NotAtHand)?;
-                    let text = source.ancestors.read(&chunk.content);
-                    text.filter(|text| text.len() as u64 == size)
-                        .ok_or(ControlError::NotAtHand)
-                })
-                .await
-        }));
+    /// Reads a chunk from this device, a connected member or the vault.
+    pub(crate) async fn read_chunk(&self, chunk: ChunkId) -> Result<Vec<u8>, ControlError> {
+        let (reader, members) = self.source.handle.chunk_sources().await?;
+        if let Some(bytes) = reader.read(chunk, members).await {
+            return Ok(bytes);
+        }
+        let cached = self.source.blocking(move |source| {
+            let size = chunk.whole_size().ok_or(ControlError::NotAtHand)?;
+            let text = source.ancestors.read(&chunk.content);
+            text.filter(|text| text.len() as u64 == size)
+                .ok_or(ControlError::NotAtHand)
+        });
+        cached.await
     }
 }
 

@@ -1,19 +1,16 @@
 //! Looks up merges and undoes them.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::PoisonError;
 
-use futures::future::BoxFuture;
 use p2p_sync_core::engine::merging::{MergeRecord, Unmerge, merges_of};
 use p2p_sync_core::rel_path::RelPath;
 
-use super::History;
 use super::conflicts::{free_name, put};
-use super::merging::Merges;
-use super::merging::refusal;
+use super::lookup;
+use super::merging::{Merges, refusal};
 use super::source::Source;
-use super::{Ask, MergeAsk, lookup};
-use crate::sync::api::history::OwnFile;
-use crate::sync::api::{ControlError, MergeBackend, NameFor, Unmerged};
+use crate::sync::api::history::{NameFor, OwnFile, Unmerged};
+use crate::sync::api::{ControlError, run_to_end};
 
 impl Merges {
     pub(crate) fn set_recent(&self, merges: Vec<MergeRecord>) {
@@ -35,10 +32,7 @@ impl Merges {
     async fn find_merge(&self, path: Option<RelPath>, version: &str) -> Result<MergeRecord, ControlError> {
         let path = match path {
             Some(path) => Some(path),
-            None => {
-                self.ask_engine(|reply| MergeAsk::PathOf(version.to_owned(), reply))
-                    .await?
-            }
+            None => self.source.handle.path_of_merge(version.to_owned()).await?,
         };
         let path =
             path.ok_or_else(|| ControlError::NoVersion(format!("Version {version} is not a merge")))?;
@@ -48,8 +42,19 @@ impl Merges {
         found.ok_or_else(|| ControlError::NoVersion(format!("Found no matching merge of {path}")))
     }
 
-    async fn undo_merge(
-        self,
+    /// Undoes the merge with this version id, or the last merge of `path` if the id is empty.
+    pub(crate) async fn undo(
+        &self,
+        path: Option<RelPath>,
+        version: String,
+        name_for: NameFor,
+    ) -> Result<Unmerged, ControlError> {
+        let this = self.clone();
+        run_to_end(async move { this.run_undo(path, version, name_for).await }).await
+    }
+
+    async fn run_undo(
+        &self,
         path: Option<RelPath>,
         version: String,
         name_for: NameFor,
@@ -62,8 +67,7 @@ impl Merges {
             .await?;
         let path = plan.path.clone();
         for file in std::iter::once(&path).chain(&files) {
-            self.ask_engine(|reply| MergeAsk::MayWrite(file.clone(), reply))
-                .await??;
+            self.source.handle.may_write(file.clone()).await?;
         }
         if let Some(change) = &plan.restore {
             self.source.check_write(path.clone(), change.node(), true).await?;
@@ -91,7 +95,7 @@ impl Merges {
             Some(change) => self.write_merge(change, None, jobs).await?,
             None => self.source.put_files(None, jobs).await?,
         }
-        self.source.ask(Ask::Rescan(files.clone()))?;
+        self.source.handle.scan_paths(files.clone());
         let is_restored = restored.is_some();
         self.source.recorded(&path, &[], restored).await?;
         Ok(Unmerged {
@@ -122,26 +126,4 @@ fn plan_unmerge(
         }
         Ok((plan, files.into_iter().map(|file| file.path).collect()))
     })
-}
-
-impl MergeBackend for History {
-    fn recent(&self) -> Vec<MergeRecord> {
-        self.merges.recent()
-    }
-
-    fn merges_of(
-        self: Arc<Self>,
-        path: RelPath,
-    ) -> BoxFuture<'static, Result<Vec<MergeRecord>, ControlError>> {
-        Box::pin(async move { self.merges.merges_of(path).await })
-    }
-
-    fn unmerge(
-        self: Arc<Self>,
-        path: Option<RelPath>,
-        version: String,
-        name_for: NameFor,
-    ) -> BoxFuture<'static, Result<Unmerged, ControlError>> {
-        Box::pin(self.merges.clone().undo_merge(path, version, name_for))
-    }
 }

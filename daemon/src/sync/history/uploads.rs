@@ -11,14 +11,13 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
 use p2p_sync_folder::installer::RestoreOutcome;
 use p2p_sync_platform::fs::FileType;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::Semaphore;
 
-use super::Ask;
 use super::conflicts::free_name;
 use super::source::Source;
 use super::tree::Tree;
-use crate::sync::api::ControlError;
 use crate::sync::api::files::{Upload, UploadError, UploadRequest, Uploaded};
+use crate::sync::api::{ControlError, run_to_end};
 
 const FILE_MODE: u32 = 0o644;
 const DIR_MODE: u32 = 0o755;
@@ -62,7 +61,13 @@ impl Uploads {
         })
     }
 
+    /// Puts a received upload into the folder.
     pub(crate) async fn finish_upload(&self, upload: Upload) -> Result<Uploaded, UploadError> {
+        let this = self.clone();
+        run_to_end(async move { this.store(upload).await }).await
+    }
+
+    async fn store(&self, upload: Upload) -> Result<Uploaded, UploadError> {
         let (request, replaced, incoming) = (upload.request, upload.replaced, upload.incoming);
         let incoming = self
             .source
@@ -95,7 +100,7 @@ impl Uploads {
         let mtime_ns = request.mtime_ns;
         let written = self.write(&path, expect, Entry { node, mode, mtime_ns }).await;
         if written.is_err() {
-            self.source.ask(Ask::Drop(content))?;
+            self.source.handle.discard_content(content);
         }
         written?;
         Ok(expect.map_or(Uploaded::Created(path), |_| Uploaded::Replaced))
@@ -119,7 +124,13 @@ impl Uploads {
         Ok(false)
     }
 
+    /// Creates an empty directory.
     pub(crate) async fn make_directory(&self, path: RelPath) -> Result<(), UploadError> {
+        let this = self.clone();
+        run_to_end(async move { this.create_directory(path).await }).await
+    }
+
+    async fn create_directory(&self, path: RelPath) -> Result<(), UploadError> {
         if self.existing(path.clone()).await?.is_some() {
             return Err(UploadError::Exists(path));
         }
@@ -175,16 +186,12 @@ impl Uploads {
         wanted: &RelPath,
         target: &RelPath,
     ) -> Result<WhyReport, UploadError> {
-        let explain = async |path: &RelPath| {
-            let (reply, answer) = oneshot::channel();
-            let path = path.clone();
-            self.source.ask(Ask::Writable { path, reply })?;
-            answer.await.map_err(|_| ControlError::Stopping)?
-        };
+        let handle = &self.source.handle;
         if wanted != target {
-            explain(wanted).await?;
+            handle.may_write(wanted.clone()).await?;
         }
-        let report = explain(target).await?.report;
+        handle.may_write(target.clone()).await?;
+        let report = handle.why(target.clone()).await?.report;
         match report.locks.iter().find(|lock| !lock.is_own).cloned() {
             Some(lock) => Err(UploadError::Locked(report.path, Box::new(lock))),
             None if report.needs_lock && report.present => Err(UploadError::NeedsLock(report.path)),
@@ -204,7 +211,10 @@ impl Uploads {
             action: InstallAction::Put { entry, keep: false },
         };
         let why = match self.source.change(vec![job]).await?.pop() {
-            Some((_, RestoreOutcome::Done)) => return self.source.ask(Ask::Rescan(vec![path.clone()])),
+            Some((_, RestoreOutcome::Done)) => {
+                self.source.handle.scan_paths(vec![path.clone()]);
+                return Ok(());
+            }
             Some((_, RestoreOutcome::Failed(why))) => why,
             _ => "the temporary file was removed; try again".to_owned(),
         };

@@ -10,9 +10,9 @@ use tokio::sync::{Semaphore, mpsc};
 use super::source::{Source, read_part};
 use super::tree::Tree;
 use super::{events, lookup};
+use crate::sync::api::ControlError;
 use crate::sync::api::files::OpenVersion;
 use crate::sync::api::history::{AtHand, HistoryPage, Pick, VersionPart};
-use crate::sync::api::{ControlError, ReplyTo};
 
 /// Versions that are read at once; more wait.
 const MAX_READING: usize = 4;
@@ -37,16 +37,13 @@ impl Versions {
         }
     }
 
-    /// Answers which versions of a path are known.
-    pub(crate) fn list(&self, path: RelPath, skip: usize, limit: usize, reply: ReplyTo<HistoryPage>) {
-        let this = self.clone();
-        tokio::spawn(async move {
-            let page = this.page(path, skip, limit).await;
-            let _ = reply.send(page);
-        });
-    }
-
-    async fn page(&self, path: RelPath, skip: usize, limit: usize) -> Result<HistoryPage, ControlError> {
+    /// Lists the known versions of a path, newest first.
+    pub(crate) async fn list(
+        &self,
+        path: RelPath,
+        skip: usize,
+        limit: usize,
+    ) -> Result<HistoryPage, ControlError> {
         let mut page = self
             .source
             .blocking(move |source| {
@@ -75,7 +72,7 @@ impl Versions {
         Ok(page)
     }
 
-    /// Hands over a version, first what it is, then its bytes.
+    /// Sends the description of a version, and then its bytes. A closed receiver cancels it.
     pub(crate) fn read_version(
         &self,
         path: RelPath,
@@ -86,7 +83,7 @@ impl Versions {
         tokio::spawn(async move {
             let result = tokio::select! {
                 () = parts.closed() => return,
-                result = this.hand_over(path, pick, &parts) => result,
+                result = this.send_version(path, pick, &parts) => result,
             };
             if let Err(error) = result {
                 let _ = parts.send(Err(error)).await;
@@ -94,7 +91,7 @@ impl Versions {
         });
     }
 
-    async fn hand_over(
+    async fn send_version(
         &self,
         path: RelPath,
         pick: Pick,

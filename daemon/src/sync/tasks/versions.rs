@@ -19,11 +19,11 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_folder::free_space::SharedReserve;
 use p2p_sync_folder::installer::{Installer, Maintenance, Prune, Purged, Retention, Saves, Usage};
-use tokio::sync::mpsc::UnboundedSender;
 use tracing::{info, warn};
 
-use crate::sync::api::{ControlError, PurgeCommand, VersionsBackend};
-use crate::sync::history::{AncestorCache, Ask};
+use crate::sync::api::ControlError;
+use crate::sync::handle::LoopHandle;
+use crate::sync::history::AncestorCache;
 use crate::sync::vault::count_files;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_daemon_support::worker::{self, Job, Sender, Worker};
@@ -46,7 +46,7 @@ pub(crate) struct OldVersions {
     view: Mutex<StoreView>,
     texts: AncestorCache,
     reserve: SharedReserve,
-    asks: UnboundedSender<Ask>,
+    handle: LoopHandle,
     settings: Mutex<Maintenance>,
     /// The events of the listed mass changes.
     listed: Mutex<Vec<(ShortId, Range<u64>)>>,
@@ -88,14 +88,14 @@ impl OldVersions {
         view: StoreView,
         texts: AncestorCache,
         reserve: SharedReserve,
-        asks: UnboundedSender<Ask>,
+        handle: LoopHandle,
     ) -> Self {
         Self {
             installer,
             view: Mutex::new(view),
             texts,
             reserve,
-            asks,
+            handle,
             settings: Mutex::default(),
             listed: Mutex::default(),
             reports: Mutex::default(),
@@ -173,7 +173,7 @@ impl OldVersions {
                 PurgeOutcome::Failed
             });
             // After a shutdown, the next start repeats the job.
-            let _ = this.asks.send(Ask::Purged(Box::new(job), outcome));
+            this.handle.finish_purge(job, outcome);
         });
     }
 
@@ -365,8 +365,9 @@ impl Job for Schedule {
     }
 }
 
-impl VersionsBackend for OldVersions {
-    fn usage(&self) -> Result<(Usage, Duration), ControlError> {
+impl OldVersions {
+    /// Returns the disk usage of the versions, and how long they are kept. Blocks.
+    pub(crate) fn usage(&self) -> Result<(Usage, Duration), ControlError> {
         let retention = self.settings().retention;
         let usage = self
             .installer
@@ -375,21 +376,25 @@ impl VersionsBackend for OldVersions {
         Ok((usage.map_err(|error| self.error(error))?, retention.keep))
     }
 
-    fn own_saves(&self) -> Result<(Purged, u64), ControlError> {
+    /// Returns the disk usage of the copies of own saves, and their budget. Blocks.
+    pub(crate) fn own_saves(&self) -> Result<(Purged, u64), ControlError> {
         let usage = self.installer.kept().saves().map(Saves::usage).transpose();
         Ok(usage.map_err(|error| self.error(error))?.unwrap_or_default())
     }
 
-    fn keeps_deleted(&self) -> bool {
+    /// Returns `[versions] keep_deleted`.
+    pub(crate) fn keeps_deleted(&self) -> bool {
         self.settings().keep_deleted
     }
 
-    fn prune(&self, prune: &Prune) -> Result<Purged, ControlError> {
+    /// Removes versions. Blocks.
+    pub(crate) fn prune(&self, prune: &Prune) -> Result<Purged, ControlError> {
         let pruned = self.installer.kept().prune(prune, &|path| self.history(path));
         pruned.map_err(|error| self.error(error))
     }
 
-    fn also_purged(&self, paths: &[RelPath]) -> Result<Vec<RelPath>, ControlError> {
+    /// Returns the other files that lose an old version when these paths are purged, since it has the same bytes. Blocks.
+    pub(crate) fn also_purged(&self, paths: &[RelPath]) -> Result<Vec<RelPath>, ControlError> {
         let found = self.read(|view| {
             let current = |path: &RelPath| {
                 let state = view.path_state(path).unwrap_or_default();
@@ -410,15 +415,11 @@ impl VersionsBackend for OldVersions {
         found.map_err(|error| self.error(error))
     }
 
-    fn mass_changes(&self) -> Vec<MassReport> {
+    /// Returns the held and the listed mass changes.
+    pub(crate) fn mass_changes(&self) -> Vec<MassReport> {
         self.reports
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone()
-    }
-
-    fn send(&self, command: PurgeCommand) {
-        // A command that cannot be sent drops its reply channel.
-        let _ = self.asks.send(Ask::Purge(command));
     }
 }

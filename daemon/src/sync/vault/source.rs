@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, PoisonError};
 
+use futures::executor::block_on;
 use p2p_sync_core::content::Manifest;
 use p2p_sync_core::engine::{StateView as _, VaultAccess, VaultErasure};
 use p2p_sync_core::fold::PathState;
@@ -11,12 +12,10 @@ use p2p_sync_core::ledger::{Body, EventKind, Item, Put, SignedEvent};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_vault::{Content, Cursor, Error, File, Snapshot, Source, Step};
-use tokio::sync::oneshot;
 
 use super::{FolderFacts, Shared, lock};
 use crate::sync::adapters::SharedStore;
-use crate::sync::api::waiting::WaitCommand;
-use crate::sync::api::{LoopRequest, VaultCommand};
+use crate::sync::api::ControlError;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_daemon_transfer::{ChunkId, Provider};
 
@@ -48,25 +47,6 @@ impl Shared {
             (_, true) => Err(Error::Folder("The database cannot be read".to_owned())),
         }
     }
-
-    /// A request that cannot be sent drops its reply channel.
-    pub(super) fn send(&self, request: LoopRequest) {
-        if let Some(requests) = self.requests.upgrade() {
-            let _ = requests.blocking_send(request);
-        }
-    }
-
-    fn ask<T, E: ToString>(
-        &self,
-        request: impl FnOnce(oneshot::Sender<Result<T, E>>) -> LoopRequest,
-    ) -> Result<T, Error> {
-        let (reply, answer) = oneshot::channel();
-        self.send(request(reply));
-        let answer = answer
-            .blocking_recv()
-            .map_err(|_| Error::Folder("Sync has stopped".to_owned()))?;
-        answer.map_err(|error| Error::Folder(error.to_string()))
-    }
 }
 
 impl FolderFacts {
@@ -95,13 +75,11 @@ pub(super) struct Folder<'a> {
 
 impl Source for Folder<'_> {
     fn access(&self) -> Result<VaultAccess, Error> {
-        self.shared
-            .ask(|reply| LoopRequest::Vault(VaultCommand::Access(self.group, reply)))
+        wait(self.shared.handle.vault_access(self.group))
     }
 
     fn erasure(&self) -> Result<VaultErasure, Error> {
-        self.shared
-            .ask(|reply| LoopRequest::Vault(VaultCommand::Erasure(reply)))
+        wait(self.shared.handle.vault_erasure())
     }
 
     fn dates(&self) -> Result<HashMap<u64, u64>, Error> {
@@ -173,11 +151,8 @@ impl Source for Folder<'_> {
 
     fn import(&self, events: &[SignedEvent]) -> Result<u64, Error> {
         (self.before_import)();
-        let import = |reply| LoopRequest::Vault(VaultCommand::Import(self.group, events.to_vec(), reply));
-        let waiting = self.shared.ask(import)?;
-        self.shared
-            .ask(|reply| LoopRequest::Wait(WaitCommand::Stored(reply)))
-            .map(|_| waiting)
+        let waiting = wait(self.shared.handle.import_from_vault(self.group, events.to_vec()))?;
+        wait(self.shared.handle.wait_until_stored()).map(|()| waiting)
     }
 
     fn manifest(&self, content: ContentHash) -> Option<Manifest> {
@@ -237,4 +212,12 @@ pub(crate) fn count_files(view: &StoreView, contents: &BTreeSet<ContentHash>) ->
         after = *last;
     }
     paths.len() as u64
+}
+
+/// Waits for a request to the event loop.
+fn wait<T>(request: impl Future<Output = Result<T, ControlError>>) -> Result<T, Error> {
+    block_on(request).map_err(|error| match error {
+        ControlError::Stopping | ControlError::Failed(_) => Error::Folder("Sync has stopped".to_owned()),
+        error => Error::Folder(error.to_string()),
+    })
 }

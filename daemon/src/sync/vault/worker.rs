@@ -15,7 +15,6 @@ use tracing::{info, warn};
 use super::source::Folder;
 use super::task::{Request, State, Updated, time};
 use super::{FolderFacts, Shared, credentials, location, lock, open_writer};
-use crate::sync::api::{LoopRequest, VaultCommand};
 use crate::sync::health::VaultState;
 use p2p_sync_daemon_store::StoreView;
 use p2p_sync_daemon_support::identity::random32;
@@ -340,10 +339,9 @@ impl Worker {
                 .map(|it| it.reader.clone()),
         );
         if !self.state.is_ended() {
-            self.shared.send(LoopRequest::Vault(VaultCommand::Read(
-                self.setting.group,
-                is_online,
-            )));
+            self.shared
+                .handle
+                .report_vault_read(self.setting.group, is_online);
         }
     }
 

@@ -4,9 +4,33 @@ use std::sync::Arc;
 
 use p2p_sync_proto::v1;
 use tonic::Code;
+use tonic::transport::Channel;
 use tonic_types::StatusExt as _;
 
-use super::{Caller, Reach, channel, client, members, start};
+use super::{Caller, Reach, channel, client, start};
+
+/// Checks that a caller without rights is refused by the services that manage the group, too.
+async fn refuses_group_changes(channel: Channel) {
+    let mut members = v1::member_service_client::MemberServiceClient::new(channel.clone());
+    let mut recovery = v1::recovery_service_client::RecoveryServiceClient::new(channel.clone());
+    let mut invites = v1::invite_service_client::InviteServiceClient::new(channel);
+    for refused in [
+        members
+            .remove_member(v1::RemoveMemberRequest::default())
+            .await
+            .unwrap_err(),
+        recovery
+            .show_recovery(v1::ShowRecoveryRequest {})
+            .await
+            .unwrap_err(),
+        invites
+            .revoke_invite(v1::RevokeInviteRequest::default())
+            .await
+            .unwrap_err(),
+    ] {
+        assert_eq!(refused.code(), Code::PermissionDenied);
+    }
+}
 
 #[tokio::test]
 async fn refusals_carry_a_code_and_a_reason() {
@@ -16,15 +40,6 @@ async fn refusals_carry_a_code_and_a_reason() {
         let info = status.get_details_error_info().unwrap();
         assert_eq!((status.code(), info.reason.as_str()), (code, reason));
     };
-    let request = v1::CreateInviteRequest {
-        role: v1::Role::Admin.into(),
-        ..Default::default()
-    };
-    check(
-        client.create_invite(request).await.unwrap_err(),
-        Code::PermissionDenied,
-        "ROLE_TOO_LOW",
-    );
     let request = v1::JoinRequest {
         ticket: "p2ps1aaaa".into(),
         ..Default::default()
@@ -39,11 +54,11 @@ async fn refusals_carry_a_code_and_a_reason() {
         Code::InvalidArgument,
         "BAD_TICKET",
     );
-    let request = v1::JoinRequest {
-        choice: 2,
-        ..Default::default()
-    };
-    check(client.join(request).await.unwrap_err(), Code::Aborted, "BUSY");
+    check(
+        client.restore(v1::RestoreRequest::default()).await.unwrap_err(),
+        Code::InvalidArgument,
+        "INVALID_ARGUMENT",
+    );
     let request = v1::RescanRequest {
         path: b"../x".to_vec(),
     };
@@ -85,11 +100,20 @@ async fn a_failed_folder_is_not_serving_and_refuses_calls_with_the_reason() {
     let request = v1::ConnectPeerRequest {
         address: "/ip4/127.0.0.1/tcp/1".into(),
     };
-    let refused = client(&running).await.connect_peer(request).await.unwrap_err();
-    assert_eq!(
-        (refused.code(), refused.message()),
-        (Code::FailedPrecondition, "The store failed")
-    );
+    let mut client = client(&running).await;
+    let history = v1::GetHistoryRequest {
+        path: b"a".to_vec(),
+        ..Default::default()
+    };
+    for refused in [
+        client.connect_peer(request).await.unwrap_err(),
+        client.get_history(history).await.unwrap_err(),
+    ] {
+        assert_eq!(
+            (refused.code(), refused.message()),
+            (Code::FailedPrecondition, "The store failed")
+        );
+    }
     running
         .status
         .send_modify(|status| Arc::make_mut(status).failure = None);
@@ -113,7 +137,7 @@ async fn a_foreign_caller_is_refused_by_every_service() {
         health.check(request).await.unwrap_err().code(),
         Code::PermissionDenied
     );
-    members::refused(channel(&running.path).await).await;
+    refuses_group_changes(channel(&running.path).await).await;
 }
 
 #[tokio::test]
@@ -134,7 +158,7 @@ async fn a_caller_that_may_only_look_is_answered_and_changes_nothing() {
     );
     let info = refused.get_details_error_info().unwrap();
     assert_eq!(info.reason, "CALLER_READS_ONLY");
-    members::refused(channel(&running.path).await).await;
+    refuses_group_changes(channel(&running.path).await).await;
 }
 
 #[tokio::test]

@@ -6,21 +6,17 @@ use std::time::UNIX_EPOCH;
 use futures::FutureExt as _;
 use p2p_sync_daemon_api::client::Client;
 use p2p_sync_proto::v1;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{broadcast, watch};
 
 use crate::control::ControlService;
-use crate::sync::api::{Backend, ControlCommand, StatusSnapshot};
+use crate::sync::api::StatusSnapshot;
+use crate::sync::handle::LoopHandle;
 
 #[tokio::test]
 async fn the_snapshot_needs_no_event_loop_unless_the_caller_waits_for_a_new_one() {
-    let (commands, mut received) = mpsc::channel(8);
     let status = StatusSnapshot::starting("anna".to_owned(), "/work".into(), UNIX_EPOCH);
-    let backend = Backend {
-        commands,
-        status: watch::channel(Arc::new(status)).1,
-        notifications: broadcast::channel(1).0,
-    };
-    let served = ControlService::fake(backend).into_served(watch::channel(false).1);
+    let (handle, mut requests) = LoopHandle::new(watch::channel(Arc::new(status)).1);
+    let served = ControlService::fake(handle, broadcast::channel(1).0).into_served(watch::channel(false).1);
     let client = Client::new(served.routes, 0);
     let name = async |wait| {
         let snapshot = client
@@ -38,8 +34,7 @@ async fn the_snapshot_needs_no_event_loop_unless_the_caller_waits_for_a_new_one(
     };
     let mut waiting = Box::pin(name(true));
     assert_eq!((&mut waiting).now_or_never(), None);
-    let unanswered = received.try_recv();
-    assert!(matches!(unanswered, Ok(ControlCommand::Refresh { .. })));
+    let unanswered = requests.recv().now_or_never().flatten().unwrap();
 
     // Nothing else runs on this thread meanwhile, as if the folder's runtime hung too.
     assert_eq!(name(false).now_or_never().as_deref(), Some("anna"));

@@ -5,7 +5,9 @@ use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 
 use ed25519_dalek::SigningKey;
-use p2p_sync_core::engine::{Batch, BatchNo, Cause, StoredEvent, Write};
+use futures::future::BoxFuture;
+use p2p_sync_core::access::Role;
+use p2p_sync_core::engine::{Batch, BatchNo, Cause, FetchFailure, StoredEvent, Write};
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId, ShortId};
 use p2p_sync_core::ledger::{Body, EventKind, Header, Item, Put, PutFlags, SignedEvent};
 use p2p_sync_core::time::Hlc;
@@ -13,18 +15,20 @@ use p2p_sync_core::tree::{Entry, Fingerprint, Installed, Node};
 use p2p_sync_folder::installer::{Installer, RestoreJob};
 use p2p_sync_folder::journal::JournalService;
 use p2p_sync_folder::vfs::Modes;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{oneshot, watch};
 
 use super::*;
+use crate::sync::api::StatusSnapshot;
 use crate::sync::api::history::{AtHand, Pick};
-use crate::sync::history::{AncestorCache, Ask, History};
+use crate::sync::handle::LoopHandle;
+use crate::sync::history::{AncestorCache, Driver, History, Outcomes};
 use p2p_sync_daemon_store::{Store, StoreError, StoreWriter};
 
 fn nothing_kept() -> AncestorCache {
     AncestorCache::new("/nowhere".into())
 }
 
-/// A folder, its store, and a task that does what the event loop would.
+/// A folder, its store, and a stand-in for the event loop.
 struct Rig {
     dir: tempfile::TempDir,
     store: Store,
@@ -75,11 +79,14 @@ impl Rig {
         let writer = Arc::new(writer);
         let journal = Arc::new(JournalService::new(&folder).unwrap());
         let installer = Arc::new(Installer::new(&folder, journal, Modes::Full).unwrap());
-        let (asks, inbox) = mpsc::unbounded_channel();
-        let source = Source::new(store.view().unwrap(), installer.clone(), nothing_kept(), asks);
-        let history = History::new(source, writer.clone(), Arc::default());
         let undoing = Undoing::default();
-        tokio::spawn(event_loop(inbox, installer.clone(), folder, undoing.clone()));
+        let driver = FakeLoop {
+            installer: installer.clone(),
+            folder,
+            undoing: undoing.clone(),
+            takes_away: false,
+        };
+        let history = History::new(source(&store, driver), writer.clone(), Arc::default());
         Self {
             dir,
             store,
@@ -189,9 +196,7 @@ impl Rig {
     }
 
     async fn list(&self) -> Vec<(String, AtHand)> {
-        let (reply, answer) = oneshot::channel();
-        self.history.quarantine.list(None, 100, reply);
-        let page = answer.await.unwrap().unwrap();
+        let page = self.history.quarantine.list(None, 100).await.unwrap();
         assert_eq!(page.next, None);
         let row = |item: Quarantined| (format!("{} {}", item.path, item.version.id), item.version.at_hand);
         page.items.into_iter().map(row).collect()
@@ -202,19 +207,17 @@ impl Rig {
     }
 
     async fn accept(&self, path: &str, version: Option<&str>) -> Result<Accepted, ControlError> {
-        let (reply, answer) = oneshot::channel();
         self.history
             .quarantine
-            .accept(Some(rel(path)), version.map(str::to_owned), reply);
-        answer.await.unwrap()
+            .accept_version(rel(path), version.map(str::to_owned))
+            .await
     }
 
     async fn drop_of(&self, path: &str, version: Option<&str>) -> Result<Dropped, ControlError> {
-        let (reply, answer) = oneshot::channel();
         self.history
             .quarantine
-            .drop_quarantined(Some(rel(path)), version.map(str::to_owned), reply);
-        answer.await.unwrap()
+            .erase(rel(path), version.map(str::to_owned))
+            .await
     }
 }
 
@@ -237,47 +240,63 @@ fn fetch(folder: &std::path::Path, bytes: &str) {
 }
 
 /// Provides contents of old versions and no others, as without connected devices.
-async fn event_loop(
-    mut asks: mpsc::UnboundedReceiver<Ask>,
+#[derive(Debug)]
+struct FakeLoop {
     installer: Arc<Installer>,
     folder: PathBuf,
     undoing: Undoing,
-) {
-    while let Some(ask) = asks.recv().await {
-        match ask {
-            Ask::Get { content, reply, .. } => {
-                let places = installer.kept().with_content(&content, 1);
-                let _ = reply.send(match places.first() {
-                    Some(place) => {
-                        let tmp = folder.join(".p2p-sync/tmp").join(content.to_hex());
-                        fs::copy(folder.join(place.to_string()), tmp).unwrap();
-                        Ok(())
-                    }
-                    None => Err(p2p_sync_core::engine::FetchFailure::NoSource),
-                });
+    /// Whether every fetch succeeds, and an install then takes its content.
+    takes_away: bool,
+}
+
+impl Driver for FakeLoop {
+    fn pin(&self, content: ContentHash, _: u64) -> oneshot::Receiver<Result<(), FetchFailure>> {
+        let (reply, fetched) = oneshot::channel();
+        let places = self.installer.kept().with_content(&content, 1);
+        let _ = reply.send(match places.first() {
+            _ if self.takes_away => Ok(()),
+            Some(place) => {
+                let tmp = self.folder.join(".p2p-sync/tmp").join(content.to_hex());
+                fs::copy(self.folder.join(place.to_string()), tmp).unwrap();
+                Ok(())
             }
-            Ask::Restore { jobs, reply } => {
-                let _ = reply.send(installer.restore(&jobs).map_err(|e| e.to_string()));
-            }
-            Ask::Change { jobs, reply } => {
-                let _ = reply.send(installer.change_for_user(&jobs).map_err(|e| e.to_string()));
-            }
-            Ask::DecideHeld(_, reply) => drop(reply.send(Ok(Vec::new()))),
-            Ask::Roles { events, reply } => {
-                let _ = reply.send(vec![Some(p2p_sync_core::access::Role::Editor); events.len()]);
-            }
-            Ask::Cause { path, reply } => {
-                let mut undoing = undoing.lock().unwrap();
-                let cause = undoing.get(&path).cloned().unwrap_or(Cause::InSync);
-                if cause == Cause::Installing {
-                    take_out(&installer, &folder, &path);
-                    undoing.remove(&path);
-                }
-                let _ = reply.send(cause);
-            }
-            _ => {}
-        }
+            None => Err(FetchFailure::NoSource),
+        });
+        fetched
     }
+
+    fn unpin(&self, _: ContentHash) {}
+
+    fn restore(&self, jobs: Vec<RestoreJob>) -> BoxFuture<'_, Result<Outcomes, ControlError>> {
+        Box::pin(async move { Ok(self.installer.restore(&jobs).map_err(|e| e.to_string())) })
+    }
+
+    fn roles(&self, events: Vec<(ShortId, u64)>) -> BoxFuture<'_, Result<Vec<Option<Role>>, ControlError>> {
+        Box::pin(async move { Ok(vec![Some(Role::Editor); events.len()]) })
+    }
+
+    fn cause(&self, path: RelPath) -> BoxFuture<'_, Result<Cause, ControlError>> {
+        let mut undoing = self.undoing.lock().unwrap();
+        let cause = undoing.get(&path).cloned().unwrap_or(Cause::InSync);
+        if cause == Cause::Installing {
+            take_out(&self.installer, &self.folder, &path);
+            undoing.remove(&path);
+        }
+        Box::pin(async { Ok(cause) })
+    }
+}
+
+fn source(store: &Store, driver: FakeLoop) -> Source {
+    let status = StatusSnapshot::starting("anna".into(), driver.folder.clone(), std::time::UNIX_EPOCH);
+    let (handle, _) = LoopHandle::new(watch::channel(Arc::new(status)).1);
+    let mut source = Source::new(
+        store.view().unwrap(),
+        driver.installer.clone(),
+        nothing_kept(),
+        handle,
+    );
+    source.driver = Arc::new(driver);
+    source
 }
 
 fn id(rig: &Rig, seq: u64, item: u32) -> String {
@@ -445,16 +464,13 @@ async fn a_version_that_was_published_again_leaves_the_quarantine() {
 #[tokio::test]
 async fn a_content_that_is_taken_away_each_time_is_no_time_out() {
     let rig = Rig::new();
-    let (asks, mut inbox) = mpsc::unbounded_channel();
-    let view = rig.store.view().unwrap();
-    let source = Arc::new(Source::new(view, rig.installer.clone(), nothing_kept(), asks));
-    tokio::spawn(async move {
-        while let Some(ask) = inbox.recv().await {
-            if let Ask::Get { reply, .. } = ask {
-                let _ = reply.send(Ok(()));
-            }
-        }
-    });
+    let driver = FakeLoop {
+        installer: rig.installer.clone(),
+        folder: rig.folder(),
+        undoing: Undoing::default(),
+        takes_away: true,
+    };
+    let source = Arc::new(source(&rig.store, driver));
     let error = source.open(ContentHash::of(b"away"), 4).await.unwrap_err();
     assert!(matches!(error, ControlError::TakenAway), "{error:?}");
 }
@@ -466,14 +482,12 @@ async fn a_history_names_what_counts_nowhere_and_means_it_only_by_its_id() {
     rig.say(2, vec![put("a", "void", &[])]);
     rig.count("a", "second", 3);
     rig.keep("a", "void");
-    let (reply, answer) = oneshot::channel();
-    rig.history.versions.list(rel("a"), 0, 9, reply);
-    let page = answer.await.unwrap().unwrap();
+    let page = rig.history.versions.list(rel("a"), 0, 9).await.unwrap();
     let shown = page.versions.iter().filter(|version| version.seq.is_some());
     let shown: Vec<_> = shown
         .map(|version| (version.seq.unwrap(), version.void, version.role_then))
         .collect();
-    let editor = Some(p2p_sync_core::access::Role::Editor);
+    let editor = Some(Role::Editor);
     assert_eq!(shown, [(3, false, editor), (2, true, None), (1, false, editor)]);
     let void = ContentHash::of(b"void");
     let content = |version: &&PathVersion| version.entry.as_ref().and_then(|entry| entry.node.content());

@@ -15,7 +15,6 @@ use p2p_sync_folder::vfs::is_dir_fingerprint;
 use super::Rewinder;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::Content;
-use crate::sync::history::Ask;
 use crate::sync::history::source::TRIES;
 
 /// The steps that are taken at once.
@@ -93,7 +92,9 @@ impl Rewinder {
             let mut ready = Vec::new();
             for step in std::mem::take(&mut steps) {
                 match needed_content(&step).map(|content| &pinned[&content]) {
-                    Some(Err(ControlError::Stopping)) => return Err(ControlError::Stopping),
+                    Some(Err(ControlError::Stopping | ControlError::Failed(_))) => {
+                        return Err(self.source.handle.no_answer());
+                    }
                     Some(Err(ControlError::NotAtHand)) => results.push((step, Some(Reason::Offline))),
                     Some(Err(error)) => {
                         results.push((step, Some(Reason::Refused(p2p_sync_folder::error_chain(error)))));
@@ -154,7 +155,7 @@ impl Rewinder {
         let paths = steps
             .iter()
             .flat_map(|step| [Some(step.path()), step.moved_from()]);
-        self.source.ask(Ask::Rescan(paths.flatten().cloned().collect()))?;
+        self.source.handle.scan_paths(paths.flatten().cloned().collect());
         let mut files = Vec::new();
         for (step, _) in steps
             .iter()

@@ -14,7 +14,6 @@ use p2p_sync_folder::vfs::is_dir_fingerprint;
 use super::Rewinder;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::{Content, Location};
-use crate::sync::api::rewind::RewindAsk;
 use crate::sync::history::source::Source;
 
 /// The paths, or contents, that are asked about at once.
@@ -115,12 +114,12 @@ impl Rewinder {
     }
 
     async fn check_paths(&self, paths: &[(RelPath, bool)], known: &mut Known) -> Result<(), ControlError> {
-        let rules = self.source.ignore_rules().await?;
+        let rules = self.source.handle.ignore_rules().await?;
         let asked = paths
             .iter()
             .map(|(path, _)| (path.clone(), known.is_restore || known.expected.contains(path)))
             .collect();
-        let reasons = self.ask(|reply| RewindAsk::Refusals(asked, reply)).await??;
+        let reasons = self.source.handle.refusals(asked).await?;
         let mut unchecked = Vec::new();
         for ((path, is_dir), reason) in paths.iter().zip(reasons) {
             let is_expected = known.expected.contains(path);

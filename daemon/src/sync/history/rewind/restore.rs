@@ -15,7 +15,7 @@ use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
 use p2p_sync_folder::vfs::is_dir_fingerprint;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use super::apply::{BATCH_PATHS, Replacing, next_batch};
 use super::facts::Known;
@@ -23,8 +23,6 @@ use super::{Rewinder, digest};
 use crate::sync::api::ControlError;
 use crate::sync::api::files::RestorePreview;
 use crate::sync::api::history::{Pick, RestoreProblem, RestoreStep};
-use crate::sync::api::rewind::RewindAsk;
-use crate::sync::history::Ask;
 use crate::sync::history::renames::Scope;
 use crate::sync::history::source::locked::WITHHELD;
 
@@ -105,7 +103,7 @@ impl Wanted {
 }
 
 impl Rewinder {
-    /// Puts versions at their paths, telling how far it is.
+    /// Puts versions at their paths, and reports the progress. A closed receiver cancels it.
     pub(crate) fn restore(&self, path: Option<RelPath>, pick: Pick, steps: Steps) {
         let this = self.clone();
         tokio::spawn(async move {
@@ -124,6 +122,7 @@ impl Rewinder {
         pick: Pick,
         steps: &Steps,
     ) -> Result<RestoreStep, ControlError> {
+        self.source.handle.may_restore().await?;
         let _permit = self.source.begin_restore()?;
         match (pick, path) {
             (Pick::Before(time), path) => self.restore_tree(path, time, steps).await,
@@ -199,7 +198,7 @@ impl Rewinder {
         time: SystemTime,
     ) -> Result<RestorePreview, ControlError> {
         let plan = self.plan_restore(self.wanted_at(path, time).await?).await?;
-        let (own, copy) = (self.ask(RewindAsk::Unsettled).await??.device, plan.clone());
+        let (own, copy) = (self.source.handle.unsettled().await?.device, plan.clone());
         let digest = self.source.query(move |view| digest(view, &copy, own)).await?;
         let files = plan.steps.iter().filter_map(|step| match step {
             RewindStep::Put { path, entry, was } if !entry.node.is_dir() => {
@@ -224,7 +223,10 @@ impl Rewinder {
 
     /// Reads the entries that a path had at a time, under their present paths.
     async fn wanted_at(&self, top: Option<RelPath>, time: SystemTime) -> Result<Wanted, ControlError> {
-        let (rules, moment) = (self.source.ignore_rules().await?, self.source.moment(time).await?);
+        let (rules, moment) = (
+            self.source.handle.ignore_rules().await?,
+            self.source.moment(time).await?,
+        );
         let read = self.source.blocking(move |source| {
             let scope = source.read(|view| Ok(Scope::of(view, top.as_ref(), &moment)))?;
             let (dir, mut wanted) = (scope.source.as_ref(), Wanted::new(top));
@@ -347,12 +349,10 @@ impl Rewinder {
             RewindStep::Put { path, entry, .. } => Some(RestoreJob { path, entry }),
             _ => None,
         });
-        let (jobs, (reply, answer)) = (jobs.collect(), oneshot::channel());
-        self.source.ask(Ask::Restore { jobs, reply })?;
-        let outcomes = answer.await.map_err(|_| ControlError::Stopping)?;
-        self.source.ask(Ask::Rescan(
-            steps.iter().map(|step| step.path().clone()).collect(),
-        ))?;
+        let outcomes = self.source.driver.restore(jobs.collect()).await?;
+        self.source
+            .handle
+            .scan_paths(steps.iter().map(|step| step.path().clone()).collect());
         outcomes.map_err(ControlError::Read)
     }
 }

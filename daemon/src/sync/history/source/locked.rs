@@ -8,11 +8,9 @@ use p2p_sync_core::engine::{Cause, StateView as _};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_proto::words::escape;
-use tokio::sync::oneshot;
 
 use super::Source;
 use crate::sync::api::{ControlError, WITHHELD_REASON};
-use crate::sync::history::Ask;
 
 pub(crate) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
 
@@ -39,9 +37,7 @@ impl Source {
         path: RelPath,
         node: &Node,
     ) -> Result<Option<Reason>, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Why { path, reply })?;
-        let report = answer.await.map_err(|_| ControlError::Stopping)??.report;
+        let report = self.handle.why(path).await?.report;
         if matches!(&report.cause, Cause::Parked { reason: Some(reason), .. } if reason == WITHHELD_REASON) {
             return Ok(Some(Reason::Refused(WITHHELD.to_owned())));
         }
@@ -56,9 +52,7 @@ impl Source {
             let is_change = installed.is_some_and(|row| row.copy_of.is_none() && row.entry.node != *node);
             return Ok(is_change.then_some(Reason::NeedsLock));
         };
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Name { device, reply })?;
-        let name = answer.await.map_err(|_| ControlError::Stopping)?;
+        let name = self.handle.device_name(device).await?;
         Ok(Some(Reason::Refused(format!(
             "it is locked by {}",
             escape(name.as_bytes())

@@ -11,13 +11,12 @@ use p2p_sync_core::engine::{Cause, StateView as _};
 use p2p_sync_core::fold::Version;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::Source;
 use crate::sync::api::ControlError;
 use crate::sync::api::history::AtHand;
-use crate::sync::history::{Ask, lookup};
+use crate::sync::history::lookup;
 use p2p_sync_daemon_store::StoreView;
 
 /// How long a command waits for the changes of its paths; `syncctl` waits 5 s for its answer.
@@ -32,7 +31,7 @@ impl Source {
         let deadline = Instant::now() + PATIENCE;
         for path in paths {
             loop {
-                match self.cause(path.clone()).await? {
+                match self.driver.cause(path.clone()).await? {
                     Cause::Waiting | Cause::Fetching { .. } | Cause::Queued | Cause::Installing => {}
                     Cause::Parked { .. } | Cause::NoSource { .. } => return Ok(false),
                     _ => break,
@@ -56,18 +55,9 @@ impl Source {
         .await
     }
 
-    pub(crate) async fn cause(&self, path: RelPath) -> Result<Cause, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Cause { path, reply })?;
-        answer.await.map_err(|_| ControlError::Stopping)
-    }
-
-    /// Waits for the installs under way: one thread does them and restores, in order.
+    /// Waits for the installs in progress: one thread does them and restores, in order.
     async fn installs_end(&self) -> Result<(), ControlError> {
-        let (reply, answer) = oneshot::channel();
-        let jobs = Vec::new();
-        self.ask(Ask::Restore { jobs, reply })?;
-        let done = answer.await.map_err(|_| ControlError::Stopping)?;
+        let done = self.driver.restore(Vec::new()).await?;
         done.map(drop).map_err(ControlError::Read)
     }
 }

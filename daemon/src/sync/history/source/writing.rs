@@ -8,13 +8,11 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::Node;
 use p2p_sync_folder::installer::RestoreOutcome;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::settling::{ASK_AGAIN, PATIENCE};
 use super::{Source, TRIES};
 use crate::sync::api::ControlError;
-use crate::sync::history::Ask;
 
 impl Source {
     /// Puts files into the folder, with contents that are here, on other devices, or in `bytes`.
@@ -59,12 +57,7 @@ impl Source {
         &self,
         jobs: Vec<InstallJob>,
     ) -> Result<Vec<(InstallJob, RestoreOutcome)>, ControlError> {
-        let (reply, answer) = oneshot::channel();
-        self.ask(Ask::Change {
-            jobs: jobs.clone(),
-            reply,
-        })?;
-        let outcomes = answer.await.map_err(|_| ControlError::Stopping)?;
+        let outcomes = self.handle.change_files(jobs.clone()).await?;
         let outcomes = outcomes.map_err(ControlError::Read)?;
         Ok(jobs.into_iter().zip(outcomes).collect())
     }

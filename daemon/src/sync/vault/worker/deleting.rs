@@ -5,7 +5,6 @@ use p2p_sync_vault::{Depth, Error, Loss, Prune, Pruning, Writer};
 use tracing::info;
 
 use super::{DAY_MS, Folder, HOUR_MS, Worker, lock, since};
-use crate::sync::api::{LoopRequest, VaultCommand};
 
 /// The longest time that the writer's clock goes unrecorded. It must be well below a day, at which the writer caps each step.
 const KEEP_TIME_MS: u64 = 6 * HOUR_MS;
@@ -88,7 +87,7 @@ impl Worker {
         self.upkeep.purged = (clock::now().wall_ms, if may_last { purges } else { 0 });
         lock(&self.state.last).0.purge_obstacle = result.as_ref().err().map(|error| error_chain(error));
         if let Ok(erased) = result {
-            self.shared.send(LoopRequest::Vault(VaultCommand::Erased(erased)));
+            self.shared.handle.report_vault_erased(erased);
         }
         true
     }
