@@ -24,6 +24,7 @@ use p2p_sync_core::ticket::{Ticket, TicketError};
 use p2p_sync_daemon_support::logging;
 use p2p_sync_daemon_support::user_program::ENV_JOIN;
 use p2p_sync_folder::error_chain;
+use p2p_sync_folder::ignore_rules::RuleSource;
 use p2p_sync_folder::lock_files::Conventions;
 use p2p_sync_proto::words::shell_word;
 
@@ -97,6 +98,19 @@ impl Settings {
         now.web.host_name.clone_from(&next.web.host_name);
         now.folders.declared.clone_from(&next.folders.declared);
         now
+    }
+
+    /// Returns the sources of the folder's ignore rules.
+    pub(crate) fn rule_source(&self) -> RuleSource {
+        RuleSource::new(self.default_ignores, self.ignore.clone(), &self.folder)
+            .with_backup(self.state_dir.join("ignore"))
+            .with_configuration(self.file.clone().unwrap_or_default())
+            .with_withholding(self.withhold)
+    }
+
+    /// Returns whether open documents are locked, which needs automatic locks.
+    pub(crate) const fn locks_documents(&self) -> bool {
+        self.automatic_locks && self.document_locks
     }
 
     /// Returns the built-in and the configured lock files of programs.

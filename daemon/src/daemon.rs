@@ -12,11 +12,9 @@ mod error;
 mod grace;
 mod network;
 mod opened;
-mod options;
 pub(crate) mod read_only;
 mod repair;
 mod running;
-pub(crate) mod settings;
 mod socket;
 pub(crate) mod standby;
 mod wiring;
@@ -24,25 +22,24 @@ mod wiring;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, SyncEngine};
+use p2p_sync_core::engine::{DELETE_GUARD, EngineConfig, Notification, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::own_dir;
 use p2p_sync_folder::scanner::ScanError;
 use p2p_sync_folder::vfs::Modes;
 use p2p_sync_folder::vfs::Root;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinHandle;
 use tracing::info;
 
 use self::binding::Bound;
 pub(crate) use self::error::DaemonError;
 use self::opened::Opened;
-pub(crate) use self::options::{DeviceServices, Options};
 use self::running::{Ends, Running};
+use crate::config::Settings;
 use crate::control::{ControlService, Readers, RunServices, Served};
 use crate::sync::api::StatusSnapshot;
 use crate::sync::event_loop::EventLoop;
-pub(crate) use crate::sync::event_loop::changing::{Changeable, Changer};
 use crate::sync::handle::LoopHandle;
 use crate::sync::health::Health;
 use crate::sync::history::Mergers;
@@ -50,20 +47,35 @@ pub(crate) use binding::{
     check_not_vanished, has_synced_files, is_present, make_folder_dir, make_private_dir,
 };
 pub(crate) use grace::Grace;
-use p2p_sync_daemon_network::StreamOpener;
+use p2p_sync_daemon_network::{Attachment, ReceivedOffer, StreamOpener};
 use p2p_sync_daemon_support::identity;
+use p2p_sync_daemon_transfer::bandwidth::Limiter;
 pub(crate) use repair::repair;
 pub(crate) use socket::{bind_socket, refuse_callers};
 
 /// Name of the database in the state directory.
 pub(crate) const STORE: &str = "store.sqlite";
 
+/// The services of the device, which outlive a run of the folder.
+#[derive(Debug)]
+pub(crate) struct DeviceServices {
+    /// The settings of each reload.
+    pub(crate) reloads: watch::Receiver<Arc<Settings>>,
+    pub(crate) attachment: Attachment,
+    pub(crate) limiter: Arc<Limiter>,
+    pub(crate) traffic: crate::sync::adapters::Traffic,
+    pub(crate) lenders: crate::sync::adapters::lending::Lenders,
+    pub(crate) offers: mpsc::Sender<ReceivedOffer>,
+    pub(crate) notifications: broadcast::Sender<Notification>,
+}
+
 /// One run of a folder, from its start to its stop or failure.
 #[derive(Debug)]
 pub(crate) struct FolderRun {
     device: DeviceId,
     pub(crate) handle: LoopHandle,
-    changer: Changer,
+    /// The settings that the event loop has applied.
+    pub(crate) applied: watch::Receiver<Arc<Settings>>,
     health: Health,
     documents: Arc<crate::sync::documents::Documents>,
     pub(crate) arrivals: crate::sync::hooks::arrivals::Arrivals,
@@ -77,37 +89,37 @@ pub(crate) struct FolderRun {
 
 impl FolderRun {
     /// Starts all services. Blocks during crash recovery, so it needs a multi-threaded tokio runtime.
-    pub(crate) fn start(options: &Options, services: &DeviceServices) -> Result<Self, DaemonError> {
+    pub(crate) fn start(settings: &Settings, services: &DeviceServices) -> Result<Self, DaemonError> {
         let started = SystemTime::now();
-        binding::check(options)?;
-        binding::make_folder_dir(&options.folder)?;
-        binding::make_private_dir(&options.state_dir)?;
-        let (secret, _) = identity::load_or_create(&options.state_dir)?;
-        let mut opened = tokio::task::block_in_place(|| Opened::open(options))?;
+        binding::check(settings)?;
+        binding::make_folder_dir(&settings.folder)?;
+        binding::make_private_dir(&settings.state_dir)?;
+        let (secret, _) = identity::load_or_create(&settings.state_dir)?;
+        let mut opened = tokio::task::block_in_place(|| Opened::open(settings))?;
         let (stop, stopping) = watch::channel(false);
-        let (changer, changes) = Changer::new();
-        let mut snapshot = StatusSnapshot::starting(options.name.clone(), options.folder.clone(), started);
-        snapshot.author_quota = options.author_quota;
+        let (confirm, applied) = watch::channel(Arc::new(settings.clone()));
+        let mut snapshot = StatusSnapshot::starting(settings.name.clone(), settings.folder.clone(), started);
+        snapshot.author_quota = settings.author_quota;
         snapshot.was_put_back = opened.bound == Bound::PutBack;
         snapshot.was_bare = opened.bound == Bound::Bare;
         let (status, status_view) = watch::channel(Arc::new(snapshot));
         let (handle, requests) = LoopHandle::new(status_view);
-        let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
-        let mergers = Mergers::new(options.merge_texts, &options.merge_with, &own_dir)?;
-        let engine = tokio::task::block_in_place(|| open_engine(options, secret, &mut opened, &mergers))?;
+        let own_dir = own_dir::resolve(&settings.folder, ".p2p-sync");
+        let mergers = Mergers::new(settings.merge_texts, &settings.merge_with, &own_dir)?;
+        let engine = tokio::task::block_in_place(|| open_engine(settings, secret, &mut opened, &mergers))?;
         let device = engine.device();
         let ends = Ends {
             handle: handle.clone(),
             requests,
-            changes,
+            confirm,
             status,
             stopping: stopping.clone(),
         };
-        let running = Running::start(options, services, secret, (engine, mergers), opened, ends)?;
+        let running = Running::start(settings, services, secret, (engine, mergers), opened, ends)?;
         let health = running.event_loop.health();
         let documents = Arc::new(running.event_loop.documents());
         let arrivals = running.event_loop.arrivals.clone();
-        health.lock().absent_after = options.absent_after;
+        health.lock().absent_after = settings.absent_after;
         let service = ControlService {
             handle: handle.clone(),
             notifications: services.notifications.clone(),
@@ -116,8 +128,8 @@ impl FolderRun {
         };
         let served = service.into_served(stopping);
         let opener = running.opener.clone();
-        info!(device = %device.short(), folder = %options.folder.display(), "Started");
-        let join = options.join.clone();
+        info!(device = %device.short(), folder = %settings.folder.display(), "Started");
+        let join = settings.join.clone();
         let has_failed = running.has_failed.subscribe();
         // On a thread of its own: a large event keeps no connection waiting, and the engine's memory is not spread over the heaps
         // of all the runtime's threads.
@@ -128,7 +140,7 @@ impl FolderRun {
         Ok(Self {
             device,
             handle,
-            changer,
+            applied,
             health,
             documents,
             arrivals,
@@ -157,12 +169,6 @@ impl FolderRun {
 
     pub(crate) fn opener(&self) -> StreamOpener {
         self.opener.clone()
-    }
-
-    /// Returns the handle that changes settings while the folder runs.
-    #[must_use]
-    pub(crate) fn changer(&self) -> Changer {
-        self.changer.clone()
     }
 
     /// Returns the newest status, and those to come.
@@ -205,40 +211,40 @@ const VOTER_PROBATION: std::time::Duration = std::time::Duration::from_secs(90);
 
 /// Loads the engine's state from the store and the journal. Blocks.
 fn open_engine(
-    options: &Options,
+    settings: &Settings,
     secret: [u8; 32],
     opened: &mut Opened,
     mergers: &Mergers,
 ) -> Result<SyncEngine, DaemonError> {
     let (volume, guard) = (
         opened.installer.volume(),
-        options.delete_guard.then_some(DELETE_GUARD),
+        settings.delete_guard.then_some(DELETE_GUARD),
     );
-    let root = Root::open(&options.folder)
+    let root = Root::open(&settings.folder)
         .map_err(ScanError::Io)?
         .with_volume(volume);
     let config = EngineConfig {
         secret,
-        name: options.name.clone(),
+        name: settings.name.clone(),
         seed: identity::random32()?,
-        mode: options.mode,
-        trust_lan: options.trust_lan,
-        lan_pairing: options.lan_pairing,
-        recovery_key: options.recovery_key,
+        mode: settings.mode,
+        trust_lan: settings.trust_lan,
+        lan_pairing: settings.lan_pairing,
+        recovery_key: settings.recovery_key,
         // What another folder lacks was not deleted by accident.
         delete_guard: guard.filter(|_| opened.bound == Bound::AsLeft),
         mass_guard: guard,
-        automatic_locks: options.automatic_locks,
-        keeps_modes: options.modes == Modes::Full && volume.keeps_modes,
+        automatic_locks: settings.automatic_locks,
+        keeps_modes: settings.modes == Modes::Full && volume.keeps_modes,
         enforces_locks: volume.keeps_modes,
         voter_probation: Some(VOTER_PROBATION),
         timestamps: Some(p2p_sync_folder::scrub::timestamps(&root)),
-        scrub_interval: options.scrub_interval,
+        scrub_interval: settings.scrub_interval,
         merge_rules: mergers.rules.clone(),
         tracks_group_rules: true,
         emulated_release: None,
     };
-    binding::engine(options, &config, &opened.journal, &mut opened.store)
+    binding::engine(settings, &config, &opened.journal, &mut opened.store)
 }
 
 fn run_services(event_loop: &EventLoop) -> RunServices {

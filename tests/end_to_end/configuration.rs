@@ -113,6 +113,33 @@ fn a_reload_is_all_or_nothing_and_says_what_came_of_it() -> Result<()> {
 }
 
 #[test]
+fn a_new_run_of_a_folder_has_the_last_reload_that_was_accepted() -> Result<()> {
+    let manager = Manager::new()?;
+    let mut device = manager.device()?;
+    device.start()?;
+    manager.until("READY=1")?;
+    device.configure("[folder]\nignore = [\"*.draft\"]\n")?;
+    device.reload()?;
+    manager.until("READY=1")?;
+
+    let folder = device.folder();
+    let name = folder.file_name().context("The folder has a name")?;
+    device.ctl_ok(["folder", "eject", &name.to_string_lossy()])?;
+    device.configure("[folder]\nignore = []\n")?;
+    device.reload()?;
+    let told = manager.until("READY=1")?;
+    let refused = |line: &String| line.contains("not reloaded: sync has stopped");
+    ensure!(told.iter().any(refused), "{told:?}");
+
+    device.write("plan.draft", "a")?;
+    device.write("plan", "a")?;
+    device.ctl_ok(["resume"])?;
+    device.ctl_ok(["rescan"])?;
+    device.wait_in_sync()?;
+    wait_for_files(&device, 1)
+}
+
+#[test]
 fn each_line_of_a_wrong_configuration_is_an_error_of_the_journal() -> Result<()> {
     let mut device = Manager::new()?.device()?;
     device.configure("verzion = 1\n[netwrk]\n")?;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use libp2p::Multiaddr;
 use p2p_sync_core::engine::FolderMode;
+use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_daemon_transfer::bandwidth::{Limits, Rule};
 use p2p_sync_daemon_web::Group::{
@@ -44,6 +45,10 @@ settings! {
         web: Web,
         /// The ticket to redeem.
         join: Option<Ticket>,
+        /// Whether to accept the folder even if it is not the state's, and to compare every file. Only for a first run.
+        rebind: bool,
+        /// The public key of an existing recovery phrase, with which a new folder founds its group.
+        recovery_key: Option<DeviceId>,
         /// The configuration file that was read.
         file: Option<PathBuf>,
         /// Warnings to print at the start.

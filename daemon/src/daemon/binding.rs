@@ -35,44 +35,45 @@ use p2p_sync_folder::vfs::ROOT_ID;
 use p2p_sync_folder::word_file::{read, write};
 use tracing::warn;
 
-use super::{DaemonError, Options, STORE};
+use super::{DaemonError, STORE};
+use crate::config::Settings;
 use crate::config::paths::states;
 use crate::sync::missing::has_entries;
 use p2p_sync_daemon_store::{Compare, Store};
 
 /// Refuses a folder that is not the one the state was made with, before anything is written to it.
-pub(super) fn check(options: &Options) -> Result<(), DaemonError> {
-    if known(options)?.is_none() || options.rebind || is_present(options) || never_synced(options)? {
+pub(super) fn check(settings: &Settings) -> Result<(), DaemonError> {
+    if known(settings)?.is_none() || settings.rebind || is_present(settings) || never_synced(settings)? {
         return Ok(());
     }
     Err(DaemonError::OtherFolder {
-        folder: options.folder.clone(),
-        state_dir: options.state_dir.clone(),
+        folder: settings.folder.clone(),
+        state_dir: settings.state_dir.clone(),
     })
 }
 
 /// Refuses a missing or empty directory in place of a folder that had files, even one that was never shared.
-pub(crate) fn check_not_vanished(options: &Options) -> Result<(), DaemonError> {
-    let path = options.state_dir.join(STORE);
+pub(crate) fn check_not_vanished(settings: &Settings) -> Result<(), DaemonError> {
+    let path = settings.state_dir.join(STORE);
     let had_files = || {
         Store::open(&path)?
             .view()
             .map(|view| !view.installed_after(None, 1).is_empty())
     };
-    let is_there = options.rebind || has_entries(&options.folder) || is_present(options);
+    let is_there = settings.rebind || has_entries(&settings.folder) || is_present(settings);
     // The start reports a database that cannot be read.
-    if is_there || known(options)?.is_none() || !path.exists() || !had_files().unwrap_or(false) {
+    if is_there || known(settings)?.is_none() || !path.exists() || !had_files().unwrap_or(false) {
         return Ok(());
     }
     Err(DaemonError::OtherFolder {
-        folder: options.folder.clone(),
-        state_dir: options.state_dir.clone(),
+        folder: settings.folder.clone(),
+        state_dir: settings.state_dir.clone(),
     })
 }
 
 /// Returns whether the directory at the folder's path is the one that the state belongs to.
-pub(crate) fn is_present(options: &Options) -> bool {
-    let (state_dir, folder) = (&options.state_dir, &options.folder);
+pub(crate) fn is_present(settings: &Settings) -> bool {
+    let (state_dir, folder) = (&settings.state_dir, &settings.folder);
     if states::is_read_only(state_dir) {
         return states::recognises(state_dir, folder).unwrap_or_else(|| has_synced_files(state_dir, folder));
     }
@@ -115,8 +116,8 @@ pub(crate) fn has_synced_files(state_dir: &Path, folder: &Path) -> bool {
 }
 
 /// Returns whether this device never was in a group with another.
-fn never_synced(options: &Options) -> Result<bool, DaemonError> {
-    let path = options.state_dir.join(STORE);
+fn never_synced(settings: &Settings) -> Result<bool, DaemonError> {
+    let path = settings.state_dir.join(STORE);
     Ok(path.exists() && Store::open(&path)?.load()?.was_always_alone())
 }
 
@@ -137,47 +138,47 @@ pub(super) enum Bound {
 
 /// Notes that the state belongs to the folder with this name; with `--rebind` makes it so.
 pub(super) fn bind(
-    options: &Options,
+    settings: &Settings,
     root_id: &str,
     stamp: &FolderStamp,
     store: &mut Store,
 ) -> Result<Bound, DaemonError> {
-    let known = known(options)?;
+    let known = known(settings)?;
     let is_other = known.as_deref().is_some_and(|known| known != root_id);
     let is_old = !is_other && stamp.is_older()?;
-    let is_same = states::is_same_directory(&options.state_dir, &options.folder);
-    let is_bare = is_other && !options.rebind && is_same;
-    let is_unsynced = states::is_unsynced(&options.state_dir);
+    let is_same = states::is_same_directory(&settings.state_dir, &settings.folder);
+    let is_bare = is_other && !settings.rebind && is_same;
+    let is_unsynced = states::is_unsynced(&settings.state_dir);
     // A folder that is added or joined again may be any old copy.
     let is_moved = !is_unsynced
-        && options.join.is_none()
-        && states::last_path(&options.state_dir).is_some_and(|last| last != options.folder);
-    if options.rebind || (is_old && is_moved) {
-        warn!(folder = %options.folder.display(), "Rebinding the folder; comparing all files");
+        && settings.join.is_none()
+        && states::last_path(&settings.state_dir).is_some_and(|last| last != settings.folder);
+    if settings.rebind || (is_old && is_moved) {
+        warn!(folder = %settings.folder.display(), "Rebinding the folder; comparing all files");
     } else if is_old {
-        warn!(folder = %options.folder.display(), "The folder was restored from a backup; comparing all files");
+        warn!(folder = %settings.folder.display(), "The folder was restored from a backup; comparing all files");
     } else if is_bare {
         warn!("The directory .p2p-sync was deleted, along with all old versions; comparing all files");
     }
-    if options.rebind || is_old || is_bare {
-        forget_folder(options, is_old, store)?;
+    if settings.rebind || is_old || is_bare {
+        forget_folder(settings, is_old, store)?;
     }
     if is_unsynced
         || stamp.age()? == Some(Age::Newer)
-        || states::was_copied(&options.state_dir, &options.folder)
+        || states::was_copied(&settings.state_dir, &settings.folder)
     {
         store.write(&[Write::Setting(GAP, Some(Vec::new()))])?;
     }
     // Before the state stops looking new, so that a crash cannot skip it.
     if is_unsynced || known.as_deref() != Some(root_id) {
-        stignore::import(&options.folder).map_err(DaemonError::Stignore)?;
+        stignore::import(&settings.folder).map_err(DaemonError::Stignore)?;
     }
     if known.as_deref() != Some(root_id) {
-        let path = place(options);
+        let path = place(settings);
         write(&path, root_id).map_err(|source| DaemonError::MakeDir { path, source })?;
     }
-    states::record(&options.state_dir, &options.folder).map_err(|source| DaemonError::MakeDir {
-        path: options.state_dir.clone(),
+    states::record(&settings.state_dir, &settings.folder).map_err(|source| DaemonError::MakeDir {
+        path: settings.state_dir.clone(),
         source,
     })?;
     stamp.keep()?;
@@ -195,14 +196,14 @@ pub(super) fn bind(
 }
 
 /// Drops the records of the folder's entries, so that the engine compares every file.
-fn forget_folder(options: &Options, is_old: bool, store: &mut Store) -> Result<(), DaemonError> {
+fn forget_folder(settings: &Settings, is_old: bool, store: &mut Store) -> Result<(), DaemonError> {
     let unwritable = |source| DaemonError::MakeDir {
-        path: options.state_dir.clone(),
+        path: settings.state_dir.clone(),
         source,
     };
-    options.ignore.note_restore().map_err(unwritable)?;
+    settings.rule_source().note_restore().map_err(unwritable)?;
     if is_old {
-        options.ignore.recover_patterns().map_err(unwritable)?;
+        settings.rule_source().recover_patterns().map_err(unwritable)?;
     }
     Ok(store.forget_folder(Compare::Now)?)
 }
@@ -211,7 +212,7 @@ fn forget_folder(options: &Options, is_old: bool, store: &mut Store) -> Result<(
 /// old copy that was put back: its records of the folder are outdated, so that every file is compared, once the missing
 /// events have been taken back from the peers.
 pub(super) fn engine(
-    options: &Options,
+    settings: &Settings,
     config: &EngineConfig,
     journal: &JournalService,
     store: &mut Store,
@@ -219,24 +220,24 @@ pub(super) fn engine(
     let recovered = store.load()?;
     if !recovered.is_readable() {
         return Err(DaemonError::OtherFormat {
-            state_dir: options.state_dir.clone(),
+            state_dir: settings.state_dir.clone(),
         });
     }
     let view = store.view()?;
     let tell = |engine: &mut SyncEngine, fact| engine.handle(Input::Fact(fact), clock::now(), &view);
     let mut engine = SyncEngine::new(config.clone(), recovered);
     let Some(log) = engine.own_log_name().map(OwnLog::from) else {
-        if !options.rebind {
+        if !settings.rebind {
             for fact in find_group(&engine, journal)? {
                 tell(&mut engine, fact);
             }
         }
         return Ok(engine);
     };
-    if options.rebind {
+    if settings.rebind {
         tell(&mut engine, Fact::NoPeersForRebuild);
         journal.note_own_log(log, engine.own_log_size())?;
-        if let Some(wall_ms) = states::lost_at_ms(&options.state_dir) {
+        if let Some(wall_ms) = states::lost_at_ms(&settings.state_dir) {
             tell(&mut engine, Fact::FolderLost(wall_ms));
         }
     }
@@ -281,13 +282,13 @@ fn find_group(engine: &SyncEngine, journal: &JournalService) -> Result<Vec<Fact>
     }
 }
 
-fn known(options: &Options) -> Result<Option<String>, DaemonError> {
-    let path = place(options);
+fn known(settings: &Settings) -> Result<Option<String>, DaemonError> {
+    let path = place(settings);
     read(&path).map_err(|source| DaemonError::MakeDir { path, source })
 }
 
-fn place(options: &Options) -> PathBuf {
-    options.state_dir.join(ROOT_ID)
+fn place(settings: &Settings) -> PathBuf {
+    settings.state_dir.join(ROOT_ID)
 }
 
 /// Makes a directory, if it is missing, that only its owner can read.

@@ -8,7 +8,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use super::{DaemonError, DeviceServices, Options};
+use super::{DaemonError, DeviceServices};
+use crate::config::Settings;
 use crate::sync::adapters::StreamLimits;
 use p2p_sync_daemon_network::{Duplex, NetworkCommand, NetworkEvent, NetworkService, StreamOpener};
 
@@ -27,19 +28,19 @@ pub(super) struct Prepared {
 
 /// Configures the network, which does nothing before [`run`].
 pub(super) fn prepare(
-    options: &Options,
+    settings: &Settings,
     device: &DeviceServices,
     secret: [u8; 32],
     engine: &SyncEngine,
 ) -> Result<(Prepared, mpsc::Receiver<NetworkEvent>), DaemonError> {
-    let (service, handle) = NetworkService::attached(secret, options.trust_lan, &device.attachment)?;
+    let (service, handle) = NetworkService::attached(secret, settings.trust_lan, &device.attachment)?;
     let mut service = service
         .with_offers(device.offers.clone())
-        .with_address_book(options.state_dir.join(ADDRESSES));
-    if options.relay {
-        service = service.with_relaying().with_relays(&options.relays);
+        .with_address_book(settings.state_dir.join(ADDRESSES));
+    if settings.relay {
+        service = service.with_relaying().with_relays(&settings.relays);
     }
-    if options.map_port {
+    if settings.map_port {
         service = service.with_port_mapping();
     }
     let (commands, opened) = spawn_queue(handle.commands);
@@ -53,7 +54,7 @@ pub(super) fn prepare(
     let forwarded = limits.clone();
     let around = move |device, stream| Box::new(forwarded.put_around(device, stream)) as Box<dyn Duplex>;
     service.set_around_forwarded(Box::new(around));
-    for address in options.peers.iter().cloned() {
+    for address in settings.peers.iter().cloned() {
         let _ = commands.send(NetworkCommand::Dial { address });
     }
     if engine.own_log_name().is_none() {

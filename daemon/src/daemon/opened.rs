@@ -12,7 +12,8 @@ use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tracing::{debug, warn};
 
 use super::binding::{self, Bound};
-use super::{DaemonError, Options, STORE};
+use super::{DaemonError, STORE};
+use crate::config::Settings;
 use crate::sync::adapters::StoreBeliefs;
 use p2p_sync_daemon_store::Store;
 
@@ -33,24 +34,24 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    pub(super) fn open(options: &Options) -> Result<Self, DaemonError> {
-        let journal = Arc::new(JournalService::new(&options.folder)?);
+    pub(super) fn open(settings: &Settings) -> Result<Self, DaemonError> {
+        let journal = Arc::new(JournalService::new(&settings.folder)?);
         let mut journal_recovered: Vec<PathBuf> = journal.check_for_recovery()?.into_iter().collect();
         journal_recovered.sort();
-        let reserve = SharedReserve::from(options.min_free);
+        let reserve = SharedReserve::from(settings.min_free);
         let in_use = InUse::default();
-        let installer = Installer::new(&options.folder, journal.clone(), options.modes)?
+        let installer = Installer::new(&settings.folder, journal.clone(), settings.modes)?
             .with_reserve(reserve.clone())
-            .with_leftovers(options.ignore.has_built_in())
+            .with_leftovers(settings.default_ignores)
             .with_in_use(in_use.clone());
         let installer = Arc::new(installer);
-        let mut store = Store::open(&options.state_dir.join(STORE))?;
+        let mut store = Store::open(&settings.state_dir.join(STORE))?;
         if let Some(setting) = store.unknown_setting()? {
-            let state_dir = options.state_dir.clone();
+            let state_dir = settings.state_dir.clone();
             return Err(DaemonError::LaterRelease { state_dir, setting });
         }
-        let stamp = FolderStamp::new(&options.state_dir, journal.clone());
-        let bound = binding::bind(options, installer.root_id(), &stamp, &mut store)?;
+        let stamp = FolderStamp::new(&settings.state_dir, journal.clone());
+        let bound = binding::bind(settings, installer.root_id(), &stamp, &mut store)?;
         installer.set_believed(Box::new(StoreBeliefs(Mutex::new(store.pooled_view()))));
         let recovery = installer.recover()?;
         for displaced in &recovery.displaced {

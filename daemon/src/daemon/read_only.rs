@@ -15,7 +15,8 @@ use p2p_sync_folder::word_file;
 use p2p_sync_platform::ext::{DirBuilderExt as _, OsStrExt as _};
 use p2p_sync_platform::fs::{make_link, open_dir};
 
-use super::{DaemonError, Options, binding};
+use super::{DaemonError, binding};
+use crate::config::Settings;
 use crate::config::paths::states;
 
 const OWN_DIR: &str = ".p2p-sync";
@@ -34,8 +35,8 @@ pub(crate) fn is_unwritable(folder: &Path) -> bool {
 }
 
 /// Puts `.p2p-sync` where the mode needs it. The result must outlive the folder's run. Blocks.
-pub(crate) fn place_own_dir(options: &Options, mode: FolderMode) -> Result<Option<Redirect>, DaemonError> {
-    let (folder, state_dir) = (&options.folder, &options.state_dir);
+pub(crate) fn place_own_dir(settings: &Settings, mode: FolderMode) -> Result<Option<Redirect>, DaemonError> {
+    let (folder, state_dir) = (&settings.folder, &settings.state_dir);
     let parent = state_dir.join(states::READ_ONLY);
     let cannot_make = |parent: &Path, source| DaemonError::MakeDir {
         path: parent.join(OWN_DIR),
@@ -45,7 +46,7 @@ pub(crate) fn place_own_dir(options: &Options, mode: FolderMode) -> Result<Optio
         (true, true) => {}
         (true, false) if is_unwritable(folder) => {
             // The mount point of a missing disk is often unwritable too.
-            binding::check(options)?;
+            binding::check(settings)?;
             binding::make_private_dir(&parent)?;
             if states::belongs_to(state_dir, folder) {
                 return Err(DaemonError::OwnDirReadOnly {
@@ -58,7 +59,7 @@ pub(crate) fn place_own_dir(options: &Options, mode: FolderMode) -> Result<Optio
                 .map_err(|source| cannot_make(&parent, source))?;
         }
         (false, true) => {
-            binding::check(options)?;
+            binding::check(settings)?;
             move_into(folder, &parent).map_err(|source| cannot_make(folder, source))?;
             return Ok(None);
         }

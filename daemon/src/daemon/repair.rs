@@ -11,7 +11,8 @@ use p2p_sync_folder::vfs::Modes;
 use p2p_sync_folder::{clock, error_chain};
 use tracing::warn;
 
-use super::{DaemonError, Options, STORE, binding};
+use super::{DaemonError, STORE, binding};
+use crate::config::Settings;
 use p2p_sync_daemon_store::{Salvage, Store, StoreError, read_backup, suffixed};
 use p2p_sync_daemon_support::identity;
 
@@ -23,8 +24,8 @@ const CHECK_AT_START_BYTES: u64 = 8 << 20;
 ///
 /// # Errors
 /// [`DaemonError::Unrecoverable`] if events are lost and no member or vault may have them; any other if the rebuild fails.
-pub(crate) fn repair(options: &Options, is_suspect: bool) -> Result<(), DaemonError> {
-    let path = options.state_dir.join(STORE);
+pub(crate) fn repair(settings: &Settings, is_suspect: bool) -> Result<(), DaemonError> {
+    let path = settings.state_dir.join(STORE);
     let backup = read_backup(&path);
     let size = |path: &Path| path.metadata().map_or(0, |meta| meta.len());
     let size = match size(&path) {
@@ -36,18 +37,18 @@ pub(crate) fn repair(options: &Options, is_suspect: bool) -> Result<(), DaemonEr
     }
     if size == 0 {
         // The empty database that the check creates would be accepted with any folder.
-        binding::check(options)?;
+        binding::check(settings)?;
     }
     match (check(&path, backup.is_some()), backup) {
         (Err(source), _) if source.is_damage() => {
             warn!(error = %error_chain(&source), "The database is damaged; rebuilding it");
-            if !rebuild(options, &path)? {
+            if !rebuild(settings, &path)? {
                 return Err(DaemonError::Unrecoverable { path, source });
             }
         }
         (Ok(false), Some(backup)) => {
             warn!("The database is missing or empty; restoring the settings from their backup");
-            if options.rebind || !rebuild(options, &path)? {
+            if settings.rebind || !rebuild(settings, &path)? {
                 Store::open(&path)?.write(&backup.local_choices())?;
             }
         }
@@ -73,24 +74,24 @@ fn check(path: &Path, has_backup: bool) -> Result<bool, StoreError> {
 }
 
 /// Replaces the database. Returns `false`, and changes nothing, if lost events could never come back.
-fn rebuild(options: &Options, path: &Path) -> Result<bool, DaemonError> {
-    binding::check(options)?;
-    let (secret, _) = identity::load_or_create(&options.state_dir)?;
+fn rebuild(settings: &Settings, path: &Path) -> Result<bool, DaemonError> {
+    binding::check(settings)?;
+    let (secret, _) = identity::load_or_create(&settings.state_dir)?;
     let me = DeviceId::new(key_pair(&secret).verifying_key().to_bytes()).short();
     let salvage = Salvage::open(path)?;
-    let Some((backup, has_peers)) = former_state(options, &salvage, me)? else {
+    let Some((backup, has_peers)) = former_state(settings, &salvage, me)? else {
         return Ok(false);
     };
     let (limit, keeps_modes) = (
-        options.delete_guard.then_some(DELETE_GUARD),
-        options.modes == Modes::Full,
+        settings.delete_guard.then_some(DELETE_GUARD),
+        settings.modes == Modes::Full,
     );
     let config = EngineConfig {
         delete_guard: limit,
         mass_guard: limit,
         keeps_modes,
         enforces_locks: keeps_modes,
-        ..EngineConfig::passive(secret, identity::random32()?, options.name.clone())
+        ..EngineConfig::passive(secret, identity::random32()?, settings.name.clone())
     };
     let has_vault = backup.has_vault();
     let mut rebuilder = Rebuilder::new(config, backup);
@@ -115,12 +116,12 @@ fn rebuild(options: &Options, path: &Path) -> Result<bool, DaemonError> {
 /// Combines the backup, the damaged database and the folder's journal. Also returns whether the group has other members;
 /// `None` if no source names a group of this device.
 fn former_state(
-    options: &Options,
+    settings: &Settings,
     salvage: &Salvage,
     me: ShortId,
 ) -> Result<Option<(Backup, bool)>, DaemonError> {
-    binding::make_folder_dir(&options.folder)?;
-    let journal = JournalService::new(&options.folder)?;
+    binding::make_folder_dir(&settings.folder)?;
+    let journal = JournalService::new(&settings.folder)?;
     let last = journal.last_own_log()?.map(|(log, _)| Backup::empty(log.group));
     let Some(mut backup) = salvage.backup().or(last) else {
         return Ok(None);

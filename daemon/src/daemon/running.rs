@@ -17,9 +17,9 @@ use tracing::error;
 
 use super::opened::Opened;
 use super::wiring::Wiring;
-use super::{DaemonError, DeviceServices, Options, network};
+use super::{DaemonError, DeviceServices, network};
+use crate::config::Settings;
 use crate::sync::api::StatusSnapshot;
-use crate::sync::event_loop::changing::Changes;
 use crate::sync::event_loop::{Channels, EventLoop, LoopError};
 use crate::sync::tasks::scan::{CHANGE_BATCHES, ScanTask};
 use crate::sync::tasks::versions::VersionsTask;
@@ -33,7 +33,7 @@ use p2p_sync_daemon_support::worker::Worker;
 pub(super) struct Ends {
     pub(super) handle: LoopHandle,
     pub(super) requests: Requests,
-    pub(super) changes: Changes,
+    pub(super) confirm: watch::Sender<Arc<Settings>>,
     pub(super) status: watch::Sender<Arc<StatusSnapshot>>,
     pub(super) stopping: watch::Receiver<bool>,
 }
@@ -76,7 +76,7 @@ impl Workers {
 
 impl Running {
     pub(super) fn start(
-        options: &Options,
+        settings: &Settings,
         device: &DeviceServices,
         secret: [u8; 32],
         (engine, mergers): (SyncEngine, Mergers),
@@ -84,9 +84,9 @@ impl Running {
         ends: Ends,
     ) -> Result<Self, DaemonError> {
         let (persisted_sender, persisted) = mpsc::unbounded_channel();
-        let wiring = Wiring::new(options, device, &opened, &ends, persisted_sender)?;
-        let (mut network, network_events) = network::prepare(options, device, secret, &engine)?;
-        let rules = Arc::new(options.ignore.read()?);
+        let wiring = Wiring::new(settings, device, &opened, &ends, persisted_sender)?;
+        let (mut network, network_events) = network::prepare(settings, device, secret, &engine)?;
+        let rules = Arc::new(settings.rule_source().read()?);
         let saves = wiring.save_checks(&engine, &rules);
         let (transfers, fetch, stale) = wiring.start_transfers(engine.device(), &network, &rules)?;
         let (scan_sender, scan) = mpsc::channel(CHANGE_BATCHES);
@@ -112,7 +112,7 @@ impl Running {
             stale,
             requests: ends.requests,
             scrubbed,
-            changes: ends.changes,
+            reloads: device.reloads.clone(),
             shutdown: ends.stopping,
         };
         Ok(Self {

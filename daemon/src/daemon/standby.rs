@@ -14,10 +14,12 @@ use p2p_sync_platform::ext::OpenOptionsExt as _;
 use p2p_sync_platform::fs::{evict, space_at};
 use tokio::sync::{broadcast, watch};
 
-use super::{DaemonError, Options, STORE};
+use super::{DaemonError, STORE};
+use crate::config::Settings;
 use crate::control::ControlService;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::handle::{LoopHandle, Requests};
+use crate::sync::health::Health;
 use p2p_sync_daemon_store::suffixed;
 
 /// The space that the database needs for a start and some transactions.
@@ -49,21 +51,21 @@ impl DaemonError {
 
 /// Returns a status with the state `failed`, and the services that report it.
 pub(crate) fn report_failure(
-    options: &Options,
+    settings: &Settings,
     kind: Option<Failure>,
     why: String,
 ) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService) {
     let mut snapshot =
-        StatusSnapshot::starting(options.name.clone(), options.folder.clone(), SystemTime::now());
+        StatusSnapshot::starting(settings.name.clone(), settings.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
-    let (status, service, _) = report(options, snapshot, broadcast::channel(1).0);
+    let (status, service, _) = report(settings, snapshot, broadcast::channel(1).0);
     service.health.lock().failure = kind;
     (status, service)
 }
 
 /// Returns the services of a folder that does not run, and the requests that reach it.
 pub(crate) fn report(
-    options: &Options,
+    settings: &Settings,
     snapshot: StatusSnapshot,
 
     notifications: broadcast::Sender<Notification>,
@@ -73,7 +75,7 @@ pub(crate) fn report(
     let service = ControlService {
         handle,
         notifications,
-        health: options.health(),
+        health: Health::of(settings),
 
         run: None,
     };
@@ -81,12 +83,12 @@ pub(crate) fn report(
 }
 
 /// Returns whether the disks of the state directory and the folder accept durable writes. Blocks.
-pub(crate) fn is_writable(options: &Options) -> bool {
+pub(crate) fn is_writable(settings: &Settings) -> bool {
     // A missing directory is for the start to create or to refuse.
     let passes = |dir: &Path, bytes| !dir.exists() || probe(dir, bytes).is_ok();
-    passes(&options.state_dir, STATE_PROBE_BYTES)
+    passes(&settings.state_dir, STATE_PROBE_BYTES)
         && passes(
-            &own_dir::resolve(&options.folder, ".p2p-sync"),
+            &own_dir::resolve(&settings.folder, ".p2p-sync"),
             FOLDER_PROBE_BYTES,
         )
 }
@@ -110,10 +112,10 @@ fn probe(dir: &Path, bytes: usize) -> io::Result<()> {
 
 /// Evicts the write-ahead log and the journal from the page cache. After a failed fsync it may hold data that never reached the
 /// disk, on which recovery must not build.
-pub(crate) fn drop_cached_logs(options: &Options) {
+pub(crate) fn drop_cached_logs(settings: &Settings) {
     let logs = [
-        suffixed(&options.state_dir.join(STORE), "-wal"),
-        own_dir::resolve(&options.folder, ".p2p-sync/journal"),
+        suffixed(&settings.state_dir.join(STORE), "-wal"),
+        own_dir::resolve(&settings.folder, ".p2p-sync/journal"),
     ];
     for file in logs.iter().flat_map(File::open) {
         let _unsupported = evict(&file, 0, None);

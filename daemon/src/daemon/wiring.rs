@@ -20,7 +20,8 @@ use tokio::sync::watch;
 use super::network::Prepared;
 use super::opened::Opened;
 use super::running::{Ends, Workers};
-use super::{DaemonError, DeviceServices, Options};
+use super::{DaemonError, DeviceServices};
+use crate::config::Settings;
 use crate::sync::adapters::serving::Served;
 use crate::sync::adapters::vault::{VaultContents, shaper};
 use crate::sync::adapters::{SharedStore, SwarmStreams};
@@ -29,6 +30,7 @@ use crate::sync::event_loop::changing::Changing;
 use crate::sync::event_loop::{
     Activity, ContentRequests, LockFiles, Monitor, SaveChecks, Services, Transfers,
 };
+use crate::sync::health::Health;
 use crate::sync::history::git::committed::Committed;
 use crate::sync::history::{AncestorCache, History, Mergers, Source, ancestors};
 use crate::sync::ledger::Ledger;
@@ -48,7 +50,7 @@ const FETCH_EVENTS: usize = 64;
 
 /// The inputs that all stages share.
 pub(super) struct Wiring<'a> {
-    options: &'a Options,
+    settings: &'a Settings,
     device: &'a DeviceServices,
     opened: &'a Opened,
     ends: &'a Ends,
@@ -77,7 +79,7 @@ pub(super) struct Storage {
 impl<'a> Wiring<'a> {
     /// Starts the store's writer, which reports each commit to `persisted`.
     pub(super) fn new(
-        options: &'a Options,
+        settings: &'a Settings,
         device: &'a DeviceServices,
         opened: &'a Opened,
         ends: &'a Ends,
@@ -86,11 +88,11 @@ impl<'a> Wiring<'a> {
         let writer = Arc::new(opened.store.writer(move |result| drop(persisted.send(result)))?);
         let is_first_scan = opened.store.view()?.next_installed_below(None, None).is_none();
         let saves =
-            Saves::open(&opened.installer, options.own_saves, is_first_scan).map_err(ScanError::Io)?;
+            Saves::open(&opened.installer, settings.own_saves(), is_first_scan).map_err(ScanError::Io)?;
         let kept = opened.installer.kept();
         writer.prune_manifests(move |content| !kept.with_content(content, 1).is_empty());
         Ok(Self {
-            options,
+            settings,
             device,
             opened,
             ends,
@@ -118,7 +120,7 @@ impl<'a> Wiring<'a> {
         network: &Prepared,
         rules: &Arc<Rules>,
     ) -> Result<(Transfers, Receiver<FetchEvent>, UnboundedReceiver<RelPath>), DaemonError> {
-        let (folder, opened) = (&self.options.folder, self.opened);
+        let (folder, opened) = (&self.settings.folder, self.opened);
         let (stale_sender, stale) = mpsc::unbounded_channel();
         let stats = Arc::new(TransferStats::default());
         let on_stale = Arc::new(move |path| drop(stale_sender.send(path)));
@@ -180,28 +182,28 @@ impl<'a> Wiring<'a> {
         rules: &Arc<Rules>,
         events: mpsc::Sender<ScanEvent>,
     ) -> Result<(Scanning, Hints, UnboundedReceiver<Scrubbed>), DaemonError> {
-        let (options, opened) = (self.options, self.opened);
-        let folder = &options.folder;
+        let (settings, opened) = (self.settings, self.opened);
+        let folder = &settings.folder;
         let (watcher, hints) = FileWatcher::start(folder);
         let watcher = Arc::new(watcher);
-        let conventions = options.conventions.clone();
+        let conventions = settings.conventions();
         let documents = Documents {
             folder: folder.as_path().into(),
             samba: Arc::new(Samba::new(
-                &options.state_dir,
+                &settings.state_dir,
                 folder,
                 conventions.clone(),
                 &watcher,
             )),
             conventions,
             handle: self.ends.handle.clone(),
-            is_wanted: Arc::new(options.document_locks.into()),
+            is_wanted: Arc::new(settings.locks_documents().into()),
             excess: Arc::default(),
             copies: Arc::default(),
         };
         opened.installer.set_file_server(documents.samba.clone());
         let store = Arc::new(self.store());
-        let scanner = Scanner::new(folder, store, options.modes, watcher.clone(), rules.clone())?
+        let scanner = Scanner::new(folder, store, settings.modes, watcher.clone(), rules.clone())?
             .with_in_use(opened.in_use.clone())
             .with_checksums(self.checksums.clone())
             .with_birth_times()
@@ -222,9 +224,9 @@ impl<'a> Wiring<'a> {
             (scanner, opened.stamp.clone()),
             watcher.clone(),
             (Committed::new(folder.clone(), store), saving),
-            (options.ignore.clone(), rules.clone()),
+            (settings.rule_source(), rules.clone()),
             activity.first(),
-            options.scan_interval,
+            settings.scan_interval,
             events,
         )
         .map_err(DaemonError::Thread)?;
@@ -243,12 +245,12 @@ impl<'a> Wiring<'a> {
         &self,
         mergers: Mergers,
     ) -> Result<(Storage, UnboundedReceiver<DiskEvent>), DaemonError> {
-        let (options, opened, writer) = (self.options, self.opened, self.writer.clone());
+        let (settings, opened, writer) = (self.settings, self.opened, self.writer.clone());
         let (view, installer) = (opened.store.pooled_view(), opened.installer.clone());
         // Contents stay on the folder's disk, which may be encrypted.
-        let own_dir = own_dir::resolve(&options.folder, ".p2p-sync");
-        let is_read_only = own_dir::redirected(&options.folder).is_some();
-        let texts = AncestorCache::open(&own_dir, &options.state_dir);
+        let own_dir = own_dir::resolve(&settings.folder, ".p2p-sync");
+        let is_read_only = own_dir::redirected(&settings.folder).is_some();
+        let texts = AncestorCache::open(&own_dir, &settings.state_dir);
         let mergers = Arc::new(mergers);
         let versions = OldVersions::new(
             installer.clone(),
@@ -257,7 +259,7 @@ impl<'a> Wiring<'a> {
             opened.reserve.clone(),
             self.ends.handle.clone(),
         )
-        .spawn(options.retention, options.keep_deleted)
+        .spawn(settings.retention(), settings.keep_deleted)
         .map_err(DaemonError::Thread)?;
         let (disk_sender, disk_events) = mpsc::unbounded_channel();
         let stamp = Renewal::new(opened.stamp.clone());
@@ -288,7 +290,7 @@ impl<'a> Wiring<'a> {
             store: self.store(),
             provider: transfers.backup_provider.clone(),
         };
-        let dirs = (&*self.options.folder, &*self.options.state_dir);
+        let dirs = (&*self.settings.folder, &*self.settings.state_dir);
         let access = (transfers.vault.clone(), shaper(transfers.limits.limiter.clone()));
         Vault::new(dirs, secret, self.ends.handle.clone(), local, access)
     }
@@ -301,7 +303,7 @@ impl<'a> Wiring<'a> {
         storage: Storage,
         (saves, vault): (SaveChecks, Vault),
     ) -> Result<(Services, Workers), DaemonError> {
-        let (options, opened, service) = (self.options, self.opened, &network.service);
+        let (settings, opened, service) = (self.settings, self.opened, &network.service);
         let (dials, markers) = (service.dial_log(), service.markers());
         let services = Services {
             damaged_copy: opened.store.damaged_copy(),
@@ -318,9 +320,10 @@ impl<'a> Wiring<'a> {
             summaries,
             slot: service.slot(),
             doors: service.doors(),
-            monitor: Monitor::new(options.health(), dials, markers, &options.state_dir),
+            monitor: Monitor::new(Health::of(settings), dials, markers, &settings.state_dir),
             changing: Changing {
-                now: options.changeable(),
+                now: Arc::new(settings.clone()),
+                confirm: Some(self.ends.confirm.clone()),
                 reserve: opened.reserve.clone(),
                 retention: storage.versions.retention(),
                 document_locks: scanning.documents.is_wanted.clone(),

@@ -133,7 +133,7 @@ impl Device {
         let (mut plan, rebind) = block_in_place(|| self.plan_addition(addition))?;
         if recovery_key.is_some() {
             block_in_place(|| phrase::check_is_new(&plan, is_for_join))?;
-            plan.recovery_key = recovery_key;
+            plan.settings.recovery_key = recovery_key;
         }
         if !patterns.is_empty() {
             block_in_place(|| initial_rules::write(&plan, &patterns))?;
@@ -281,7 +281,7 @@ impl Device {
                 .map(|it| (it.device.to_hex(), it.name.clone()))
                 .collect(),
         });
-        let is_loaded = folder.current().is_some_and(|run| run.live.is_some());
+        let is_loaded = folder.current().is_some_and(|run| run.applied.is_some());
         let unshared = (is_loaded && !is_shared).then(|| plan.state_dir().to_owned());
         // Adding it again marks it too, so a failing disk need not prevent the removal.
         let _unwritable = block_in_place(|| plan::mark_unsynced(plan.state_dir()));

@@ -14,11 +14,12 @@ use tokio::time::timeout;
 use super::hosts::FolderEndpoint;
 use super::plan::Plan;
 use super::{Device, FolderError, locked};
+use crate::config::Settings;
 use crate::control::Served;
-use crate::daemon::{Changeable, Changer, DaemonError, Grace};
+use crate::daemon::{DaemonError, Grace};
 use crate::sync::api::{ControlError, StatusSnapshot, other_members};
 use crate::sync::handle::LoopHandle;
-use crate::sync::health::OtherFolders;
+use crate::sync::health::{Health, OtherFolders};
 use p2p_sync_daemon_network::StreamOpener;
 
 /// How long a call waits for a folder that is between two runs.
@@ -33,7 +34,8 @@ pub(super) struct Run {
     pub(super) handle: LoopHandle,
     /// These are `None` while the folder cannot run.
     pub(super) device: Option<DeviceId>,
-    pub(super) live: Option<(Changer, StreamOpener)>,
+    pub(super) applied: Option<watch::Receiver<Arc<Settings>>>,
+    pub(super) opener: Option<StreamOpener>,
     pub(super) grace: Option<Grace>,
 }
 
@@ -59,8 +61,8 @@ pub(crate) struct Folder {
     pub(super) notifications: broadcast::Sender<Notification>,
     /// `None` until the key could be read.
     pub(super) place: Mutex<Option<FolderEndpoint>>,
-    /// The settings of the last reload.
-    pub(super) reloaded: Mutex<Option<Changeable>>,
+    /// The plan's settings, with the reloaded values of the keys that can change.
+    pub(super) settings: watch::Sender<Arc<Settings>>,
     /// Set while its directory is missing.
     pub(super) last_known: Mutex<Option<LastKnown>>,
     /// Why the supervisor ended.
@@ -112,17 +114,20 @@ impl Folder {
             p2p_sync_daemon_support::user_program::distrust(plan.path());
         }
         if let Some(metrics) = &device.metrics {
-            let options = crate::daemon::settings::options(&plan.settings, false);
-            metrics.attach(plan.path(), watch::channel(starting(&plan)).1, options.health());
+            metrics.attach(
+                plan.path(),
+                watch::channel(starting(&plan)).1,
+                Health::of(&plan.settings),
+            );
         }
         Self {
             place: Mutex::new(device.hosts.attach(&plan).ok()),
+            settings: watch::Sender::new(Arc::new(plan.settings.clone())),
             plan,
             stage: watch::Sender::default(),
             stopping: watch::Sender::new(false),
             ejecting: watch::Sender::new(false),
             notifications: broadcast::channel(crate::sync::api::NOTIFICATION_QUEUE).0,
-            reloaded: Mutex::default(),
             last_known: Mutex::default(),
             error: Mutex::default(),
             server: Mutex::default(),

@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use super::locked;
 use super::plan::Plan;
 use crate::config::Settings;
-use crate::daemon::{DaemonError, Options, make_private_dir, settings};
+use crate::daemon::{DaemonError, make_private_dir};
 use p2p_sync_daemon_network::{Attachment, Host, HostConfig, HostTask};
 use p2p_sync_daemon_support::identity;
 
@@ -79,7 +79,6 @@ impl Hosts {
             .find(|plan| plan.state_dir().join(identity::FILE).exists() || has_lost_key(plan));
         let key_dir = keyed.map_or(home, Plan::state_dir);
         let known = identity::load(key_dir).ok().flatten();
-        let options = settings::options(settings, false);
         // `home` keeps the port and the limits, even if it is no folder's state. A sole folder can run without them.
         if plans.len() != 1 {
             make_private_dir(home)?;
@@ -93,11 +92,11 @@ impl Hosts {
         }
         let main = HostConfig {
             secret: known.map_or_else(identity::random32, Ok)?,
-            listen: options.listen,
-            fallback_port: options.fallback_port,
+            listen: settings.listen.addresses.clone(),
+            fallback_port: settings.listen.is_default,
             port_file: Some(home.join(PORT_FILE)),
-            mdns: options.mdns,
-            map_port: options.map_port,
+            mdns: settings.mdns,
+            map_port: settings.map_port,
         };
         Ok(Self {
             secret: main.secret,
@@ -158,10 +157,11 @@ impl Hosts {
         }
     }
 
-    pub(super) fn check_port(&self, options: &Options) -> std::io::Result<()> {
+    pub(super) fn check_port(&self, settings: &Settings) -> std::io::Result<()> {
         match locked(&self.hosts).get(&self.secret) {
-            Some(entry) if !options.fallback_port => options
+            Some(entry) if !settings.listen.is_default => settings
                 .listen
+                .addresses
                 .iter()
                 .try_for_each(|address| entry.host.check_port(address)),
             _ => Ok(()),
@@ -169,15 +169,15 @@ impl Hosts {
     }
 
     /// Changes the port, local discovery and port mapping.
-    pub(super) fn configure(&self, options: &Options) {
+    pub(super) fn configure(&self, settings: &Settings) {
         let hosts = locked(&self.hosts);
         {
             let mut main = locked(&self.main);
-            main.listen.clone_from(&options.listen);
+            main.listen.clone_from(&settings.listen.addresses);
             (main.fallback_port, main.mdns, main.map_port) =
-                (options.fallback_port, options.mdns, options.map_port);
+                (settings.listen.is_default, settings.mdns, settings.map_port);
         }
-        self.addresses.send_replace(options.listen.clone());
+        self.addresses.send_replace(settings.listen.addresses.clone());
         for (secret, entry) in &*hosts {
             entry.host.configure(self.config(*secret, &entry.state_dir));
         }

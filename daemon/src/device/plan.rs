@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use p2p_sync_core::engine::FolderMode;
-use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::word_file;
 
 use super::FolderError;
@@ -35,8 +34,6 @@ pub(crate) struct Plan {
     pub(crate) settings: Settings,
     /// The changes from the web UI, once `settings` includes them.
     pub(super) overrides: Option<Overrides>,
-    /// The public key of an existing recovery phrase, for a folder that is being added.
-    pub(super) recovery_key: Option<DeviceId>,
 }
 
 impl Plan {
@@ -52,7 +49,6 @@ impl Plan {
                 is_primary: true,
                 settings: settings.clone(),
                 overrides: None,
-                recovery_key: None,
             });
         }
         plans.extend(settings.folders.declared.iter().map(|(name, settings)| Self {
@@ -61,7 +57,6 @@ impl Plan {
             is_primary: false,
             settings: settings.clone(),
             overrides: None,
-            recovery_key: None,
         }));
         for entry in &contents.folders {
             let is_configured =
@@ -92,7 +87,6 @@ impl Plan {
             is_primary,
             settings: settings.for_added(&entry.path, &entry.state_dir, mode, is_primary),
             overrides: None,
-            recovery_key: None,
         }
     }
 

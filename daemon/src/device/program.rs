@@ -77,14 +77,12 @@ impl Device {
             settings.listing()
         };
         let of_folder = |folder: &Arc<Folder>| {
-            let started = &folder.plan.settings;
-            let latest = self.configured_plan(&folder.plan.name).map(Plan::with_overrides);
-            let now = latest.map_or_else(|_| started.clone(), |plan| started.reloaded(&plan.settings));
-            (folder.plan.name.clone(), describe(now))
+            let settings = Settings::clone(&folder.settings.borrow());
+            (folder.plan.name.clone(), describe(settings))
         };
         let folders = match &self.folders()[..] {
             [] => vec![(String::new(), describe(own.clone()))],
-            folders => block_in_place(|| folders.iter().map(of_folder).collect()),
+            folders => folders.iter().map(of_folder).collect(),
         };
         let file = own.file.as_ref().map(|path| path.display().to_string());
         Configuration { file, folders }

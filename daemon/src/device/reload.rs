@@ -9,10 +9,8 @@ use tokio::time::timeout;
 use super::plan::{Origin, Plan, note_declared};
 use super::{Device, Folder, locked};
 use crate::config::Settings;
-use crate::daemon::Changeable;
-use crate::daemon::settings::{changeable, options};
 
-/// How long a folder may take to confirm new settings. One that hangs gets them at its next start.
+/// How long a folder may take to confirm new settings. One that hangs gets them later.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Returns whether a running folder can continue as the planned one.
@@ -28,6 +26,14 @@ fn continues(running: &Plan, planned: &Plan) -> bool {
     identity(running) == identity(planned)
 }
 
+fn check_rules(settings: &Settings) -> Result<(), String> {
+    settings
+        .rule_source()
+        .read()
+        .map(drop)
+        .map_err(|error| error_chain(&error))
+}
+
 impl Device {
     /// Checks everything first, so that an invalid configuration changes nothing.
     pub(crate) async fn reload(self: &Arc<Self>, next: &Settings) -> Result<(), String> {
@@ -38,28 +44,31 @@ impl Device {
             tokio::task::block_in_place(|| plans.into_iter().map(Plan::with_overrides).collect());
         let overridden = tokio::task::block_in_place(|| super::settings::overridden(&next))
             .map_err(|error| error_chain(&error))?;
-        let network = options(&overridden, false);
         let (mut kept, mut ended) = (Vec::new(), Vec::new());
         for folder in self.folders() {
             match plans.iter().find(|plan| continues(&folder.plan, plan)) {
-                Some(plan) => kept.push((changeable(&plan.settings)?, folder)),
+                Some(plan) => {
+                    let to = Arc::new(folder.settings.borrow().reloaded(&plan.settings));
+                    check_rules(&to)?;
+                    kept.push((to, folder));
+                }
                 None => ended.push(folder),
             }
         }
         let is_new = |plan: &&Plan| !kept.iter().any(|(_, folder)| continues(&folder.plan, plan));
         let new: Vec<Plan> = plans.iter().filter(is_new).cloned().collect();
         for plan in new.iter().filter(|plan| plan.origin == Origin::Declared) {
-            changeable(&plan.settings)?;
+            check_rules(&plan.settings)?;
         }
-        let applied = futures::future::join_all(kept.iter().map(|(to, folder)| folder.change(to))).await;
+        let send = |(to, folder): &(Arc<Settings>, Arc<Folder>)| folder.settings.send_replace(Arc::clone(to));
+        let before: Vec<_> = kept.iter().map(send).collect();
+        let applied = futures::future::join_all(kept.iter().map(|(to, folder)| folder.confirms(to))).await;
         if applied == [false] && new.is_empty() && ended.is_empty() {
+            kept[0].1.settings.send_replace(Arc::clone(&before[0]));
             return Err("sync has stopped; see the daemon's log".to_owned());
         }
-        for (to, folder) in kept {
-            *locked(&folder.reloaded) = Some(to);
-        }
         self.limiter.configure(next.speed_limits.clone());
-        self.hosts.configure(&network);
+        self.hosts.configure(&overridden);
         self.web_access.configure(overridden.web.clone()).await;
         self.set_overridden(overridden);
         *locked(&self.settings) = next;
@@ -78,11 +87,12 @@ impl Device {
 }
 
 impl Folder {
-    /// Returns whether the running folder has applied the settings.
-    async fn change(&self, to: &Changeable) -> bool {
-        let Some((changer, _)) = self.current().and_then(|run| run.live) else {
+    /// Waits until the running folder has applied the settings, and returns whether it did.
+    async fn confirms(&self, to: &Arc<Settings>) -> bool {
+        let Some(mut applied) = self.current().and_then(|run| run.applied) else {
             return false;
         };
-        timeout(PATIENCE, changer.change(to.clone())).await == Ok(true)
+        let confirmed = timeout(PATIENCE, applied.wait_for(|now| Arc::ptr_eq(now, to))).await;
+        confirmed.is_ok_and(|now| now.is_ok())
     }
 }

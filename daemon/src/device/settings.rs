@@ -12,7 +12,6 @@ use super::{Device, FolderError, locked, registry};
 use crate::config::table::PORT;
 use crate::config::{Scope, Settings};
 use crate::daemon::DaemonError;
-use crate::daemon::settings::options;
 
 pub(super) fn file(settings: &Settings) -> PathBuf {
     registry::sibling(&settings.folders.registry, "device")
@@ -47,9 +46,8 @@ impl Device {
             }
         }
         let values = edited.editable(Scope::Device);
-        let options = options(&edited, false);
         if values[PORT] != current[PORT] {
-            let checked = self.hosts.check_port(&options);
+            let checked = self.hosts.check_port(&edited);
             checked.map_err(|error| {
                 refusal(PORT)(format!("Cannot use port {}: {}", values[PORT], error.kind()))
             })?;
@@ -61,7 +59,7 @@ impl Device {
         let path = file(&edited);
         block_in_place(|| Overrides::between(configured, values).write(&path))
             .map_err(|source| DaemonError::Overrides { path, source })?;
-        self.hosts.configure(&options);
+        self.hosts.configure(&edited);
         self.web_access.configure(edited.web.clone()).await;
         self.set_overridden(edited);
         Ok(())

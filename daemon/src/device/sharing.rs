@@ -159,7 +159,7 @@ impl Device {
     fn opener_to(&self, device: DeviceId) -> Option<StreamOpener> {
         let (peer, common) = self.known_devices().remove(&device)?;
         let is_paused = self.pauses.devices.borrow().contains_key(&device);
-        (peer.connected && !is_paused).then_some(common.current()?.live?.1)
+        (peer.connected && !is_paused).then_some(common.current()?.opener?)
     }
 
     /// Returns the offers that have neither expired nor been accepted.

@@ -23,9 +23,8 @@ use tracing::{error, info};
 use super::folder::{Run, Siblings, Stage};
 use super::hosts::FolderEndpoint;
 use super::{Device, Folder, last_failure, locked};
-use crate::daemon::{
-    DaemonError, DeviceServices, FolderRun, Options, read_only, repair, report_to_systemd, settings, standby,
-};
+use crate::config::Settings;
+use crate::daemon::{DaemonError, DeviceServices, FolderRun, read_only, repair, report_to_systemd, standby};
 use crate::sync::api::StatusSnapshot;
 use crate::sync::health::Health;
 use crate::sync::hooks::notices::Notifier;
@@ -72,14 +71,11 @@ impl Folder {
         rebind: bool,
         must_start: bool,
     ) -> Result<(), DaemonError> {
-        let spawned = Supervisor::new(Arc::clone(device), Arc::clone(self), rebind, must_start).and_then(
-            |supervisor| {
-                let thread = std::thread::Builder::new().name("folder".to_owned());
-                thread
-                    .spawn(|| supervisor.supervise())
-                    .map_err(DaemonError::Thread)
-            },
-        );
+        let supervisor = Supervisor::new(Arc::clone(device), Arc::clone(self), rebind, must_start);
+        let thread = std::thread::Builder::new().name("folder".to_owned());
+        let spawned = thread
+            .spawn(|| supervisor.supervise())
+            .map_err(DaemonError::Thread);
         spawned
             .map(drop)
             .inspect_err(|_| drop(self.stage.send_replace(Stage::Ended)))
@@ -98,7 +94,9 @@ enum Next {
 pub(super) struct Supervisor {
     device: Arc<Device>,
     folder: Arc<Folder>,
-    options: Options,
+    /// The settings of the current run, or of the next one.
+    settings: Settings,
+    reloads: watch::Receiver<Arc<Settings>>,
     notifier: Notifier,
     delay: Duration,
     /// Whether a start that fails ends the supervisor, unless waiting can fix the cause.
@@ -120,20 +118,15 @@ impl Drop for Supervisor {
 }
 
 impl Supervisor {
-    pub(super) fn new(
-        device: Arc<Device>,
-        folder: Arc<Folder>,
-        rebind: bool,
-        must_start: bool,
-    ) -> Result<Self, DaemonError> {
+    pub(super) fn new(device: Arc<Device>, folder: Arc<Folder>, rebind: bool, must_start: bool) -> Self {
         let settings = &folder.plan.settings;
-        let options = settings::options(settings, rebind);
-        Ok(Self {
+        Self {
             notifier: Notifier::new(settings.notify_command.clone()).or_desktop(settings.notifies_desktop),
-            options: Options {
-                recovery_key: folder.plan.recovery_key,
-                ..options
+            settings: Settings {
+                rebind,
+                ..settings.clone()
             },
+            reloads: folder.settings.subscribe(),
             device,
             folder,
             delay: POLL,
@@ -141,7 +134,7 @@ impl Supervisor {
             is_suspect: false,
             logged: None,
             redirect: None,
-        })
+        }
     }
 
     /// Returns when the folder was stopped, or after an error that waiting cannot fix.
@@ -168,6 +161,7 @@ impl Supervisor {
             1
         };
         loop {
+            self.settings = self.settings.reloaded(&self.reloads.borrow_and_update());
             let runtime = runtime_with(workers).map_err(DaemonError::Thread)?;
             let next = match step {
                 Next::Run => runtime.block_on(self.run()),
@@ -179,36 +173,33 @@ impl Supervisor {
             runtime.shutdown_timeout(TASKS_END);
             step = next?;
             if matches!(step, Next::Run) {
-                standby::drop_cached_logs(&self.options);
+                standby::drop_cached_logs(&self.settings);
             }
             self.must_start = false;
-            if let Some(reloaded) = locked(&self.folder.reloaded).clone() {
-                self.options.set_changeable(reloaded);
-            }
         }
     }
 
     async fn run(&mut self) -> Result<Next, DaemonError> {
-        let is_own = |()| super::owner::check_owner(&self.folder.plan.settings, self.options.rebind);
-        if let Err(error) = super::plan::check_visible(&self.options.folder).and_then(is_own) {
+        let is_own = |()| super::owner::check_owner(&self.folder.plan.settings, self.settings.rebind);
+        if let Err(error) = super::plan::check_visible(&self.settings.folder).and_then(is_own) {
             return self.start_failed(error);
         }
         let keep_alive = self.keep_alive();
         self.redirect = None;
         let mode = self.folder.plan.settings.mode;
-        match block_in_place(|| read_only::place_own_dir(&self.options, mode)) {
+        match block_in_place(|| read_only::place_own_dir(&self.settings, mode)) {
             Ok(redirect) => self.redirect = redirect,
             Err(error) => return self.start_failed(error),
         }
         if self.waits_for_folder()
-            && let Err(error) = block_in_place(|| crate::daemon::check_not_vanished(&self.options))
+            && let Err(error) = block_in_place(|| crate::daemon::check_not_vanished(&self.settings))
         {
             return self.start_failed(error);
         }
-        let (options, is_suspect) = (self.options.clone(), self.is_suspect);
+        let (settings, is_suspect) = (self.settings.clone(), self.is_suspect);
         let repaired = tokio::select! {
             () = stopped(&self.folder) => return Ok(Next::Exit),
-            done = spawn_blocking(move || repair(&options, is_suspect)) => done,
+            done = spawn_blocking(move || repair(&settings, is_suspect)) => done,
         };
         let repaired = repaired.map_err(|error| DaemonError::Loop(error.to_string()))?;
         let daemon = match repaired.and_then(|()| self.start()) {
@@ -221,13 +212,13 @@ impl Supervisor {
         self.logged = None;
         *locked(&self.folder.last_known) = None;
         let (began, failed, status) = (Instant::now(), daemon.storage_failed(), daemon.status());
-        let remounted = remount::wait(self.options.clone(), daemon.status());
+        let remounted = remount::wait(self.settings.clone(), daemon.status());
         let recovered = async {
             failed.await;
             if began.elapsed() > HEALTHY_AFTER {
                 self.delay = POLL;
             }
-            wait_for_disks(&self.options, &mut self.delay).await
+            wait_for_disks(&self.settings, &mut self.delay).await
         };
         let mut was_unwritable = None;
         let stop = async {
@@ -240,9 +231,9 @@ impl Supervisor {
             self.folder.stage.send_replace(Stage::Starting);
         };
         let result = daemon.run_until(stop).await;
-        // These options apply once; a ticket stays only while it has not been redeemed.
-        self.options.rebind = false;
-        self.options
+        // These settings apply once; a ticket stays only while it has not been redeemed.
+        self.settings.rebind = false;
+        self.settings
             .join
             .take_if(|_| began.elapsed() > HEALTHY_AFTER && status.borrow().engine.refused.is_none());
         match (was_unwritable, result) {
@@ -274,6 +265,7 @@ impl Supervisor {
         folder.plan.check_overrides()?;
         super::plan::record_mode(&folder.plan)?;
         let services = DeviceServices {
+            reloads: self.reloads.clone(),
             attachment: place.attachment.clone(),
             limiter: Arc::clone(&device.limiter),
             lenders: device.lenders.clone(),
@@ -285,8 +277,8 @@ impl Supervisor {
             offers: device.offers.clone(),
             notifications: folder.notifications.clone(),
         };
-        let options = self.options.clone();
-        let daemon = on_temporary_thread(move || FolderRun::start(&options, &services))?;
+        let own = self.settings.clone();
+        let daemon = on_temporary_thread(move || FolderRun::start(&own, &services))?;
         super::owner::record_user(folder.plan.state_dir());
         device.record_socket(folder.plan.path());
         device.hosts.listen(&place, &device.runtime);
@@ -303,7 +295,8 @@ impl Supervisor {
             served: daemon.served(),
             handle: daemon.handle.clone(),
             device: Some(daemon.device()),
-            live: Some((daemon.changer(), daemon.opener())),
+            applied: Some(daemon.applied.clone()),
+            opener: Some(daemon.opener()),
             grace: Some(daemon.grace()),
         };
         tokio::spawn(super::pauses::end_with_membership(
@@ -361,7 +354,7 @@ impl Supervisor {
             DaemonError::OtherFolder { folder, .. } => {
                 self.delay = self.delay.min(MAX_DELAY_MISSING);
                 if locked(&self.folder.last_known).is_none() {
-                    let known = block_in_place(|| last_known::read(&self.options));
+                    let known = block_in_place(|| last_known::read(&self.settings));
                     *locked(&self.folder.last_known) = known;
                 }
                 let (kind, advice) = crate::sync::missing::advice(folder, name);
@@ -378,21 +371,22 @@ impl Supervisor {
             error!(folder = name, error = chain, "Cannot start syncing");
         }
         let (_running, stopping) = watch::channel(false);
-        let (_status, service) = standby::report_failure(&self.options, kind, why);
+        let (_status, service) = standby::report_failure(&self.settings, kind, why);
         let run = Run {
             handle: service.handle.clone(),
             served: service.into_served(stopping),
             device: None,
-            live: None,
+            applied: None,
+            opener: None,
             grace: None,
         };
-        self.publish(run, self.options.health());
+        self.publish(run, Health::of(&self.settings));
         let _keep_alive = self.keep_alive();
         let fixed = async {
             while damaged.as_ref().is_some_and(|path| path.exists()) {
                 sleep(POLL).await;
             }
-            wait_for_disks(&self.options, &mut self.delay).await;
+            wait_for_disks(&self.settings, &mut self.delay).await;
         };
         tokio::select! {
             () = stopped(&self.folder) => Err(error),
@@ -412,13 +406,13 @@ impl Supervisor {
 
     fn record(&self, error: &DaemonError) {
         if self.device.is_service() {
-            last_failure::record(Some(&self.options.folder), error);
+            last_failure::record(Some(&self.settings.folder), error);
         }
     }
 
     fn clear_record(&self) {
         if self.device.is_service() {
-            last_failure::clear(&self.options.folder);
+            last_failure::clear(&self.settings.folder);
         }
     }
 }
@@ -445,8 +439,8 @@ async fn stopped(folder: &Folder) {
 
 /// Waits until the disks accept writes, and returns whether they refused at first. If they did not, the cause of the failure is
 /// unknown and may persist, so this waits for `delay` and doubles it.
-async fn wait_for_disks(options: &Options, delay: &mut Duration) -> bool {
-    let is_writable = || block_in_place(|| standby::is_writable(options));
+async fn wait_for_disks(settings: &Settings, delay: &mut Duration) -> bool {
+    let is_writable = || block_in_place(|| standby::is_writable(settings));
     let was_unwritable = !is_writable();
     if was_unwritable {
         sleep(POLL).await;

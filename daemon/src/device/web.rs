@@ -271,14 +271,7 @@ impl FolderSource for FolderRpcs {
                 .collect(),
             retention: folders
                 .clone()
-                .map(|it| {
-                    (
-                        it.plan.name.clone(),
-                        locked(&it.reloaded)
-                            .as_ref()
-                            .map_or(it.plan.settings.keep_versions, |now| now.retention.keep),
-                    )
-                })
+                .map(|it| (it.plan.name.clone(), it.settings.borrow().retention().keep))
                 .collect(),
             last_known: folders
                 .clone()

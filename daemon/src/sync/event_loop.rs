@@ -283,7 +283,10 @@ impl EventLoop {
                     continue;
                 }
                 Some(request) = channels.requests.recv() => self.request(request)?,
-                Some(change) = channels.changes.recv() => self.change(change),
+                Ok(()) = channels.reloads.changed() => {
+                    let settings = channels.reloads.borrow_and_update().clone();
+                    self.change(settings);
+                }
                 event = channels.fetch.recv() => {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("content")) };
                     self.fetch(event)?;

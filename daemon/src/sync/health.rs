@@ -27,7 +27,7 @@ pub(crate) use self::disks::{Disk, DiskSpace};
 pub(crate) use self::presence::{Contact, LogSizes, Presence, Reported, Sighting};
 pub(crate) use self::receipt::Receipt;
 pub(crate) use self::vault::{VaultReport, VaultState};
-use crate::config::DEFAULT_ABSENT_AFTER;
+use crate::config::{DEFAULT_ABSENT_AFTER, Settings};
 use p2p_sync_daemon_network::{DialFailure, Identity, RelayHealth};
 
 use p2p_sync_daemon_transfer::bandwidth::Both;
@@ -116,6 +116,12 @@ pub(crate) struct State {
 }
 
 impl Health {
+    /// Returns empty monitoring data for a folder.
+    pub(crate) fn of(settings: &Settings) -> Self {
+        let (folder, state_dir) = (settings.folder.clone(), settings.state_dir.clone());
+        Self::new(folder, state_dir, &settings.listen.addresses, settings.min_free)
+    }
+
     pub(crate) fn new(folder: PathBuf, state_dir: PathBuf, listen: &[Multiaddr], min_free: Reserve) -> Self {
         Self(Arc::new(Mutex::new(State {
             folder,

@@ -16,6 +16,7 @@ use super::{Folder, Next, Run, Stage, Supervisor, stopped};
 use crate::daemon::{FolderRun, is_present, standby};
 use crate::sync::api::{ControlError, StatusSnapshot};
 use crate::sync::handle::{Pause, Request};
+use crate::sync::health::Health;
 
 /// The file in the state directory of an ejected folder: `1`, followed by ` paused`, ` resumed` or ` until MILLISECONDS` if
 /// its user has changed the pause meanwhile.
@@ -35,7 +36,7 @@ pub(super) async fn requested(folder: &Folder) {
 
 impl Supervisor {
     fn record_path(&self) -> PathBuf {
-        self.options.state_dir.join(RECORD)
+        self.settings.state_dir.join(RECORD)
     }
 
     fn write_record(&self, text: &str) -> Result<(), ControlError> {
@@ -45,13 +46,13 @@ impl Supervisor {
     }
 
     pub(super) fn was_left_ejected(&self) -> bool {
-        !self.options.rebind && self.record_path().exists()
+        !self.settings.rebind && self.record_path().exists()
     }
 
     pub(super) async fn stay_ejected(&self, last: &StatusSnapshot) -> Next {
         let _keep_alive = self.keep_alive();
-        let mut mounted = watch_mounts(self.options.folder.clone());
-        let is_back = || block_in_place(|| is_present(&self.options));
+        let mut mounted = watch_mounts(self.settings.folder.clone());
+        let is_back = || block_in_place(|| is_present(&self.settings));
         let is_restart = !*self.folder.ejecting.borrow();
         if is_restart && is_back() {
             return Next::Run;
@@ -64,7 +65,7 @@ impl Supervisor {
         info!(folder = self.folder.plan.name, "Ejected");
         let (_running, stopping) = watch::channel(false);
         let notifications = self.folder.notifications.clone();
-        let (_status, service, mut requests) = standby::report(&self.options, last.ejected(), notifications);
+        let (_status, service, mut requests) = standby::report(&self.settings, last.ejected(), notifications);
         let handle = service.handle.clone();
         let served = {
             // This runtime ends on `resume`, and would take that call with it.
@@ -75,10 +76,11 @@ impl Supervisor {
             served,
             handle,
             device: None,
-            live: None,
+            applied: None,
+            opener: None,
             grace: None,
         };
-        self.publish(run, self.options.health());
+        self.publish(run, Health::of(&self.settings));
         // A dropped request tells its caller that the folder is ejected.
         let resumer = loop {
             tokio::select! {

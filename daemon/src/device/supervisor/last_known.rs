@@ -4,21 +4,22 @@ use p2p_sync_core::engine::{EngineConfig, PeerStatus, Recovered, SyncEngine};
 use p2p_sync_daemon_web::LastKnown;
 use p2p_sync_proto::v1;
 
-use crate::daemon::{Options, STORE};
+use crate::config::Settings;
+use crate::daemon::STORE;
 use crate::sync::api::other_members;
 use crate::sync::history::installed_size;
 use p2p_sync_daemon_store::Store;
 use p2p_sync_daemon_support::identity;
 
 /// Blocks. The folder must not be running.
-pub(super) fn read(options: &Options) -> Option<LastKnown> {
-    let path = Some(options.state_dir.join(STORE)).filter(|path| path.exists())?;
+pub(super) fn read(settings: &Settings) -> Option<LastKnown> {
+    let path = Some(settings.state_dir.join(STORE)).filter(|path| path.exists())?;
     let store = Store::open(&path).ok()?;
     // This engine gets no input, so only its key matters.
     let config = EngineConfig::passive(
-        identity::load(&options.state_dir).ok()??,
+        identity::load(&settings.state_dir).ok()??,
         [0; 32],
-        options.name.clone(),
+        settings.name.clone(),
     );
     let status = SyncEngine::new(config, store.load().ok().filter(Recovered::is_readable)?).status();
     let member = |peer: &PeerStatus| {

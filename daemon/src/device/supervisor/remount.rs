@@ -9,23 +9,24 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::POLL;
-use crate::daemon::{Options, is_present};
+use crate::config::Settings;
+use crate::daemon::is_present;
 use crate::sync::api::StatusSnapshot;
 
 /// Returns once the folder has failed and is present on a new mount. A copy on the same mount does not count, since it may
 /// still be incomplete.
-pub(super) async fn wait(options: Options, mut status: watch::Receiver<Arc<StatusSnapshot>>) {
+pub(super) async fn wait(settings: Settings, mut status: watch::Receiver<Arc<StatusSnapshot>>) {
     let mounts = || {
         MountTable::open()
             .read()
-            .map(|table| table.above(&options.folder))
+            .map(|table| table.above(&settings.folder))
             .unwrap_or_default()
     };
     let mut known = mounts();
     while status.wait_for(|it| it.failure.is_some()).await.is_ok() {
         if mounts().iter().any(|mount| !known.contains(mount)) {
-            let options = options.clone();
-            if spawn_blocking(move || is_present(&options))
+            let settings = settings.clone();
+            if spawn_blocking(move || is_present(&settings))
                 .await
                 .unwrap_or(false)
             {

@@ -6,75 +6,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use p2p_sync_core::engine::{Fact, SyncEngine};
 use p2p_sync_core::ids::DeviceId;
-use p2p_sync_folder::free_space::{Reserve, SharedReserve};
-use p2p_sync_folder::ignore_rules::RuleSource;
+use p2p_sync_folder::free_space::SharedReserve;
 use p2p_sync_folder::installer::Retention;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::watch;
 
 use super::{EventLoop, Transfers};
+use crate::config::Settings;
 use crate::sync::api::{ControlError, ReplyTo};
 use crate::sync::tasks::scan::ScanCommand;
 use p2p_sync_daemon_network::NetworkCommand;
 use p2p_sync_daemon_support::worker;
-use p2p_sync_daemon_transfer::bandwidth::{Choice, Limits, Report};
-
-/// Settings that can change while the daemon runs; each as in the `Options` that it started with.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Changeable {
-    /// Addresses to keep dialling.
-    pub peers: Vec<String>,
-    /// Whether devices of the local network receive this one's name and may request to join.
-    pub lan_pairing: bool,
-    /// The source of the ignore patterns. They apply from the next scan on.
-    pub ignore: RuleSource,
-    /// The retention of old versions.
-    pub retention: Retention,
-    /// A message for each limit that has two likely readings.
-    pub ambiguous: Vec<String>,
-    /// The space to leave free on the folder's file system.
-    pub min_free: Reserve,
-    /// Bytes of one author's events in the ledger above which there is a warning; 0: never.
-    pub author_quota: u64,
-    /// Whether a file is locked for as long as it is being changed.
-    pub automatic_locks: bool,
-    /// Whether a document is locked for as long as an office program has it open.
-    pub document_locks: bool,
-    /// How fast contents may travel.
-    pub speed_limits: Limits,
-}
-
-/// A change of settings, and the sender that confirms it.
-#[derive(Debug)]
-pub(crate) struct Change {
-    to: Changeable,
-    done: oneshot::Sender<()>,
-}
-
-/// The loop's end of a [`Changer`].
-pub(crate) type Changes = mpsc::Receiver<Change>;
-
-/// Changes settings of a running daemon.
-#[derive(Debug, Clone)]
-pub(crate) struct Changer(mpsc::Sender<Change>);
-
-impl Changer {
-    pub(crate) fn new() -> (Self, Changes) {
-        let (sender, changes) = mpsc::channel(1);
-        (Self(sender), changes)
-    }
-
-    /// Puts settings in force, all of them; returns whether the daemon still runs to do so.
-    pub(crate) async fn change(&self, to: Changeable) -> bool {
-        let (done, is_done) = oneshot::channel();
-        self.0.send(Change { to, done }).await.is_ok() && is_done.await.is_ok()
-    }
-}
+use p2p_sync_daemon_transfer::bandwidth::{Choice, Report};
 
 /// The receivers of the settings that are not the engine's.
 #[derive(Debug)]
 pub(crate) struct Changing {
     /// The current settings.
-    pub(crate) now: Changeable,
+    pub(crate) now: Arc<Settings>,
+    /// Reports applied settings to the device. A failed loop applies none, and drops this.
+    pub(crate) confirm: Option<watch::Sender<Arc<Settings>>>,
     pub(crate) reserve: SharedReserve,
     pub(crate) retention: worker::Sender<Retention>,
     pub(crate) document_locks: Arc<AtomicBool>,
@@ -102,8 +52,7 @@ impl Transfers {
 }
 
 impl EventLoop {
-    pub(super) fn change(&mut self, change: Change) {
-        let Change { to, done } = change;
+    pub(super) fn change(&mut self, to: Arc<Settings>) {
         self.record(Fact::Reconfigured {
             lan_pairing: to.lan_pairing,
             automatic_locks: to.automatic_locks,
@@ -116,20 +65,21 @@ impl EventLoop {
         gone.chain(new).for_each(|command| self.services.send(command));
         self.services.changing.reserve.set(to.min_free);
         let document_locks = &self.services.changing.document_locks;
-        document_locks.store(to.document_locks, Ordering::Relaxed);
-        if before.retention != to.retention {
+        document_locks.store(to.locks_documents(), Ordering::Relaxed);
+        if before.retention() != to.retention() {
             // The thread ends only after this loop.
-            let _ = self.services.changing.retention.send(to.retention);
+            let _ = self.services.changing.retention.send(to.retention());
         }
-        self.transfers.limits.limiter.configure(to.speed_limits);
-        if before.ignore != to.ignore {
-            self.services.to_scan(ScanCommand::Rules(to.ignore));
+        self.transfers.limits.limiter.configure(to.speed_limits.clone());
+        if before.rule_source() != to.rule_source() {
+            self.services.to_scan(ScanCommand::Rules(to.rule_source()));
         }
         self.services.status.send_modify(|status| {
             let status = Arc::make_mut(status);
             status.author_quota = to.author_quota;
         });
-        // The caller may have gone.
-        let _ = done.send(());
+        if let Some(confirm) = &self.services.changing.confirm {
+            confirm.send_replace(to);
+        }
     }
 }

@@ -31,7 +31,7 @@ impl LoopHandle {
                 rules: this.ignore.rules.clone().ok_or(ControlError::NotReady)?,
                 dirs: this.ignore.omitted_dirs(&this.engine),
                 included: this.engine.included_dirs().cloned(),
-                source: this.services.changing.now.ignore.clone(),
+                source: this.services.changing.now.rule_source(),
             })
         })
         .await?

@@ -72,6 +72,7 @@ impl EventLoop {
         let why = format!("{}; {next_step}", p2p_sync_folder::error_chain(error));
         error!(error = %why, "Sync stopped");
         self.stand_still(kind, why);
+        self.services.changing.confirm = None;
         channels.requests.mark_failed();
         let mut status = tokio::time::interval(FAILED_STATUS_INTERVAL);
         let mut alive = p2p_sync_daemon_support::systemd::alive_ticks();
@@ -92,7 +93,6 @@ impl EventLoop {
                 Some(_) = channels.fetch.recv() => {}
                 Some(_) = channels.disk.recv() => {}
                 Some(_) = channels.persisted.recv() => {}
-                Some(_) = channels.changes.recv() => {}
             }
         }
     }

@@ -36,7 +36,7 @@ impl LoopHandle {
     }
 
     pub(crate) async fn keeps_versions(&self) -> Result<bool, ControlError> {
-        self.read(|this| !this.services.changing.now.retention.keep.is_zero())
+        self.read(|this| !this.services.changing.now.retention().keep.is_zero())
             .await
     }
 

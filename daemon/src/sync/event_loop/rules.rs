@@ -58,7 +58,7 @@ impl LoopHandle {
     pub(crate) async fn rule_source(&self) -> Result<(RuleSource, Vec<MovedPattern>), ControlError> {
         self.read(|this| {
             (
-                this.services.changing.now.ignore.clone(),
+                this.services.changing.now.rule_source(),
                 this.ignore.moved.clone(),
             )
         })

@@ -10,6 +10,7 @@ use p2p_sync_folder::journal::{FolderStamp, JournalService};
 use tokio::sync::{broadcast, mpsc, watch};
 
 use super::{Activity, LoopError, Monitor, changing};
+use crate::config::Settings;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::api::history::MergeText;
 use crate::sync::handle::Requests;
@@ -38,7 +39,7 @@ pub(crate) struct Channels {
     pub(crate) stale: mpsc::UnboundedReceiver<RelPath>,
     pub(crate) requests: Requests,
     pub(crate) scrubbed: mpsc::UnboundedReceiver<Scrubbed>,
-    pub(crate) changes: changing::Changes,
+    pub(crate) reloads: watch::Receiver<Arc<Settings>>,
     pub(crate) shutdown: watch::Receiver<bool>,
 }
 

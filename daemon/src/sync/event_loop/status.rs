@@ -198,7 +198,7 @@ impl EventLoop {
                     .changing
                     .now
                     .ambiguous
-                    .iter()
+                    .values()
                     .map(|why| ambiguous(why)),
             )
             .chain(self.services.is_shared.then(shared))
