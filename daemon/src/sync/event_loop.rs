@@ -283,10 +283,7 @@ impl EventLoop {
                     continue;
                 }
                 Some(request) = channels.requests.recv() => self.request(request)?,
-                Ok(()) = channels.reloads.changed() => {
-                    let settings = channels.reloads.borrow_and_update().clone();
-                    self.change(settings);
-                }
+                Ok(()) = channels.reloads.changed() => self.change(&mut channels.reloads),
                 event = channels.fetch.recv() => {
                     let Some(event) = event else { return Err(LoopError::ServiceEnded("content")) };
                     self.fetch(event)?;

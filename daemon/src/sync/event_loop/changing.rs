@@ -52,7 +52,8 @@ impl Transfers {
 }
 
 impl EventLoop {
-    pub(super) fn change(&mut self, to: Arc<Settings>) {
+    pub(super) fn change(&mut self, reloads: &mut watch::Receiver<Arc<Settings>>) {
+        let to = reloads.borrow_and_update().clone();
         self.record(Fact::Reconfigured {
             lan_pairing: to.lan_pairing,
             automatic_locks: to.automatic_locks,
