@@ -241,7 +241,6 @@ fn open_engine(
         timestamps: Some(p2p_sync_folder::scrub::timestamps(&root)),
         scrub_interval: settings.scrub_interval,
         merge_rules: mergers.rules.clone(),
-        tracks_group_rules: true,
         emulated_release: None,
     };
     binding::engine(settings, &config, &opened.journal, &mut opened.store)

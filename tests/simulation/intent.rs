@@ -27,6 +27,22 @@ fn intent_schedules_hold_all_invariants() {
     );
 }
 
+#[test]
+fn privacy_schedules_hold_all_invariants() {
+    let mut exercised = BTreeSet::new();
+    check_seeds("--privacy", Plan::privacy, |world| {
+        exercised.extend(&world.exercised)
+    });
+    let all = [
+        "held own save",
+        "own copy",
+        "purged content",
+        "stored rules",
+        "waiting joiner",
+    ];
+    assert_eq!(exercised, BTreeSet::<&str>::from(all));
+}
+
 /// Runs a group in which device 1 edits a file; returns it with the file's path.
 fn after_an_edit(role: Role) -> (World, RelPath) {
     let text = format!(

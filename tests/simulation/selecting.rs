@@ -373,7 +373,6 @@ fn a_joiner_waits_for_the_group_rules_and_keeps_its_own_until_they_are_stored() 
     let mut plan = Plan::quiet(2);
     plan.devices[LAPTOP].join_ms = Some(30_000);
     let mut rig = Rig(World::with_plan(plan, Sink::Drop, Vec::new()));
-    rig.0.devices[LAPTOP].settings.tracks_group_rules = true;
     let (theirs, ours) = (".p2psyncignore=.env", ".p2psyncignore=*.own");
     rig.write(NAS, theirs);
     for file in [ours, "app/.env=secret", "app/main=m"] {
@@ -403,7 +402,6 @@ fn a_joiner_withholds_a_file_that_was_sighted_before_it_learned_of_deleted_rules
     let mut plan = Plan::quiet(2);
     plan.devices[LAPTOP].join_ms = Some(300_000);
     let mut rig = Rig(World::with_plan(plan, Sink::Drop, Vec::new()));
-    rig.0.devices[LAPTOP].settings.tracks_group_rules = true;
     rig.write(NAS, ".p2psyncignore=.env");
     rig.write(LAPTOP, ".env=secret");
     rig.0.pass(20_000).unwrap();

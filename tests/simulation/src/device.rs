@@ -256,7 +256,12 @@ impl Device {
             // If it cannot, it is dead, and the next start does it.
             let _ = journal.note_own_log(OwnLog::from(*log), *size);
         }
-        let (services, recovery) = Services::start(opened, self.store.durable(), &self.rules)?;
+        let (services, recovery) = Services::start(
+            opened,
+            self.store.durable(),
+            &self.rules,
+            self.settings.keeps_saves,
+        )?;
         self.services = Some(services);
         self.run += 1;
         self.last_batch = BatchNo(0);

@@ -37,6 +37,7 @@ const OWN: &[u8] = b".p2p-sync";
 const COPIES: &[u8] = b".p2p-sync/conflicts";
 const TMP: &str = ".p2p-sync/tmp";
 const VERSIONS: &[u8] = b".p2p-sync/versions/";
+const OWN_SAVES: &[u8] = b".p2p-sync/versions/saves/";
 /// A day's list of old versions.
 const INDEX: &[u8] = b"/index";
 
@@ -266,7 +267,10 @@ impl Disk {
             });
             let bytes = path.as_bytes();
             slot.is_some()
-                || (bytes.starts_with(VERSIONS) && path.components().count() > 3 && !bytes.ends_with(INDEX))
+                || (bytes.starts_with(VERSIONS)
+                    && !bytes.starts_with(OWN_SAVES)
+                    && path.components().count() > 3
+                    && !bytes.ends_with(INDEX))
         });
         aside
     }

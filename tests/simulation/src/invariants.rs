@@ -54,7 +54,8 @@ type Check = fn(&World) -> Result<(), String>;
 type CheckByRules = fn(&World, &Oracle) -> Result<(), String>;
 
 /// Checks of a group at rest, with their names.
-const AT_REST: [(&str, Check); 6] = [
+const AT_REST: [(&str, Check); 7] = [
+    ("own saves", World::check_own_saves),
     ("answered", answered::check),
     ("equal heads", equal_heads::check),
     ("forward", forward::check),

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use p2p_sync_core::ignore::GROUP_FILE;
 use p2p_sync_core::rel_path::RelPath;
 
 /// A user's save of a file.
@@ -43,7 +44,10 @@ impl Saves {
     }
 
     pub(super) fn saved(&mut self, device: usize, path: RelPath, bytes: &[u8]) {
-        let all = lines(bytes).map(<[u8]>::to_vec);
+        // A merge of ignore patterns completes the last line.
+        let is_open = path.as_bytes() == GROUP_FILE.as_bytes() && !bytes.ends_with(b"\n");
+        let text = [bytes, if is_open { b"\n" } else { b"" }].concat();
+        let all = lines(&text).map(<[u8]>::to_vec);
         let save = Save {
             device,
             paths: vec![path.clone()],

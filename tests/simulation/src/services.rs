@@ -1,6 +1,8 @@
 //! Wires the real journal, installer and scanner to a simulated disk, with the same threads as in the daemon.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod believes;
+
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,14 +15,14 @@ use p2p_sync_core::file_set::IN_USE;
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::ignore::Sighting;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Fingerprint, Installed};
 use p2p_sync_folder::error_chain;
 use p2p_sync_folder::ignore_rules::Rules;
-use p2p_sync_folder::installer::{Believed, InstallToken, Installer, Recovery, RestoreOutcome};
+use p2p_sync_folder::installer::{InstallToken, Installer, Recovery, RestoreOutcome, Saves};
 use p2p_sync_folder::journal::{JournalService, OwnLog};
-use p2p_sync_folder::scanner::{Below, DirWatch, InstalledIndex, ScanError, ScanReport, Scanner};
+use p2p_sync_folder::scanner::{Below, DirWatch, ScanError, ScanReport, Scanner};
 use p2p_sync_folder::vfs::{Modes, Root};
 
+use self::believes::{Believes, Replaced};
 use super::disk::{Disk, Mount};
 use super::store::Tables;
 use super::thread::Thread;
@@ -101,6 +103,9 @@ impl From<Input> for Report {
     }
 }
 
+/// The budget for the copies of own saves.
+const SAVES_BYTES: u64 = 1 << 30;
+
 /// Reports that were not taken yet.
 type Found = Arc<Mutex<Vec<Report>>>;
 
@@ -133,13 +138,6 @@ impl InUse {
     }
 }
 
-/// What the store says to stand in the folder.
-#[derive(Debug, Default)]
-struct Believes {
-    installed: Mutex<BTreeMap<RelPath, Installed>>,
-    copies: Mutex<BTreeMap<RelPath, RelPath>>,
-}
-
 /// The services of one run of a daemon.
 #[derive(Debug)]
 pub struct Services {
@@ -147,6 +145,7 @@ pub struct Services {
     believes: Arc<Believes>,
     found: Found,
     in_use: InUse,
+    saving: Option<(Arc<Installer>, Arc<Saves>)>,
     /// The thread that changes the folder.
     pub installer: Thread<InstallTask, InstallDone>,
     /// The thread that looks at it.
@@ -205,6 +204,7 @@ impl Services {
         Opened { mount, journal }: Opened,
         tables: &Tables,
         rules: &Arc<Rules>,
+        keeps_saves: bool,
     ) -> Result<(Self, Recovery), NotStarted> {
         let refused = |error: &dyn std::error::Error| not_started(&mount, error);
         let folder = || mount.folder().map_err(|error| refused(&error));
@@ -231,6 +231,15 @@ impl Services {
                 .drop_content(&content)
                 .map_err(|error| refused(&error))?;
         }
+        let is_first_scan = tables.installed.is_empty();
+        let root = keeps_saves.then(folder).transpose()?;
+        let saving = root.map(|root| {
+            (
+                Saves::on(root, &installer, SAVES_BYTES, is_first_scan),
+                believes.clone(),
+            )
+        });
+        let installer = Arc::new(installer);
         let (index, watch) = (believes.clone(), Arc::new(Watch::default()));
         let scanner = Scanner::on(folder()?, index, Modes::Full, watch, rules.clone());
         let found = Found::default();
@@ -244,7 +253,8 @@ impl Services {
         mount.die_after(u64::MAX);
         let clock = folder()?;
         let (its, in_use) = (found.clone(), InUse::default());
-        let has_kept_back = tables.settings.contains_key("kept_back") || !rules.patterns().is_empty();
+        let has_kept_back =
+            tables.settings.contains_key("kept_back") || !rules.patterns().is_empty() || keeps_saves;
         let mut scanner = Some(if has_kept_back {
             sighting(scanner, &found)
         } else {
@@ -256,12 +266,18 @@ impl Services {
                 believes,
                 found,
                 in_use: in_use.clone(),
+                saving: (saving.as_ref()).map(|(saves, _)| (installer.clone(), saves.clone())),
                 installer: Thread::new(move |task| install(&installer, &clock, &in_use, task)),
                 scanner: Thread::new(move |task| {
                     if matches!(task, ScanTask::Rules(_)) {
                         scanner = scanner.take().map(|scanner| sighting(scanner, &its));
                     }
-                    scan(scanner.as_mut().expect("it was put back"), &its, task)
+                    scan(
+                        scanner.as_mut().expect("it was put back"),
+                        &its,
+                        saving.as_ref(),
+                        task,
+                    )
                 }),
             },
             recovery,
@@ -279,6 +295,12 @@ impl Services {
         if *copies != tables.copy_names {
             copies.clone_from(&tables.copy_names);
         }
+    }
+
+    /// Returns the installer and the own saves while neither thread is at work.
+    pub(crate) fn idle_saves(&self) -> Option<(&Installer, &Saves)> {
+        let (installer, saves) = self.saving.as_ref()?;
+        (self.installer.is_idle() && self.scanner.is_idle()).then_some((installer, saves))
     }
 
     /// Returns the path at which one of them was about to act last.
@@ -385,7 +407,12 @@ fn install(installer: &Installer, clock: &Root, in_use: &InUse, task: InstallTas
     }
 }
 
-fn scan(scanner: &mut Scanner, found: &Found, task: ScanTask) -> ScanDone {
+fn scan(
+    scanner: &mut Scanner,
+    found: &Found,
+    saving: Option<&(Arc<Saves>, Arc<Believes>)>,
+    task: ScanTask,
+) -> ScanDone {
     let stop = AtomicBool::new(false);
     let mut tell = |mut changes: Vec<LocalChange>| {
         if let ScanTask::Look(hints, FoundBy::Watcher) = &task {
@@ -398,7 +425,10 @@ fn scan(scanner: &mut Scanner, found: &Found, task: ScanTask) -> ScanDone {
                 change.found_by = FoundBy::Watcher;
             }
         }
+        let due =
+            saving.map(|(saves, believes)| (saves, saves.record(changes.iter(), &**believes, &|_| false)));
         push(found, Input::LocalChanges(changes, None).into());
+        due.inspect(|(saves, due)| saves.copy(due, &|| false));
     };
     let report = match &task {
         ScanTask::Full(_) => scanner
@@ -416,88 +446,6 @@ fn scan(scanner: &mut Scanner, found: &Found, task: ScanTask) -> ScanDone {
         }
     };
     ScanDone { task, report }
-}
-
-impl Believes {
-    fn rows(&self) -> MutexGuard<'_, BTreeMap<RelPath, Installed>> {
-        self.installed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn copies(&self) -> MutexGuard<'_, BTreeMap<RelPath, RelPath>> {
-        self.copies.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The same for the installer.
-struct Replaced(Arc<Believes>);
-
-impl Believed for Replaced {
-    fn content(&self, path: &RelPath, fingerprint: &Fingerprint) -> Option<ContentHash> {
-        let rows = self.0.rows();
-        rows.get(path)
-            .filter(|row| row.fingerprint == *fingerprint)?
-            .entry
-            .node
-            .content()
-    }
-}
-
-impl InstalledIndex for Believes {
-    fn installed(&self, path: &RelPath) -> Option<Installed> {
-        self.rows().get(path).cloned()
-    }
-
-    fn children(&self, dir: Option<&RelPath>) -> Vec<(RelPath, Option<Installed>)> {
-        let rows = self.rows();
-        let below = rows
-            .keys()
-            .filter(|path| dir.is_none_or(|dir| path.is_below(dir)));
-        let depth = dir.map_or(0, |dir| dir.components().count());
-        let child = |path: &RelPath| {
-            let above = path
-                .ancestors()
-                .find(|above| above.components().count() == depth + 1);
-            above.unwrap_or_else(|| path.clone())
-        };
-        let children: BTreeSet<RelPath> = below.map(child).collect();
-        children
-            .into_iter()
-            .map(|path| {
-                let row = rows.get(&path).cloned();
-                (path, row)
-            })
-            .collect()
-    }
-
-    fn below(&self, dir: &RelPath) -> Vec<(RelPath, Installed)> {
-        let rows = self.rows();
-        let below = rows.iter().filter(|(path, _)| path.is_below(dir));
-        below.map(|(path, row)| (path.clone(), row.clone())).collect()
-    }
-
-    fn same_file(&self, installed: &Installed) -> Vec<RelPath> {
-        let is_it = |row: &Installed| {
-            row.fingerprint.ino == installed.fingerprint.ino
-                && row.entry.node.content() == installed.entry.node.content()
-        };
-        let rows = self.rows();
-        let same = rows.iter().filter(|(_, row)| is_it(row));
-        same.map(|(path, _)| path.clone()).collect()
-    }
-
-    fn is_hidden_copy(&self, path: &RelPath) -> bool {
-        self.copies().contains_key(path)
-    }
-
-    fn content_with(&self, fingerprint: &Fingerprint) -> Option<ContentHash> {
-        let rows = self.rows();
-        let mut files = rows.values().filter(|row| row.file_inode().is_some());
-        files
-            .find(|row| row.fingerprint == *fingerprint)?
-            .entry
-            .node
-            .content()
-    }
 }
 
 /// Which directories were watched before; the world decides what a watcher hears.

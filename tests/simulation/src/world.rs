@@ -6,6 +6,7 @@ mod daemon;
 mod disks;
 mod excuses;
 mod faults;
+pub(crate) mod group_file;
 mod guarding;
 mod ignoring;
 pub(super) mod intent;
@@ -14,6 +15,7 @@ mod locks;
 pub(super) mod merging;
 mod modes;
 mod moves;
+mod own_saves;
 mod pairing;
 mod rewinding;
 mod roles;
@@ -146,6 +148,9 @@ enum Work {
     Merged(RelPath, bool),
     Scrub(ScrubJob),
     Vault,
+    StoreRules,
+    CheckSaves,
+    Purge(p2p_sync_core::engine::purging::PurgeJob),
 }
 
 /// What an observer is shown: an output, before it takes effect.
@@ -205,6 +210,15 @@ pub struct World {
     vault: vault::Vault,
     /// The ignore patterns that actions have given to each device.
     patterns: BTreeMap<usize, ignoring::Patterns>,
+    /// Empty unless the plan has the group's ignore file.
+    group_files: BTreeMap<usize, group_file::GroupFile>,
+    /// Whether a user has ended the group's rule for keys.
+    may_publish_keys: bool,
+    own_saves: own_saves::OwnSaves,
+    /// The contents of the old versions that purges have erased.
+    pub(crate) purged: BTreeSet<p2p_sync_core::ids::ContentHash>,
+    /// The situations that only some schedules reach, and this one has.
+    pub exercised: BTreeSet<&'static str>,
     private_saves: BTreeMap<p2p_sync_core::ids::ContentHash, withholding::PrivateSave>,
     /// What each user has last moved out of the folder, with its old path.
     outside: BTreeMap<usize, (RelPath, accidents::Subtree)>,
@@ -265,6 +279,11 @@ impl World {
             vault: vault::Vault::new(plan.seed),
             patterns: BTreeMap::new(),
             private_saves: BTreeMap::new(),
+            group_files: BTreeMap::new(),
+            may_publish_keys: false,
+            own_saves: own_saves::OwnSaves::default(),
+            purged: BTreeSet::new(),
+            exercised: BTreeSet::new(),
             outside: BTreeMap::new(),
             secrets: Vec::new(),
             ignored_at_end: BTreeSet::new(),
@@ -282,6 +301,7 @@ impl World {
         if sink == Sink::Print {
             world.devices.iter().for_each(|device| device.disk.tell());
         }
+        world.prepare_group_files();
         world.schedule();
         world
     }

@@ -1,5 +1,6 @@
 //! Reads all sources of patterns into one set of rules.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
@@ -100,6 +101,25 @@ impl RuleSource {
     /// [`IgnoreError::Compile`].
     pub fn with_group_text(&self, text: &[u8]) -> Result<Rules, IgnoreError> {
         self.compile(text, &[])
+    }
+
+    /// Like [`Self::with_group_text`], with the stored versions of that file.
+    ///
+    /// # Errors
+    /// [`IgnoreError::Compile`].
+    pub fn with_group_versions(
+        &self,
+        text: &[u8],
+        stored: &BTreeMap<ContentHash, Vec<u8>>,
+    ) -> Result<Rules, IgnoreError> {
+        let others = stored.values().filter(|other| *other != text);
+        let others = others
+            .map(|other| self.compile(other, &[]))
+            .collect::<Result<_, _>>()?;
+        let mut rules = self.compile(text, &[])?.united_with(others);
+        rules.sources.group_file = Some(ContentHash::of(text));
+        rules.sources.group_versions = stored.keys().copied().collect();
+        Ok(rules)
     }
 
     pub(super) fn builder(&self) -> RulesBuilder<'_> {

@@ -28,8 +28,7 @@ pub struct Settings {
     pub guards_mass_changes: bool,
     /// The interval of scheduled scrubs.
     pub scrub_interval: Option<Duration>,
-    /// Whether the engine waits for the group's ignore rules.
-    pub tracks_group_rules: bool,
+    pub(super) keeps_saves: bool,
     trust_lan: bool,
     automatic_locks: bool,
     merges_texts: bool,
@@ -41,7 +40,7 @@ impl Settings {
             mode: FolderMode::default(),
             guards_mass_changes: true,
             scrub_interval: None,
-            tracks_group_rules: false,
+            keeps_saves: plan.has_group_file(),
             trust_lan: plan.trust_lan,
             automatic_locks: plan.automatic_locks,
             merges_texts: plan.has_action(POPULATE_TEXTS),
@@ -69,7 +68,6 @@ impl Device {
             timestamps: Some(timestamps),
             scrub_interval: settings.scrub_interval,
             merge_rules: MergeRules::new(settings.merges_texts),
-            tracks_group_rules: settings.tracks_group_rules,
             emulated_release: None,
         }
     }

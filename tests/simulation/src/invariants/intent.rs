@@ -24,7 +24,8 @@ pub fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
             continue;
         }
         let mut disks = world.devices.iter().flat_map(Device::disks);
-        let is_kept = disks.any(|disk| shows(disk, save) || disk.put_aside(&content));
+        let is_kept = world.purged.contains(&content)
+            || disks.any(|disk| shows(disk, save) || disk.put_aside(&content));
         if !(is_kept && is_excused(save, world, oracle)) {
             return Err(format!(
                 "the save {} [{:?} at {:?} on device {}]",

@@ -18,7 +18,7 @@ pub(super) fn check(world: &World, oracle: &Oracle) -> Result<(), String> {
         let in_folder =
             |disk: &Disk| (disk.tree().values()).any(|inode| inode.entry().node.content() == Some(*content));
         if !disks().any(in_folder) {
-            let aside = disks().any(|disk| disk.put_aside(content));
+            let aside = world.purged.contains(content) || disks().any(|disk| disk.put_aside(content));
             let mut saves = (world.users.saves.all()).filter(|save| ContentHash::of(&save.bytes) == *content);
             let may_be_aside =
                 world.users.merged.contains(content) || saves.any(|save| is_excused(save, world, oracle));

@@ -5,12 +5,21 @@ use p2p_sync_core::access::Role;
 use super::{Happening, MINUTE_MS, Plan};
 use crate::disk::Habits;
 use crate::rng::Rng;
+use crate::world::group_file::POPULATE_RULES;
 use crate::world::intent::{ACTIONS, POPULATE, SEQUELS};
 use crate::world::merging::POPULATE_TEXTS;
 
 /// The time that devices get to join and fetch the initial tree.
 const SETUP_MS: u64 = 30_000;
 const MAX_ACTIONS: u64 = 40;
+const PRIVACY_ACTIONS: [&str; 6] = [
+    "add-group-rule",
+    "drop-group-rules",
+    "save-by-group-rule",
+    "save-key",
+    "purge",
+    "edit",
+];
 
 impl Plan {
     /// Draws the intent schedule of a seed.
@@ -58,6 +67,46 @@ impl Plan {
         }
         plan.happenings.sort_by_key(Happening::at);
         plan
+    }
+
+    /// Draws an intent schedule with the group's ignore file, own saves and purges. Some devices join late, with files.
+    #[must_use]
+    pub fn privacy(seed: u64) -> Self {
+        let (mut plan, rng) = (Self::intent(seed), &mut Rng::new(!seed));
+        // These stand in for the file.
+        (plan.happenings).retain(|one| !matches!(one.verb(), Some("save-private" | "lose-rules")));
+        let mut add = |at, device, action, seed| {
+            plan.happenings.push(Happening::Do {
+                at,
+                device,
+                action,
+                seed,
+            })
+        };
+        add(0, 0, POPULATE_RULES, 0);
+        for _ in 0..rng.between(3, MAX_ACTIONS / 2) {
+            let (at, device) = (rng.between(SETUP_MS, plan.span_ms), rng.index(plan.devices.len()));
+            add(
+                at,
+                device,
+                PRIVACY_ACTIONS[rng.index(PRIVACY_ACTIONS.len())],
+                rng.bits(),
+            );
+        }
+        for (index, device) in plan.devices.iter_mut().enumerate().skip(1) {
+            if rng.percent(30) {
+                let at = rng.between(SETUP_MS, plan.span_ms);
+                add(rng.below(at), index, "save-key", rng.bits());
+                device.join_ms = Some(at);
+            }
+        }
+        plan.happenings.sort_by_key(Happening::at);
+        plan
+    }
+
+    /// Returns whether the devices apply the group's ignore file, and keep own saves.
+    pub(crate) fn has_group_file(&self) -> bool {
+        self.has_action(POPULATE_RULES) || self.has_action("group-file")
     }
 
     /// Returns whether one device renames directories, and users otherwise only edit and create files.

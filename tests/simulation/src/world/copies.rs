@@ -264,14 +264,14 @@ impl World {
     /// Checks the commands that have just ended, given the device's next output. Returns whether to carry that out.
     pub(super) fn check_claims(&mut self, device: usize, output: Option<&Output>) -> Result<bool, String> {
         let mut ended = Vec::new();
-        let here = &mut self.devices[device];
+        let (now, here) = (self.devices[device].now(self.time_ms), &mut self.devices[device]);
         for claim in self
             .claims
             .open
             .iter_mut()
             .filter(|claim| (claim.device, claim.run) == (device, here.run))
         {
-            let Some(engine) = &here.engine else { break };
+            let Some(engine) = &mut here.engine else { break };
             if let Some(Output::Persist(batch)) = output
                 && !batch.writes.contains(&Write::Forget)
             {
@@ -279,6 +279,16 @@ impl World {
             }
             let reply = match output {
                 Some(Output::Reply { id, reply }) if *id == claim.id => Some(reply.clone()),
+                // A device that leaves at once is killed before it forgets the group, so its reply is taken early.
+                Some(Output::Persist(batch))
+                    if claim.kind == Reliance::Leave && batch.writes.contains(&Write::Forget) =>
+                {
+                    engine.handle(Input::Persisted(batch.no), now, here.store.durable());
+                    std::iter::from_fn(|| engine.poll_output()).find_map(|output| match output {
+                        Output::Reply { id, reply } if id == claim.id => Some(reply),
+                        _ => None,
+                    })
+                }
                 _ => None,
             };
             let outcome = match (claim.kind, reply) {

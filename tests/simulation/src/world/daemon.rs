@@ -34,6 +34,8 @@ impl World {
         if self.devices[device].engine.is_some() {
             return Ok(());
         }
+        self.read_rules(device)?;
+        self.rules_are_sent(device);
         let here = &mut self.devices[device];
         let dies = !self.healed && here.dice.percent(5);
         let calls = dies.then(|| here.dice.below(CALLS_MAX));
@@ -63,6 +65,7 @@ impl World {
         self.note_rights(device);
         self.note_unfinished(device, recovery.token);
         self.start_vault(device);
+        self.later_check_saves(device);
         for other in 0..self.devices.len() {
             self.schedule_connect(device, other);
         }
@@ -87,6 +90,7 @@ impl World {
     /// What an observer found in the outputs.
     pub fn ignore(&mut self, device: usize, rules: Arc<Rules>) -> Result<(), String> {
         self.devices[device].rules = rules.clone();
+        self.rules_are_sent(device);
         self.queue_scan(device, ScanTask::Rules(rules.clone()));
         self.tell(device, Input::IgnoreRules(rules))
     }
@@ -196,6 +200,7 @@ impl World {
             let Some(output) = output else {
                 self.poll_holds(device);
                 jobs.into_iter().for_each(|job| self.start_job(device, job));
+                self.follow_group_versions(device);
                 self.set_alarm(device);
                 return Ok(());
             };
@@ -232,7 +237,8 @@ impl World {
             }
             Output::Scrub(job) => self.later(device, SCRUB_JOB_MS, Work::Scrub(job)),
             Output::Scrubbed(report) => self.scrub_reports.entry(device).or_default().push_back(report),
-            // The log, summaries, the copy of the kept-back entries and the store of old versions are not simulated.
+            Output::Purge(job) => self.later(device, SCRUB_JOB_MS, Work::Purge(job)),
+            // The log, summaries and the copy of the kept-back entries are not simulated.
             _ => {}
         }
     }
@@ -337,6 +343,7 @@ impl World {
             }
             Output::Reply { id, reply } => {
                 self.write_merge(device, id, &reply);
+                self.note_held_saves(device, id, &reply)?;
                 self.replied(device, id, reply);
             }
             job => self.start_job(device, job),
@@ -360,10 +367,10 @@ impl World {
                 Ok(())
             }
             Work::Report => self.next_report(device),
-            Work::ScanStep => {
-                self.scan_step(device);
-                Ok(())
-            }
+            Work::ScanStep => self.scan_step(device),
+            Work::StoreRules => self.store_group_versions(device),
+            Work::CheckSaves => self.ask_about_saves(device),
+            Work::Purge(job) => self.run_purge(device, job),
             Work::Fetch(job) => self.fetch(device, job),
             Work::InstallStep => self.install_step(device),
             Work::LookAfter => {

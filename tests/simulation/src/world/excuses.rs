@@ -116,7 +116,10 @@ impl World {
 
     /// Returns whether a device has ever had ignore rules.
     pub(crate) fn has_ignored(&self, device: usize) -> bool {
-        self.has_taken(|by, words| by == device && matches!(words, ["ignore" | "group-ignore", ..]))
+        self.has_taken(|by, words| {
+            by == device && matches!(words, ["ignore" | "group-ignore", ..])
+                || matches!(words, ["populate-rules" | "group-file", ..])
+        })
     }
 
     /// Returns whether a user has asked to reject some of a device's events.

@@ -141,10 +141,7 @@ impl World {
         let patterns = self.patterns.entry(device).or_default();
         let before = compile(&patterns.own, &[])?;
         edit(patterns);
-        let (after, rules) = (
-            compile(&patterns.own, &[])?,
-            compile(&patterns.own, &patterns.group)?,
-        );
+        let after = compile(&patterns.own, &[])?;
         self.trace.line(format_args!(
             "{:>8} {device} user: ignore {patterns:?}",
             self.time_ms
@@ -153,7 +150,18 @@ impl World {
         self.consent(device, |path| {
             before.is_ignored(path, false) && !after.is_ignored(path, false)
         });
-        self.ignore(device, Arc::new(rules))
+        self.ignore(device, Arc::new(self.compile_rules(device)?))
+    }
+
+    /// Compiles a device's rules as its daemon would read them now.
+    pub(super) fn compile_rules(&self, device: usize) -> Result<Rules, String> {
+        let Patterns { own, group } = self.patterns.get(&device).cloned().unwrap_or_default();
+        let Some(file) = self.group_files.get(&device) else {
+            return compile(&own, &group);
+        };
+        let source = RuleSource::new(false, own, "/nowhere".as_ref());
+        (source.with_group_versions(&self.group_text(device), &file.stored))
+            .map_err(|error| error.to_string())
     }
 
     /// Returns whether a device refuses a content because all its files with it are its own and ignored.
@@ -188,6 +196,7 @@ impl World {
         }
         self.pass(REST_MS)?;
         self.check_private_saves()?;
+        self.end_group_rules()?;
         for device in &devices {
             self.edit_patterns(*device, |patterns| patterns.group.clear())?;
         }

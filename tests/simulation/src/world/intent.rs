@@ -6,6 +6,7 @@ use p2p_sync_core::lock::Resource;
 use p2p_sync_core::rel_path::RelPath;
 
 use super::World;
+use super::group_file::POPULATE_RULES;
 use super::locks::resource_word;
 use crate::actions::{Hand, is_copy};
 use crate::disk::Kind;
@@ -69,6 +70,23 @@ pub(crate) const ACTIONS: &[(&str, u64, Perform)] = &[
     ("undo", 3, World::undo_some),
 ];
 
+/// The further actions of `simulate --privacy`.
+const PRIVACY_ACTIONS: &[(&str, u64, Perform)] = &[
+    (POPULATE_RULES, 0, |world, device, _| {
+        world.take(device, POPULATE_RULES.to_owned())
+    }),
+    ("add-group-rule", 0, World::add_group_rule),
+    ("drop-group-rules", 0, World::drop_group_rules),
+    ("save-by-group-rule", 0, World::save_by_group_rule),
+    ("save-key", 0, World::save_key),
+    ("purge", 0, World::purge_some),
+];
+
+/// Returns all actions.
+pub(crate) fn actions() -> impl Iterator<Item = &'static (&'static str, u64, Perform)> {
+    ACTIONS.iter().chain(PRIVACY_ACTIONS)
+}
+
 /// The actions that others follow on the same device: the first, the next, how often, and the longest time between two.
 pub(crate) const SEQUELS: &[(&str, &str, u64, u64)] = &[
     ("empty-slowly", "empty-slowly", 14, 4_000),
@@ -86,7 +104,7 @@ const FILE_NAMES: [&str; 3] = ["x", "y", "n"];
 
 impl World {
     pub(super) fn perform_action(&mut self, device: usize, action: &str, seed: u64) -> Result<(), String> {
-        let known = ACTIONS.iter().find(|(name, ..)| *name == action);
+        let known = actions().find(|(name, ..)| *name == action);
         let (.., perform) = known.ok_or_else(|| format!("Unknown action {action}"))?;
         perform(self, device, &mut Rng::new(seed))
     }

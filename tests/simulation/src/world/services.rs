@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use p2p_sync_core::engine::{Batch, FetchFailure, FetchJob, FoundBy, Input, Write};
-use p2p_sync_core::ids::GroupId;
+use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::scanner::{ScanError, ScanReport};
 
@@ -18,6 +18,7 @@ const RETRY_MS: (u64, u64) = (60, 1_000);
 impl World {
     pub(super) fn persist(&mut self, device: usize, batch: Batch) {
         self.see_events(device, &batch);
+        self.note_records(device, &batch);
         if batch.writes.iter().any(|write| matches!(write, Write::Event(_))) {
             self.note_rights(device);
             self.note_published(device, &batch);
@@ -71,12 +72,13 @@ impl World {
     }
 
     /// Lets the scanner go on for a while, and tells what it found.
-    pub(super) fn scan_step(&mut self, device: usize) {
+    pub(super) fn scan_step(&mut self, device: usize) -> Result<(), String> {
+        self.send_new_rules(device)?;
         let here = &mut self.devices[device];
         here.set_time(self.time_ms);
         let passes = here.draw_passes(PASSES);
         let Some(services) = here.services.as_mut() else {
-            return;
+            return Ok(());
         };
         services.believe(here.store.durable());
         let done = services.scanner.go_on(passes);
@@ -91,6 +93,7 @@ impl World {
         for ScanDone { task, report } in done {
             self.scanned(device, task, report);
         }
+        Ok(())
     }
 
     /// The scanner is done with something.
@@ -180,8 +183,7 @@ impl World {
                 failed(FetchFailure::Disk("No space left on device".to_owned())),
             );
         }
-        let own = self.devices[device].disk.bytes_of(&job.content);
-        let Some(bytes) = own.or_else(|| self.serve(device, &job)) else {
+        let Some(bytes) = self.obtain(device, &job.content, &job.from) else {
             self.look_at_stale(device, &job);
             return self.tell(device, failed(FetchFailure::NoSource));
         };
@@ -200,17 +202,20 @@ impl World {
         }
     }
 
-    /// What the peers have at this moment; a file that is being edited is gone for whoever asks too late.
-    fn serve(&self, device: usize, job: &FetchJob) -> Option<Vec<u8>> {
+    /// Returns what the device or these peers have at this moment; a file that is being edited is gone for whoever asks too late.
+    pub(super) fn obtain(&self, device: usize, content: &ContentHash, from: &[DeviceId]) -> Option<Vec<u8>> {
+        if let Some(own) = self.devices[device].disk.bytes_of(content) {
+            return Some(own);
+        }
         let asker = self.devices[device].id;
-        let peers = job.from.iter().filter_map(|id| self.index_of(id));
+        let peers = from.iter().filter_map(|id| self.index_of(id));
         let willing = peers.filter(|peer| {
             self.links.are_connected(device, *peer)
                 && self.devices[*peer].members.contains(&asker)
-                && !self.keeps_private(*peer, &job.content)
+                && !self.keeps_private(*peer, content)
         });
-        let mut offers = willing.filter_map(|peer| self.devices[peer].disk.bytes_of(&job.content));
-        offers.next().or_else(|| self.vault_content(device, &job.content))
+        let mut offers = willing.filter_map(|peer| self.devices[peer].disk.bytes_of(content));
+        offers.next().or_else(|| self.vault_content(device, content))
     }
 
     /// Tells the local network; each device hears it in its own time, and whoever is new hears of the others.

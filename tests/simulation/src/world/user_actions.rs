@@ -1,6 +1,6 @@
 //! Performs users' steps, and reports their changes to the watcher and the invariants.
 
-use p2p_sync_core::engine::FoundBy;
+use p2p_sync_core::engine::{Command, FoundBy};
 use p2p_sync_core::rel_path::RelPath;
 
 use super::{Event, Work, World};
@@ -21,7 +21,10 @@ impl World {
             step: step.clone(),
         });
         let words: Vec<&str> = step.split_whitespace().collect();
-        self.watch_private_saves(device, |world| world.perform_step(device, &words))?;
+        self.watch_private_saves(device, |world| {
+            world.perform_step(device, &words)?;
+            world.read_rules(device)
+        })?;
         self.observe_copies();
         Ok(())
     }
@@ -47,6 +50,10 @@ impl World {
                 "cp" | "move-out" | "move-in" | "pause" | "resume" | "rewind" | "undo",
                 ..,
             ] => return self.accident_step(device, words),
+            ["populate-rules" | "group-file", ref patterns @ ..] => {
+                return self.write_group_file(device, words[0], patterns);
+            }
+            ["purge", at] => return self.command(device, Command::Purge(path(at)?)).map(drop),
             ["exclude", dir] => return self.exclude(device, &path(dir)?),
             ["include", ref dirs @ ..] => return self.include(device, &paths(dirs)?),
             ["release", ref all @ ..] => return self.release(device, &paths(all)?),

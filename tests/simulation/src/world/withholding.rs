@@ -113,6 +113,7 @@ impl World {
     }
 
     pub(super) fn check_private_saves(&mut self) -> Result<(), String> {
+        self.check_keys()?;
         let mut saves = std::mem::take(&mut self.private_saves);
         saves.retain(|content, save| {
             let path = self.files_of(save.device).remove(content);

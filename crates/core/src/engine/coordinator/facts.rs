@@ -15,7 +15,6 @@ impl Parts {
         self.joining.reused_recovery = config.recovery_key.filter(|_| replica.group.is_none());
         self.election.automatic.probation = config.voter_probation;
         self.folder.scrub.configure(&config);
-        self.folder.ignoring.group.is_tracked = config.tracks_group_rules;
         self.folder.auto_merge.rules = config.merge_rules;
         if let Some(tags) = config.emulated_release {
             replica.upgrades.supported = Capabilities(tags.into_iter().collect());

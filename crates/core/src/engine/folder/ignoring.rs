@@ -100,7 +100,7 @@ pub(in crate::engine) struct Ignoring {
     /// The rules that were last applied to all paths.
     applied: [u8; 32],
     walk: Option<RulesWalk>,
-    pub(in crate::engine) group: GroupRules,
+    group: GroupRules,
     /// The subdirectories whose ignore files are still to be downloaded.
     awaited: BTreeSet<RelPath>,
     anchors: Anchors,

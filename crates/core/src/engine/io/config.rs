@@ -47,8 +47,6 @@ pub struct EngineConfig {
     pub scrub_interval: Option<Duration>,
     /// The files that are merged automatically.
     pub merge_rules: MergeRules,
-    /// Whether the shell compiles the versions of the group's ignore file into the rules, so that the engine waits for them.
-    pub tracks_group_rules: bool,
     /// For simulations of mixed groups: advertise, skip and replay items like a release that understands these tags from 24 on.
     pub emulated_release: Option<Vec<u64>>,
 }
@@ -74,7 +72,6 @@ impl EngineConfig {
             timestamps: None,
             scrub_interval: None,
             merge_rules: MergeRules::default(),
-            tracks_group_rules: false,
             emulated_release: None,
         }
     }

@@ -82,13 +82,22 @@ impl Saves {
     /// # Errors
     /// If the folder cannot be opened. A failure to read or write copies is reported by [`Self::unkept`].
     pub fn open(installer: &Installer, budget: u64, is_first_scan: bool) -> Result<Arc<Self>, PathError> {
-        let kept = &installer.own.kept;
-        let root = Root::open(installer.folder())?.with_volume(installer.volume());
+        Ok(Self::on(
+            Root::open(installer.folder())?,
+            installer,
+            budget,
+            is_first_scan,
+        ))
+    }
+
+    /// Like [`Self::open`], on another disk.
+    pub fn on(root: Root, installer: &Installer, budget: u64, is_first_scan: bool) -> Arc<Self> {
+        let (kept, root) = (&installer.own.kept, root.with_volume(installer.volume()));
         let mut saves = Self::read(root, Arc::clone(&kept.dir));
         (saves.budget, saves.reserve) = (budget, installer.reserve.clone());
         let now_ns = (saves.now_ms() * 1_000_000).cast_signed();
         saves.since_ns = saves.start_time(is_first_scan).unwrap_or(now_ns);
-        Ok(Arc::clone(kept.saves.get_or_init(|| Arc::new(saves))))
+        Arc::clone(kept.saves.get_or_init(|| Arc::new(saves)))
     }
 
     /// Reads the saves without writing anything.

@@ -84,6 +84,9 @@ struct Options {
     /// Run everyday work instead: directory renames among edits, locks, roles, restarts and offline devices
     #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks"])]
     intent: bool,
+    /// Like --intent, with edits of the group's ignore file, late joiners, own saves and purges
+    #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks", "intent"])]
+    privacy: bool,
     /// Print the plan of the first seed, or the given one, with concrete steps
     #[arg(long)]
     show: bool,
@@ -91,11 +94,12 @@ struct Options {
 
 impl Options {
     fn draw(&self, seed: u64) -> Plan {
-        if self.intent {
+        if self.intent || self.privacy {
+            let draw = if self.privacy { Plan::privacy } else { Plan::intent };
             return Plan {
                 vault: self.vault,
                 shared: self.shared,
-                ..Plan::intent(seed)
+                ..draw(seed)
             };
         }
         Draw {

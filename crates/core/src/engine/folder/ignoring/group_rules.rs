@@ -24,8 +24,6 @@ const RECENT_DELETION_MS: u64 = 30 * 24 * 3_600 * 1_000;
 /// The current versions of the group's ignore file.
 #[derive(Debug, Default)]
 pub(in crate::engine) struct GroupRules {
-    /// Whether the shell supplies them.
-    pub(in crate::engine) is_tracked: bool,
     pub(in crate::engine) versions: Vec<(ContentHash, u64)>,
     /// Whether the file was deleted. Programs such as `git stash -u` do that in passing, so its rules stay in force.
     pub(in crate::engine) is_deleted: bool,
@@ -49,7 +47,7 @@ impl Ignoring {
         global: &GlobalState,
         store: Store<'_>,
     ) {
-        if !self.group.is_tracked || path.as_bytes() != GROUP_FILE.as_bytes() {
+        if path.as_bytes() != GROUP_FILE.as_bytes() {
             return;
         }
         let state = store.path_state(path).unwrap_or_default();
