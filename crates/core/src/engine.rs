@@ -8,7 +8,7 @@
 //! | module | types | responsibility |
 //! |---|---|---|
 //! | `api` | [`SyncEngine`] | the queries that are not in this file |
-//! | `coordinator` | `Parts` | routing only: dispatches inputs, and passes events and results between the layers |
+//! | `coordinator` | `Dispatch`, `Parts` | routing only: dispatches inputs, and passes events and results between the layers |
 //! | `membership`; `locks` | `Joining`; `Holding`, `Election`, `Voting` | joining and leaving; the lock protocol |
 //! | `peers` | `Peers` | connected devices, and the exchanges in progress with them |
 //! | `folder` | `Folder` | changes to publish, contents to fetch, versions to install |
@@ -63,7 +63,7 @@ pub use replica::{COMPARE, COMPARE_NOW};
 
 use self::context::pending::Pending;
 use self::context::{Context, Outbox, Random, Store};
-use self::coordinator::Parts;
+use self::coordinator::{Dispatch, Parts};
 use crate::access::Role;
 use crate::ids::{ContentHash, DeviceId, Dot, ShortId};
 use crate::ledger::VerifiedEvent;
@@ -100,7 +100,7 @@ impl SyncEngine {
     pub fn handle(&mut self, input: Input, now: Now, view: &dyn StateView) {
         match input {
             Input::Fact(fact) => self.record(fact),
-            input => self.with(now, view, |parts, cx| parts.handle_input(input, cx)),
+            input => self.with(now, view, |parts, cx| Dispatch { parts, cx }.handle_input(input)),
         }
     }
 

@@ -44,8 +44,8 @@ impl Saves {
     }
 
     pub(super) fn saved(&mut self, device: usize, path: RelPath, bytes: &[u8]) {
-        // A merge of ignore patterns completes the last line.
-        let is_open = path.as_bytes() == GROUP_FILE.as_bytes() && !bytes.ends_with(b"\n");
+        // A merge of ignore patterns completes the last line, also of a file that was saved under a temporary name.
+        let is_open = path.as_bytes().starts_with(GROUP_FILE.as_bytes()) && !bytes.ends_with(b"\n");
         let text = [bytes, if is_open { b"\n" } else { b"" }].concat();
         let all = lines(&text).map(<[u8]>::to_vec);
         let save = Save {

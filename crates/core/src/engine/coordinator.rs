@@ -23,6 +23,7 @@ mod upgrade;
 mod vault;
 mod voters;
 
+pub(super) use self::inputs::Dispatch;
 use crate::engine::context::{Context, NO_COMMAND};
 use crate::engine::folder::Folder;
 use crate::engine::folder::drafts::draft_orphans;
@@ -87,7 +88,7 @@ impl Parts {
                 editors: None,
             },
         };
-        parts.configure(config);
+        facts::configure(&mut parts, config);
         parts
     }
 

@@ -1,7 +1,7 @@
 //! Rebuilds a damaged database, and tracks the size of this device's log outside the store.
 
 use crate::engine::context::Context;
-use crate::engine::coordinator::Parts;
+use crate::engine::coordinator::{Dispatch, Parts};
 use crate::engine::folder::run_state::Phase;
 use crate::engine::io::{
     Batch, BatchNo, CommandError, EngineConfig, Fact, Input, Output, OwnLogSize, Recovered, RecoverySecret,
@@ -146,7 +146,8 @@ impl Rebuilder {
             outbox: &mut engine.outbox,
             random: &mut engine.random,
         };
-        engine.parts.handle_input(Input::Persisted(self.written), &mut cx);
+        let parts = &mut engine.parts;
+        Dispatch { parts, cx: &mut cx }.handle_input(Input::Persisted(self.written));
         act(&mut engine.parts, &mut cx);
         engine.outbox.release(&mut engine.pending);
         let mut written = None;

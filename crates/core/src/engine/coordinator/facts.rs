@@ -8,19 +8,6 @@ use crate::engine::replica::{COMPARE, COMPARE_NOW};
 use crate::ledger::annotation::Capabilities;
 
 impl Parts {
-    /// Sets the parts of the configuration that no layer needs to recover its state.
-    pub(in crate::engine) fn configure(&mut self, config: EngineConfig) {
-        let replica = &mut self.global.replica;
-        replica.mode = config.mode;
-        self.joining.reused_recovery = config.recovery_key.filter(|_| replica.group.is_none());
-        self.election.automatic.probation = config.voter_probation;
-        self.folder.scrub.configure(&config);
-        self.folder.auto_merge.rules = config.merge_rules;
-        if let Some(tags) = config.emulated_release {
-            replica.upgrades.supported = Capabilities(tags.into_iter().collect());
-        }
-    }
-
     pub(in crate::engine) fn record(&mut self, fact: Fact, pending: &mut Pending) {
         let Self {
             global,
@@ -71,5 +58,18 @@ impl Parts {
                 }
             }
         }
+    }
+}
+
+/// Sets the parts of the configuration that no layer needs to recover its state.
+pub(super) fn configure(parts: &mut Parts, config: EngineConfig) {
+    let replica = &mut parts.global.replica;
+    replica.mode = config.mode;
+    parts.joining.reused_recovery = config.recovery_key.filter(|_| replica.group.is_none());
+    parts.election.automatic.probation = config.voter_probation;
+    parts.folder.scrub.configure(&config);
+    parts.folder.auto_merge.rules = config.merge_rules;
+    if let Some(tags) = config.emulated_release {
+        replica.upgrades.supported = Capabilities(tags.into_iter().collect());
     }
 }

@@ -4,7 +4,7 @@ use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::mass::restore::Restoring;
 use crate::engine::folder::mass::restore::steps::RestoreStep;
-use crate::engine::io::{CommandError, CommandId, Reply};
+use crate::engine::io::{CommandId, Reply};
 use crate::ids::DeviceId;
 use crate::ledger::{Annotation, EventKind};
 
@@ -81,20 +81,5 @@ impl Parts {
             self.publish_annotated(EventKind::Work, Vec::new(), vec![done.encode()], cx);
         }
         self.purges.save_orders(cx);
-    }
-
-    /// Starts to restore the held deletions; the reply follows when they are back.
-    pub(super) fn restore_deletions(
-        &mut self,
-        id: CommandId,
-        cx: &mut Context<'_>,
-    ) -> Result<(), CommandError> {
-        let folder = &mut self.folder;
-        let files = folder.unpublished.guard().held_files(cx.store());
-        folder.state.check_may_restore()?;
-        folder.confirm_deletes(true, &self.global, cx)?;
-        files.iter().for_each(|path| folder.work.prioritize(path));
-        folder.mass.await_files(id, files);
-        Ok(())
     }
 }

@@ -3,10 +3,8 @@
 use super::Parts;
 use crate::engine::context::Context;
 use crate::engine::folder::run_state::Phase;
-use crate::engine::io::{CommandError, Reply};
 use crate::engine::peers::vault::VaultLink;
 use crate::engine::replica::accept::Refused;
-use crate::engine::replica::vault::VaultSetting;
 use crate::engine::replica::{COMPARE, COMPARE_NOW};
 use crate::ledger::SignedEvent;
 
@@ -50,34 +48,5 @@ impl Parts {
             cx.pending.set_setting(COMPARE, Some(COMPARE_NOW.to_vec()));
             self.ledger_complete(cx);
         }
-    }
-
-    pub(super) fn set_vault(
-        &mut self,
-        location: Option<&[u8]>,
-        cx: &mut Context<'_>,
-    ) -> Result<Reply, CommandError> {
-        self.global.replica.vault = match location {
-            Some(location) => {
-                let group = self.folder.state.group_to_change(&self.global)?.id;
-                self.folder.unsent.clear(cx);
-                // Adding it again only replaces its credentials.
-                let known = self
-                    .global
-                    .replica
-                    .vault
-                    .as_ref()
-                    .filter(|it| it.group == group && *it.location == *location);
-                Some(VaultSetting {
-                    group,
-                    location: location.into(),
-                    added_ms: known.map_or(cx.now.wall_ms, |it| it.added_ms),
-                })
-            }
-            None => None,
-        };
-        self.global.replica.save_vault(cx);
-        self.vault_changed(cx);
-        Ok(Reply::Done)
     }
 }

@@ -18,7 +18,7 @@ use crate::engine::codec;
 use crate::engine::context::lock_queries::Grant;
 use crate::engine::context::{Context, Store};
 use crate::engine::io::Recovered;
-use crate::engine::replica::locks::{Before, Fact};
+use crate::engine::replica::locks::{Before, LockFact};
 use crate::fold::{Fence, Fences, Standing};
 use crate::ids::{DeviceId, Dot, ShortId};
 use crate::ledger::{LockGrant, LogState};
@@ -209,7 +209,7 @@ impl GlobalState {
     }
 
     /// Returns the valid locks that cover a path.
-    pub(super) fn facts_on(&self, path: &RelPath, store: Store<'_>) -> Vec<Fact> {
+    pub(super) fn facts_on(&self, path: &RelPath, store: Store<'_>) -> Vec<LockFact> {
         if !self.locks.any {
             return Vec::new();
         }

@@ -15,7 +15,7 @@ mod wire;
 use std::collections::BTreeMap;
 
 pub(super) use self::answering::Answers;
-use self::check::CopyCheck;
+use self::check::RunningCheck;
 pub(in crate::engine) use self::check::{Scope, VerifiedFiles};
 use super::{Asked, Peers};
 use crate::engine::context::Context;
@@ -30,7 +30,7 @@ use crate::time::BootInstant;
 /// The checks that have not been collected, by the command that started them.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
-    running: BTreeMap<CommandId, CopyCheck>,
+    running: BTreeMap<CommandId, RunningCheck>,
 }
 
 impl Checks {
@@ -51,7 +51,13 @@ impl Peers {
         folder: &Folder,
         cx: &mut Context<'_>,
     ) {
-        self.advance_check(id, CopyCheck::new(scope, depth, folder, cx), global, folder, cx);
+        self.advance_check(
+            id,
+            RunningCheck::new(scope, depth, folder, cx),
+            global,
+            folder,
+            cx,
+        );
     }
 
     /// Returns what a check has found so far; `None` if there is no such check.
@@ -78,7 +84,7 @@ impl Peers {
     fn advance_check(
         &mut self,
         id: CommandId,
-        mut check: CopyCheck,
+        mut check: RunningCheck,
         global: &GlobalState,
         folder: &Folder,
         cx: &mut Context<'_>,
@@ -96,7 +102,7 @@ impl Peers {
         self.checks.running.insert(id, check);
     }
 
-    fn send_question(&mut self, id: CommandId, check: &CopyCheck, device: DeviceId, cx: &mut Context<'_>) {
+    fn send_question(&mut self, id: CommandId, check: &RunningCheck, device: DeviceId, cx: &mut Context<'_>) {
         if let Some(question) = check.questions.get(&device) {
             let (digest, files) = (question.digest, question.files.clone());
             self.ask(device, Asked::Holds(id), Request::Holds { digest, files }, cx);

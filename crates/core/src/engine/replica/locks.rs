@@ -56,7 +56,7 @@ impl Before<'_> {
 }
 
 /// A valid lock.
-pub(in crate::engine) struct Fact {
+pub(in crate::engine) struct LockFact {
     pub(in crate::engine) grant: Grant,
     /// The valid items that end it.
     pub(in crate::engine) ends: Vec<At>,
@@ -212,14 +212,14 @@ impl Replica {
     }
 
     /// Returns the valid locks on exactly this path, with or without what is below it.
-    pub(in crate::engine) fn facts_at(&self, path: &RelPath, store: Store<'_>) -> Vec<Fact> {
-        let mut facts: Vec<Fact> = Vec::new();
+    pub(in crate::engine) fn facts_at(&self, path: &RelPath, store: Store<'_>) -> Vec<LockFact> {
+        let mut facts: Vec<LockFact> = Vec::new();
         let mut ends = Vec::new();
         for dot in store.mentions(path) {
             if let Some(grant) = store.read_grant(dot) {
                 if self.counts_as_grant(&grant) {
                     let ends = Vec::new();
-                    facts.push(Fact { grant, ends });
+                    facts.push(LockFact { grant, ends });
                 }
             } else if let Some(end) = self.read_end(dot, store) {
                 ends.push(end);
@@ -290,7 +290,7 @@ impl Replica {
     pub(in crate::engine) fn recompute_standing(
         &self,
         version: &Version,
-        facts: &[Fact],
+        facts: &[LockFact],
         store: Store<'_>,
     ) -> Standing {
         let here = (version.dot, version.hlc);

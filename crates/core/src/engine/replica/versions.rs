@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Replica;
-use super::locks::Fact;
+use super::locks::LockFact;
 use crate::engine::context::{Context, Store};
 use crate::fold::{Operation, PathState, Rebuilt, Standing, Version, WriteOrder};
 use crate::ids::{ContentHash, DeviceId, Dot, ShortId};
@@ -73,7 +73,7 @@ impl Replica {
         &self,
         path: &RelPath,
         versions: BTreeMap<Dot, Version>,
-        facts: &[Fact],
+        facts: &[LockFact],
         cx: &mut Context<'_>,
     ) -> bool {
         let before = cx.store().versions_of(path);

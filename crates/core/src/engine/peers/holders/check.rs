@@ -60,7 +60,7 @@ pub(super) struct SentQuestion {
 
 /// A check in progress.
 #[derive(Debug)]
-pub(super) struct CopyCheck {
+pub(super) struct RunningCheck {
     pub(super) scope: Scope,
     pub(super) depth: CopyDepth,
     /// The position in the folder; `None` once all rows are read.
@@ -88,7 +88,7 @@ struct Walk {
     recent: BTreeSet<RelPath>,
 }
 
-impl CopyCheck {
+impl RunningCheck {
     pub(super) fn new(mut scope: Scope, depth: CopyDepth, folder: &Folder, cx: &Context<'_>) -> Self {
         let (mut walk, mut queue, mut report) = (None, Vec::new(), CopyReport::default());
         match &mut scope {
