@@ -10,6 +10,7 @@ use p2p_sync_core::engine::{
     OwnLogNotes, OwnLogSize, Status, StoredEvent, SyncEngine,
 };
 use p2p_sync_core::ids::{ContentHash, DeviceId, GroupId};
+use p2p_sync_core::ignore::IgnoreRules;
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::signature::key_pair;
 use p2p_sync_core::time::{BootInstant, Now};
@@ -53,6 +54,8 @@ pub struct Device {
     pub disk: Disk,
     /// Which paths it leaves alone.
     pub rules: Arc<Rules>,
+    /// The rules that its engine has; they follow an edit of the group's file after a delay.
+    pub(crate) engine_rules: Arc<dyn IgnoreRules>,
     /// Outputs that were taken from the engine and are not carried out yet.
     pub(super) polled: VecDeque<Output>,
     /// What of the daemon works on the folder; `None` while it is down.
@@ -179,6 +182,7 @@ impl Device {
             store: MemoryStore::default(),
             disk: Disk::new(plan.devices[index].disk, rng.bits()),
             rules: rules(&[]),
+            engine_rules: rules(&[]),
             polled: VecDeque::new(),
             services: None,
             noted: BTreeMap::new(),

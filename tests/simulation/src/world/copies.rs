@@ -78,7 +78,7 @@ fn files_on_disk(device: &Device) -> Vec<(RelPath, ContentHash)> {
     let tree = device.disk.tree();
     let synced = tree
         .iter()
-        .filter(|(path, _)| !device.rules.is_ignored(path, false));
+        .filter(|(path, _)| !device.engine_rules.is_ignored(path, false));
     synced
         .filter_map(|(path, inode)| Some((path.clone(), inode.entry().node.content()?)))
         .collect()

@@ -102,8 +102,10 @@ impl World {
         let Some(engine) = &mut here.engine else {
             return false;
         };
-        if let Input::LocalChanges(_, evidence) = &mut input {
-            *evidence = Some(Box::new(here.disk.clone()));
+        match &mut input {
+            Input::LocalChanges(_, evidence) => *evidence = Some(Box::new(here.disk.clone())),
+            Input::IgnoreRules(rules) => here.engine_rules = rules.clone(),
+            _ => {}
         }
         self.observers.iter_mut().for_each(|it| it.see_input(&input));
         engine.handle(input, now, here.store.durable());
