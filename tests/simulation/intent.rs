@@ -31,7 +31,7 @@ fn intent_schedules_hold_all_invariants() {
 fn privacy_schedules_hold_all_invariants() {
     let mut exercised = BTreeSet::new();
     check_seeds("--privacy", Plan::privacy, |world| {
-        exercised.extend(&world.exercised)
+        exercised.extend(&world.exercised);
     });
     let all = [
         "held own save",

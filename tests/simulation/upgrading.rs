@@ -38,7 +38,7 @@ fn critical_put(name: &str) -> Vec<Item> {
 
 fn run_release(group: &mut TestGroup, index: usize, tags: impl IntoIterator<Item = u64>) {
     group.restart_with(index, |config| {
-        config.emulated_release = Some(Vec::from_iter(tags))
+        config.emulated_release = Some(Vec::from_iter(tags));
     });
     group.pass(10_000);
 }

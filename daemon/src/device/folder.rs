@@ -45,7 +45,7 @@ pub(super) enum Stage {
     /// Before the first run, or between two.
     #[default]
     Starting,
-    Running(Run),
+    Running(Box<Run>),
     Ended,
 }
 
@@ -181,7 +181,7 @@ impl Folder {
 
     pub(super) fn current(&self) -> Option<Run> {
         match &*self.stage.borrow() {
-            Stage::Running(run) => Some(run.clone()),
+            Stage::Running(run) => Some(Run::clone(run)),
             Stage::Starting | Stage::Ended => None,
         }
     }

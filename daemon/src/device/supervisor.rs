@@ -324,7 +324,7 @@ impl Supervisor {
         }
         let label = move || (folders.borrow().len() > 1).then(|| name.clone());
         tokio::spawn(self.notifier.clone().run(run.handle.status.clone(), label));
-        self.folder.stage.send_replace(Stage::Running(run));
+        self.folder.stage.send_replace(Stage::Running(run.into()));
     }
 
     fn waits_for_folder(&self) -> bool {

@@ -159,7 +159,7 @@ impl EventLoop {
                 self.services.to_disk(DiskCommand::RulesChanged);
             }
             None => {
-                (self.ignore.read_kept_back().into_iter()).for_each(|page| self.record(Fact::KeptBack(page)))
+                (self.ignore.read_kept_back().into_iter()).for_each(|page| self.record(Fact::KeptBack(page)));
             }
         }
         self.ignore.rules = Some(rules.clone());

@@ -20,9 +20,7 @@ use p2p_sync_daemon_transfer::vault::VAULT;
 impl LoopHandle {
     /// Stores the vault's location, or with `None` removes it.
     pub(crate) async fn set_vault(&self, location: Option<Vec<u8>>) -> Result<(), ControlError> {
-        self.command(Command::SetVault(location.map(Into::into)))
-            .await
-            .map(drop)
+        self.command(Command::SetVault(location)).await.map(drop)
     }
 
     /// Returns who may read a group's vault.

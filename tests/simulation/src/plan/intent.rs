@@ -81,7 +81,7 @@ impl Plan {
                 device,
                 action,
                 seed,
-            })
+            });
         };
         add(0, 0, POPULATE_RULES, 0);
         for _ in 0..rng.between(3, MAX_ACTIONS / 2) {

@@ -101,7 +101,7 @@ impl World {
 
     pub(super) fn drop_group_rules(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
         self.edit_group_file(device, |patterns| {
-            patterns.retain(|it| rng.percent(if it == KEYS { 85 } else { 30 }))
+            patterns.retain(|it| rng.percent(if it == KEYS { 85 } else { 30 }));
         })
     }
 

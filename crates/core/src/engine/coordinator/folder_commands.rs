@@ -1,6 +1,6 @@
 //! Routes the commands and inputs about the folder's files.
 
-use super::{Dispatch, Parts};
+use super::Dispatch;
 use crate::engine::folder::publish::withdrawing;
 use crate::engine::io::{CommandError, CommandId, FolderCommand, Reply};
 use crate::engine::replica::vault::OTHER_GROUP;

@@ -32,7 +32,7 @@ impl Dispatch<'_, '_> {
             Input::IgnoreRules(rules) => self.replace_rules(rules),
             Input::Start { installs } => self.start_and_replay(installs),
             Input::LocalChanges(changes, known) => {
-                folder.local_changes(changes, known.as_deref().unwrap_or(&()), cx)
+                folder.local_changes(changes, known.as_deref().unwrap_or(&()), cx);
             }
             Input::Sightings(all) => all.iter().for_each(|it| folder.ignoring.sighted(it, cx)),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
