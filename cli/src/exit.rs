@@ -1,10 +1,13 @@
 //! Errors, with their hints and exit codes.
 
+use p2p_sync_proto::action::{advice, elsewhere, here, on_device, see};
 use p2p_sync_proto::reason;
+use p2p_sync_proto::v1::{Action, Explanation};
 use serde::Serialize;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use crate::text::program::{self, SYNCCTL};
 use crate::text::to_json;
 
 /// Exit codes, after sysexits.h.
@@ -26,8 +29,6 @@ pub(crate) enum Exit {
 
 /// Where to find why a daemon ended.
 pub(crate) const SEE_LOG: &str = "check the log (add --user for a user service): journalctl -u p2p-sync";
-
-const ADD_VAULT: &str = "add one: syncctl vault add DIR";
 
 /// A command that did not succeed.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -61,7 +62,7 @@ impl Failure {
             "STREAM_ENDED",
             "Lost the connection to the daemon",
         )
-        .hint("check that it is running: syncctl status")
+        .hint(format!("check that it is running: {SYNCCTL} status"))
     }
 
     pub(crate) fn no_vault() -> Self {
@@ -70,7 +71,7 @@ impl Failure {
             reason::NO_VAULT,
             "This folder has no vault on this device",
         )
-        .hint(ADD_VAULT)
+        .hint(format!("add one: {SYNCCTL} vault add DIR"))
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
@@ -121,19 +122,21 @@ impl From<Status> for Failure {
             .get_details_error_info()
             .filter(|i| i.domain == reason::DOMAIN);
         let reason = info.map_or_else(|| grpc_name(status.code()), |i| i.reason);
-        let (exit, hint) = judge(&reason, status.code());
+        let (exit, actions) = judge(&reason, status.code());
+        let folder = program::selected();
+        let hints: Vec<_> = actions.iter().map(|it| it.line(folder.as_deref())).collect();
         let message = match status.message() {
             "" if status.code() == Code::Unimplemented => {
                 "The daemon does not support this command".to_owned()
             }
             "" => grpc_name(status.code()),
-            text => text.to_owned(),
+            _ => Explanation::of(&status).text(folder.as_deref()),
         };
         Self {
             exit,
             reason,
             message,
-            hint: hint.map(str::to_owned),
+            hint: (!hints.is_empty()).then(|| hints.join("\n")),
             grpc: Some(status.code()),
         }
     }
@@ -159,184 +162,256 @@ impl From<Status> for Stop {
     }
 }
 
-/// Chooses exit code and hint: by the daemon's reason, else by the gRPC code.
-fn judge(reason: &str, code: Code) -> (Exit, Option<&'static str>) {
-    let new_ticket = Some("create a new ticket on the inviting device: syncctl invite create");
+/// Chooses the exit code and the hints: by the daemon's reason, else by the gRPC code.
+fn judge(reason: &str, code: Code) -> (Exit, Vec<Action>) {
     match reason {
+        reason::NO_SUCH_FOLDER => (Exit::NoInput, vec![on_device("list folders", "folder list")]),
+        reason::FOLDER_AMBIGUOUS => (Exit::Usage, vec![advice("choose one with --folder NAME")]),
+        reason::NO_SUCH_MEMBER => (Exit::NoInput, vec![here("list members", "member list")]),
+        reason::NO_SUCH_INVITE => (Exit::NoInput, vec![here("list invites", "invite list")]),
+        reason::CANNOT_LEAVE => (
+            Exit::No,
+            vec![here("to leave without a handover", "leave --force")],
+        ),
+        reason::BUSY => (Exit::TempFail, vec![advice("try again in a moment")]),
+        reason::STATE_OLD => (Exit::TempFail, vec![here("for details", "status")]),
+        reason::FOLDER_FAILED | reason::NOT_READ => (Exit::No, vec![here("for details", "status")]),
+        reason::TIMEOUT => (Exit::TempFail, vec![here("check the daemon", "status")]),
+        reason::CANNOT_RUN => (
+            Exit::Unavailable,
+            vec![
+                advice("fix the problem, then run: sudo systemctl restart p2p-sync"),
+                advice("check the log: journalctl -u p2p-sync -n 20"),
+            ],
+        ),
+        reason::STOPPING => (
+            Exit::Unavailable,
+            vec![here("check whether it has restarted", "status")],
+        ),
+        reason::BAD_ADDRESS => (
+            Exit::Usage,
+            vec![
+                advice("use HOST or HOST:PORT, such as 192.0.2.7 or nas.example.org:22010"),
+                elsewhere("to find the address, run on the other device", "status"),
+            ],
+        ),
+        reason::NO_RECOVERY => (
+            Exit::No,
+            vec![advice(
+                "only the device that created the group has it, until it is backed up",
+            )],
+        ),
+        reason::WRONG_RECOVERY => (
+            Exit::Data,
+            vec![advice("check that the recovery phrase belongs to this group")],
+        ),
+        reason::AMBIGUOUS => (Exit::Usage, vec![advice("type more digits of the ID")]),
+        reason::BAD_PATH | reason::INVALID_ARGUMENT => (Exit::Usage, vec![on_device("see", "--help")]),
+
+        _ => [
+            by_permission_reason,
+            by_joining_reason,
+            by_lock_reason,
+            by_history_reason,
+            by_vault_reason,
+        ]
+        .iter()
+        .find_map(|table| table(reason))
+        .unwrap_or_else(|| by_code(code)),
+    }
+}
+
+fn by_permission_reason(reason: &str) -> Option<(Exit, Vec<Action>)> {
+    Some(match reason {
+        reason::ROLE_TOO_LOW => (
+            Exit::NoPerm,
+            vec![here("use a device with the required role", "member list")],
+        ),
+        reason::OUTRANKED => (
+            Exit::NoPerm,
+            vec![here(
+                "run this on a more senior owner; list owners",
+                "member list",
+            )],
+        ),
+        reason::CALLER_NOT_PERMITTED => (
+            Exit::NoPerm,
+            vec![advice(
+                "use sudo, or log in again after: sudo usermod -aG p2p-sync $USER",
+            )],
+        ),
+        reason::CALLER_READS_ONLY => (
+            Exit::NoPerm,
+            vec![advice(
+                "use sudo, or join the Unix group configured as [control] group",
+            )],
+        ),
+        _ => return None,
+    })
+}
+
+fn by_joining_reason(reason: &str) -> Option<(Exit, Vec<Action>)> {
+    let new_ticket = vec![elsewhere(
+        "create a new ticket on the inviting device",
+        "invite create",
+    )];
+    Some(match reason {
         reason::BAD_TICKET => (
             Exit::Data,
-            Some("copy the whole ticket printed by: syncctl invite create"),
+            vec![elsewhere("copy the whole ticket printed by", "invite create")],
         ),
         reason::INVITE_UNKNOWN | reason::INVITE_EXPIRED | reason::INVITE_USED_UP => (Exit::Data, new_ticket),
         reason::INVITER_MAY_NOT_ADMIT => (Exit::NoPerm, new_ticket),
         reason::INVITER_UNREACHABLE => (
             Exit::TempFail,
-            Some(
-                "check that the inviting device is online; run there: syncctl status\n\
-                 across networks, do one of these there and create a new ticket:\n\
-                 - forward its port, and use: syncctl invite create --address HOST:PORT\n\
-                 - have its router forward the port: [network] map_port = true\n\
-                 - use a relay: [network] relays = [\"ADDRESS\"]",
-            ),
+            vec![
+                elsewhere("check that the inviting device is online; run there", "status"),
+                advice("across networks, do one of these there and create a new ticket:"),
+                elsewhere("- forward its port, and use", "invite create --address HOST:PORT"),
+                advice("- have its router forward the port: [network] map_port = true"),
+                advice("- use a relay: [network] relays = [\"ADDRESS\"]"),
+            ],
         ),
         reason::NO_SUCH_NAME => (
             Exit::No,
-            Some("list devices on the local network: syncctl join lan:"),
+            vec![elsewhere("list devices on the local network", "join lan:")],
         ),
-        reason::NAME_AMBIGUOUS => (Exit::No, Some("use a device ID from: syncctl join lan:")),
-        reason::JOIN_TURNED_DOWN => (Exit::No, Some("send a new request: syncctl join lan:NAME")),
-        reason::NOT_APPROVED => (Exit::TempFail, Some("send a new request: syncctl join lan:NAME")),
-        reason::NO_SUCH_REQUEST => (Exit::No, Some("list join requests: syncctl approve")),
-        reason::WRONG_CODE => (Exit::No, Some("enter the code shown on the joining device")),
-        reason::NO_GROUP => (Exit::No, Some("join a group: syncctl join TICKET")),
+        reason::NAME_AMBIGUOUS => (Exit::No, vec![here("use a device ID from", "join lan:")]),
+        reason::JOIN_TURNED_DOWN => (Exit::No, vec![here("send a new request", "join lan:NAME")]),
+        reason::NOT_APPROVED => (Exit::TempFail, vec![here("send a new request", "join lan:NAME")]),
+        reason::NO_SUCH_REQUEST => (Exit::No, vec![here("list join requests", "approve")]),
+        reason::WRONG_CODE => (
+            Exit::No,
+            vec![advice("enter the code shown on the joining device")],
+        ),
+        reason::NO_GROUP => (Exit::No, vec![here("join a group", "join TICKET")]),
         reason::NO_ADDRESS => (
             Exit::TempFail,
-            Some("check this device's addresses: syncctl status"),
+            vec![here("check this device's addresses", "status")],
         ),
-        reason::ROLE_TOO_LOW => (
-            Exit::NoPerm,
-            Some("use a device with the required role: syncctl member list"),
-        ),
-        reason::OUTRANKED => (
-            Exit::NoPerm,
-            Some("run this on a more senior owner; list owners: syncctl member list"),
-        ),
-        reason::NO_SUCH_FOLDER => (Exit::NoInput, Some("list folders: syncctl folder list")),
-        reason::FOLDER_AMBIGUOUS => (Exit::Usage, Some("choose one with --folder NAME")),
-        reason::NO_SUCH_MEMBER => (Exit::NoInput, Some("list members: syncctl member list")),
-        reason::NO_SUCH_INVITE => (Exit::NoInput, Some("list invites: syncctl invite list")),
         reason::ALREADY_IN_GROUP => (
             Exit::No,
-            Some(
-                "to sync it as a further folder: syncctl join TICKET --path DIR\nto switch groups, leave this one first: syncctl leave",
-            ),
+            vec![
+                on_device("to sync it as a further folder", "join TICKET --path DIR"),
+                here("to switch groups, leave this one first", "leave"),
+            ],
         ),
+        _ => return None,
+    })
+}
+
+fn by_lock_reason(reason: &str) -> Option<(Exit, Vec<Action>)> {
+    Some(match reason {
         reason::LOCKED => (
             Exit::No,
-            Some(
-                "wait for the lock: syncctl lock --wait 10m PATH\nor break it as an admin: syncctl unlock --force --reason TEXT PATH",
-            ),
+            vec![
+                here("wait for the lock", "lock --wait 10m PATH"),
+                here("or break it as an admin", "unlock --force --reason TEXT PATH"),
+            ],
         ),
-        reason::NO_SUCH_LOCK => (Exit::No, Some("list locks: syncctl locks")),
+        reason::NO_SUCH_LOCK => (Exit::No, vec![here("list locks", "locks")]),
         reason::NO_QUORUM => (
             Exit::TempFail,
-            Some(
-                "to lock once the voter is back: syncctl lock --wait 1d PATH\nthen an owner can move the vote to a device that stays on: syncctl voters set DEVICE\nto see which voters are online: syncctl voters list",
-            ),
+            vec![
+                here("to lock once the voter is back", "lock --wait 1d PATH"),
+                elsewhere(
+                    "then an owner can move the vote to a device that stays on",
+                    "voters set DEVICE",
+                ),
+                here("to see which voters are online", "voters list"),
+            ],
         ),
         reason::VOTER_UNREACHABLE => (
             Exit::TempFail,
-            Some("check which devices are online: syncctl peers"),
+            vec![here("check which devices are online", "peers")],
         ),
         reason::TOO_MANY_LOCKS => (
             Exit::No,
-            Some("release some, or lock their directory instead: syncctl locks"),
+            vec![here("release some, or lock their directory instead", "locks")],
         ),
-        reason::CANNOT_LEAVE => (
-            Exit::No,
-            Some("to leave without a handover: syncctl leave --force"),
-        ),
-        reason::SAME_VOTERS => (Exit::No, Some("list the lock voters: syncctl voters list")),
+        reason::SAME_VOTERS => (Exit::No, vec![here("list the lock voters", "voters list")]),
         reason::VOTER_UNFIT => (
             Exit::TempFail,
-            Some("an owner can choose other lock voters: syncctl voters set DEVICE..."),
+            vec![here(
+                "an owner can choose other lock voters",
+                "voters set DEVICE...",
+            )],
         ),
         reason::BEHIND => (
             Exit::TempFail,
-            Some("try again after: syncctl wait --for in-sync"),
+            vec![here("try again after", "wait --for in-sync")],
         ),
-        reason::NO_SUCH_EVENT => (Exit::NoInput, Some("list events: syncctl log")),
+        _ => return None,
+    })
+}
+
+fn by_history_reason(reason: &str) -> Option<(Exit, Vec<Action>)> {
+    Some(match reason {
+        reason::NO_SUCH_EVENT => (Exit::NoInput, vec![here("list events", "log")]),
         reason::NOT_PROVABLE => (
             Exit::No,
-            Some("unauthorized changes cannot be proven; check roles: syncctl log --all"),
+            vec![here(
+                "unauthorized changes cannot be proven; check roles",
+                "log --all",
+            )],
         ),
         reason::LEDGER_DAMAGED => (
             Exit::Data,
-            Some("locate the damage: syncctl ledger verify --full"),
+            vec![here("locate the damage", "ledger verify --full")],
         ),
-        reason::NO_SUCH_VERSION => (Exit::No, Some("list versions: syncctl history PATH")),
+        reason::NO_SUCH_VERSION => (Exit::No, vec![here("list versions", "history PATH")]),
         reason::PATH_IGNORED => (
             Exit::No,
-            Some(
-                "check the ignore patterns: syncctl ignore test PATH\nlist excluded directories: syncctl choose",
-            ),
+            vec![
+                here("check the ignore patterns", "ignore test PATH"),
+                here("list excluded directories", "choose"),
+            ],
         ),
         reason::BYTES_NOT_AT_HAND => (
             Exit::No,
-            Some("connect a device that has this version, then retry; see: syncctl peers"),
+            vec![here(
+                "connect a device that has this version, then retry; see",
+                "peers",
+            )],
         ),
-        reason::BUSY => (Exit::TempFail, Some("try again in a moment")),
-        reason::STATE_OLD => (Exit::TempFail, Some("for details: syncctl status")),
-        reason::FOLDER_FAILED | reason::NOT_READ => (Exit::No, Some("for details: syncctl status")),
-        reason::TIMEOUT => (Exit::TempFail, Some("check the daemon: syncctl status")),
-        reason::CANNOT_RUN => (
-            Exit::Unavailable,
-            Some(
-                "fix the problem, then run: sudo systemctl restart p2p-sync\ncheck the log: journalctl -u p2p-sync -n 20",
-            ),
-        ),
-        reason::STOPPING => (
-            Exit::Unavailable,
-            Some("check whether it has restarted: syncctl status"),
-        ),
-        reason::CALLER_NOT_PERMITTED => (
-            Exit::NoPerm,
-            Some("use sudo, or log in again after: sudo usermod -aG p2p-sync $USER"),
-        ),
-        reason::CALLER_READS_ONLY => (
-            Exit::NoPerm,
-            Some("use sudo, or join the Unix group configured as [control] group"),
-        ),
-        reason::BAD_ADDRESS => (
-            Exit::Usage,
-            Some(
-                "use HOST or HOST:PORT, such as 192.0.2.7 or nas.example.org:22010\nto find the address, run on the other device: syncctl status",
-            ),
-        ),
-        reason::NO_RECOVERY => (
-            Exit::No,
-            Some("only the device that created the group has it, until it is backed up"),
-        ),
-        reason::WRONG_RECOVERY => (
-            Exit::Data,
-            Some("check that the recovery phrase belongs to this group"),
-        ),
-        reason::AMBIGUOUS => (Exit::Usage, Some("type more digits of the ID")),
-        reason::BAD_PATH | reason::INVALID_ARGUMENT => (Exit::Usage, Some("see: syncctl --help")),
-        _ => by_vault_reason(reason).unwrap_or_else(|| by_code(code)),
-    }
-}
-
-fn by_vault_reason(reason: &str) -> Option<(Exit, Option<&'static str>)> {
-    let (exit, hint) = match reason {
-        reason::NO_VAULT => (Exit::No, ADD_VAULT),
-        reason::HAS_VAULT => (Exit::No, "stop using that one first: syncctl vault remove"),
-        reason::VAULT_OFFLINE => (Exit::TempFail, "connect its disk or the network, then try again"),
-        reason::VAULT_KEPT => (Exit::No, "see: syncctl vault status"),
-        reason::VAULT_FAILED => (Exit::No, "fix the cause, then try again"),
         _ => return None,
-    };
-    Some((exit, Some(hint)))
+    })
 }
 
-fn by_code(code: Code) -> (Exit, Option<&'static str>) {
+fn by_vault_reason(reason: &str) -> Option<(Exit, Vec<Action>)> {
+    Some(match reason {
+        reason::NO_VAULT => (Exit::No, vec![here("add one", "vault add DIR")]),
+        reason::HAS_VAULT => (Exit::No, vec![here("stop using that one first", "vault remove")]),
+        reason::VAULT_OFFLINE => (
+            Exit::TempFail,
+            vec![advice("connect its disk or the network, then try again")],
+        ),
+        reason::VAULT_KEPT => (Exit::No, vec![see("vault status")]),
+        reason::VAULT_FAILED => (Exit::No, vec![advice("fix the cause, then try again")]),
+        _ => return None,
+    })
+}
+
+fn by_code(code: Code) -> (Exit, Vec<Action>) {
     match code {
-        Code::Ok => (Exit::Ok, None),
-        Code::PermissionDenied | Code::Unauthenticated => (Exit::NoPerm, None),
+        Code::Ok => (Exit::Ok, Vec::new()),
+        Code::PermissionDenied | Code::Unauthenticated => (Exit::NoPerm, Vec::new()),
         Code::Unavailable => (
             Exit::Unavailable,
-            Some("check that the daemon is running: syncctl status"),
+            vec![here("check that the daemon is running", "status")],
         ),
-        Code::DeadlineExceeded | Code::Cancelled => (Exit::TempFail, Some("allow more time: --timeout 60s")),
-        Code::Aborted | Code::ResourceExhausted => (Exit::TempFail, Some("try again in a moment")),
-        Code::InvalidArgument | Code::OutOfRange => (Exit::Usage, None),
-        Code::DataLoss => (Exit::Data, None),
+        Code::DeadlineExceeded | Code::Cancelled => {
+            (Exit::TempFail, vec![advice("allow more time: --timeout 60s")])
+        }
+        Code::Aborted | Code::ResourceExhausted => (Exit::TempFail, vec![advice("try again in a moment")]),
+        Code::InvalidArgument | Code::OutOfRange => (Exit::Usage, Vec::new()),
+        Code::DataLoss => (Exit::Data, Vec::new()),
         Code::Unimplemented => (
             Exit::Protocol,
-            Some("the daemon is older than syncctl; restart or upgrade it"),
+            vec![advice("the daemon is older than syncctl; restart or upgrade it")],
         ),
-        Code::NotFound | Code::AlreadyExists | Code::FailedPrecondition => (Exit::No, None),
-        Code::Internal | Code::Unknown => (Exit::Software, None),
+        Code::NotFound | Code::AlreadyExists | Code::FailedPrecondition => (Exit::No, Vec::new()),
+        Code::Internal | Code::Unknown => (Exit::Software, Vec::new()),
     }
 }
 

@@ -28,6 +28,7 @@ use crate::args::{AllFolders, Cli};
 use crate::client::{Daemon, Environment};
 use crate::commands::dispatch;
 use crate::exit::{Exit, Stop};
+use crate::text::program;
 use crate::ui::{Keyboard, Ui};
 use crate::workflows::{all_folders, announce};
 
@@ -73,7 +74,8 @@ async fn run<'a>(
         Ok(parsed) => parsed,
         Err(error) => return show_usage(&error, out, err),
     };
-    let (json, folder) = (cli.global.json, cli.global.folder.clone());
+    let json = cli.global.json;
+    program::select(cli.global.folder.clone());
     let commands = std::iter::successors(Some(&matches), |it| Some(it.subcommand()?.1));
     let has_yes = commands
         .skip(1)
@@ -89,7 +91,6 @@ async fn run<'a>(
         has_yes,
         writer: out,
         err,
-        folder,
         json,
         is_terminal: pipe.is_some_and(|fd| fd.is_terminal()),
         pipe,
@@ -108,6 +109,7 @@ async fn run<'a>(
         announce::folder(&daemon, &mut ui, cli.command.as_ref()).await;
         dispatch(&daemon, &mut ui, cli.command).await
     };
+    program::select(None);
     match result {
         Ok(()) | Err(Stop::ReaderGone) => Exit::Ok,
         Err(Stop::Failed(failure)) => {

@@ -9,6 +9,7 @@ mod limits;
 mod members;
 mod quarantine;
 mod snapshots;
+mod suggestions;
 mod versions;
 
 use std::io::{self, Write};

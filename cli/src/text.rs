@@ -1,6 +1,7 @@
 //! Formats values for a terminal or for JSON, and escapes untrusted text.
 
 pub(crate) mod layout;
+pub(crate) mod program;
 pub(crate) mod when;
 
 use std::fmt::Write as _;

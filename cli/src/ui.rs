@@ -1,7 +1,7 @@
 //! Writes results as text or JSON to stdout, messages to stderr, and asks questions. A closed pipe is no error.
 
 pub(crate) mod confirm;
-mod hints;
+
 pub(crate) mod phrase;
 
 use std::io::{self, BufRead, Write};
@@ -31,8 +31,7 @@ pub(crate) struct Ui<'a> {
     pub(crate) writer: &'a mut dyn Write,
     pub(crate) err: &'a mut dyn Write,
     pub(crate) json: bool,
-    /// The folder that suggested commands must name.
-    pub(crate) folder: Option<String>,
+
     /// Whether `writer` is a terminal.
     pub(crate) is_terminal: bool,
     /// What `writer` writes to, if that can lose its reader.
@@ -50,7 +49,7 @@ impl Ui<'_> {
             to_json(json)
                 .map_err(|e| Failure::new(Exit::Software, "INTERNAL", format!("Cannot write JSON: {e}")))?
         } else {
-            layout::wrap(&hints::with_folder(&text(), self.folder.as_deref()), self.width())
+            layout::wrap(&text(), self.width())
         };
         if !out.ends_with('\n') {
             out.push('\n');
@@ -99,8 +98,7 @@ impl Ui<'_> {
 
     /// Writes a message to stderr.
     pub(crate) fn note(&mut self, text: &str) {
-        let text = hints::with_folder(text, self.folder.as_deref());
-        let text = layout::wrap(&text, self.err_width());
+        let text = layout::wrap(text, self.err_width());
         // There is nowhere to report a failure of stderr.
         let _ = writeln!(self.err, "{text}");
     }
@@ -139,7 +137,7 @@ mod tests {
                 is_terminal: false,
             },
             has_yes: false,
-            folder: None,
+
             writer: &mut writer,
             err: &mut io::sink(),
             json: false,

@@ -27,7 +27,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             .list_locks(request)
             .await?;
 
-        let state = words::state(&folder.status.unwrap_or_default());
+        let state = words::state(&folder.status.unwrap_or_default(), None);
         let locks = words::counted(locks.into_inner().locks.len() as u64, "lock", "locks");
         println!("{}: {state}, {locks}", folder.name);
     }

@@ -8,6 +8,7 @@
 //! every rpc, health and reflection included, is refused to others with `PERMISSION_DENIED` (`control/caller.rs`).
 //! Errors become statuses in one place (`control/status.rs`).
 
+mod actions;
 mod authority;
 mod availability;
 mod backlog;

@@ -6,7 +6,8 @@ mod codes;
 use std::cmp::Reverse;
 
 pub use self::codes::{Code, Entry, TABLE};
-use crate::v1::{Finding, Severity, Status, Warning};
+use crate::action;
+use crate::v1::{Explanation, Finding, Progress, Severity, Status, Warning};
 
 /// The code of a folder that has accepted an offer, and waits for its sender.
 pub const JOIN_QUEUED: &str = Code::JOIN_QUEUED.name();
@@ -18,8 +19,6 @@ const COVERED_BY: &[(Code, Code)] = &[
     (Code::LOCKS_UNAVAILABLE, Code::ALL_PEERS_OFFLINE),
     (Code::LOCKS_UNAVAILABLE, Code::LOCKS_BLOCKED),
 ];
-/// The start of the fix for a warning that names no command.
-const SEE_MANUAL: &str = "look up ";
 
 /// What a finding asks of the user, in order of urgency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -116,42 +115,39 @@ pub fn urgency(finding: &Finding) -> impl Ord + use<> {
     )
 }
 
-/// Converts a status warning. The fix begins with the clause that names the first command.
-#[must_use]
-pub fn of_warning(Warning { code, message }: &Warning) -> Finding {
-    let before_command = message.find(": syncctl ").map_or("", |at| &message[..at]);
-    let (message, fix) = match before_command.rfind(". ").max(before_command.rfind("; ")) {
-        Some(at) => (&message[..at], message[at + 2..].to_owned()),
-        None if *code == Code::PATH_STUCK => (
-            &message[..],
-            "list the paths and causes: syncctl status".to_owned(),
-        ),
-        None => (
-            &message[..],
-            format!("{SEE_MANUAL}{code} in the manual (troubleshooting.md)"),
-        ),
-    };
-    Finding {
-        check: "status".to_owned(),
-        severity: Entry::of(code).severity.into(),
-        code: code.clone(),
-        message: message.to_owned(),
-        fix,
+impl Warning {
+    /// Returns the message in its parts.
+    #[must_use]
+    pub fn parts(&self) -> Explanation {
+        let parts = self.explanation.clone();
+        parts.unwrap_or_else(|| Explanation::plain(&self.message))
     }
 }
 
-/// Returns the message with its fix, unless that only refers to the manual.
-#[must_use]
-pub fn sentence(Finding { message, fix, .. }: &Finding) -> String {
-    if fix.is_empty() || fix.starts_with(SEE_MANUAL) {
-        return message.clone();
+impl Progress {
+    /// Returns the warning about files that stay on this device in its parts.
+    #[must_use]
+    pub fn local_only_parts(&self) -> Explanation {
+        let parts = self.local_only_explanation.clone();
+        parts.unwrap_or_else(|| Explanation::plain(&self.local_only))
     }
-    let mark = if fix.starts_with(char::is_uppercase) {
-        '.'
-    } else {
-        ';'
-    };
-    format!("{message}{mark} {fix}")
+}
+
+/// Converts a status warning.
+#[must_use]
+pub fn of_warning(warning: &Warning) -> Finding {
+    let (code, Explanation { sentence, actions }) = (warning.code.clone(), warning.parts());
+    Finding {
+        check: "status".to_owned(),
+        severity: Entry::of(&code).severity.into(),
+        message: sentence,
+        fix: match actions.is_empty() {
+            true => format!("look up {code} in the manual (troubleshooting.md)"),
+            false => action::text("", &actions, None),
+        },
+        code,
+        actions,
+    }
 }
 
 #[cfg(test)]
@@ -164,7 +160,7 @@ mod tests {
         let mut findings = codes.map(|code| {
             of_warning(&Warning {
                 code: code.to_owned(),
-                message: String::new(),
+                ..Warning::default()
             })
         });
         sort(&mut findings);

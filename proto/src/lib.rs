@@ -7,6 +7,7 @@
 //! The messages are generated from `p2psync/`; domain types are converted to and from them by hand at the edge of the
 //! daemon.
 
+pub mod action;
 mod annotation;
 mod availability;
 pub mod bursts;

@@ -1,5 +1,7 @@
 //! The wording of merges, shared by `syncctl`, the web UI and the daemon's log.
 
+use crate::action::{self, here};
+use crate::v1::Action;
 use crate::v1::{Merge, MergeKind, UndoMergeResponse};
 use crate::words::{device_text, escape};
 
@@ -22,20 +24,17 @@ impl Merge {
         if self.undone { text + " (undone)" } else { text }
     }
 
-    /// Returns the command that undoes the merge from any directory; `None` if it cannot be undone.
+    /// Returns the action that undoes the merge from any directory; `None` if it cannot be undone.
     #[must_use]
-    pub fn undo_command(&self) -> Option<String> {
+    pub fn undo(&self) -> Option<Action> {
         let can_undo = !self.undone && self.kind() != MergeKind::Undo && self.path != b".p2psyncignore";
-        can_undo.then(|| format!("syncctl conflict unmerge --version {}", self.version))
+        can_undo.then(|| here("to undo", "conflict unmerge --version ID").fill("ID", &self.version))
     }
 
-    /// Returns the summary and the undo command on one line.
+    /// Returns the summary and the undo command for the `folder` on one line.
     #[must_use]
-    pub fn sentence(&self) -> String {
-        match self.undo_command() {
-            Some(command) => format!("{}; to undo: {command}", self.summary()),
-            None => self.summary(),
-        }
+    pub fn sentence(&self, folder: Option<&str>) -> String {
+        action::text(&self.summary(), &self.undo(), folder)
     }
 }
 

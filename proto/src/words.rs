@@ -162,15 +162,16 @@ pub fn device_text(device: &v1::Device) -> String {
     }
 }
 
-/// Returns the folder's state. Of a device that is alone nothing can be in sync.
+/// Returns the folder's state. Of a device that is alone nothing can be in sync. Its commands name the `selected` folder.
 #[must_use]
-pub fn state(status: &v1::Status) -> String {
+pub fn state(status: &v1::Status, selected: Option<&str>) -> String {
+    let syncctl = crate::action::program(selected);
     let folder = status.folder.clone().unwrap_or_default();
     let peers = status.peers.unwrap_or_default();
     let state = folder_state(folder.state()).replace('_', " ");
     match folder.state() {
         FolderState::Removed => format!(
-            "{state}: this device is no longer a member; its files were kept; to rejoin: syncctl join TICKET"
+            "{state}: this device is no longer a member; its files were kept; to rejoin: {syncctl} join TICKET"
         ),
         _ if !folder.failure.is_empty() => format!("{state}: {}", escape_line(folder.failure.as_bytes())),
         FolderState::InSync | FolderState::Syncing if !folder.mass_changes.is_empty() => {
@@ -183,7 +184,7 @@ pub fn state(status: &v1::Status) -> String {
             "waiting for approval on the other device".to_owned()
         }
         FolderState::InSync if peers.total == 0 => {
-            "not shared yet; to add a device: syncctl invite create".to_owned()
+            format!("not shared yet; to add a device: {syncctl} invite create")
         }
         FolderState::InSync if peers.connected == 0 => {
             "no known changes to download, but all other devices are offline".to_owned()
@@ -270,11 +271,11 @@ pub fn typed_device(name: &str, id: &str) -> String {
 /// In the ID of an undo: the changes that await confirmation.
 pub const HELD: &str = "held";
 
-/// Returns the command that undoes a device's held changes, or one of its listed ones.
+/// Returns the ID for `undo` of a device's held changes, or of one of its listed ones.
 #[must_use]
-pub fn undo_command(device: &str, listed: Option<u64>) -> String {
+pub fn undo_id(device: &str, listed: Option<u64>) -> String {
     let change = listed.map_or_else(|| HELD.to_owned(), |id| id.to_string());
-    format!("syncctl undo {device}@{change}")
+    format!("{device}@{change}")
 }
 
 /// Returns the remaining files and bytes.

@@ -149,7 +149,7 @@ fn a_folder_that_goes_away_deletes_nothing_and_goes_on_when_it_is_back() -> Resu
     group[1].ctl_ok(["rescan"])?;
     wait_status(&mut group[1], "the folder to be missed", |status| {
         let failure = status["folder"]["failure"].as_str().unwrap_or_default();
-        status["folder"]["state"] == "failed" && failure.contains("Sync resumes when it is put back")
+        status["folder"]["state"] == "failed" && failure.contains("Sync resumes when it is back")
     })?;
     // Another one in its place is not the folder, and nothing is put into it.
     fs::create_dir(group[1].folder())?;

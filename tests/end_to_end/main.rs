@@ -73,6 +73,7 @@ mod shutdown;
 mod speed_limits;
 mod starting;
 mod stignore;
+mod suggestions;
 mod switching_off;
 mod three_devices;
 mod vault;

@@ -91,7 +91,7 @@ fn concurrent_edits_leave_one_winner_and_one_copy_everywhere() -> Result<()> {
     );
     let history = group[0].ctl(["history", copy.as_ref()])?;
     ensure!(
-        history.stderr.contains("syncctl history 'plan.txt'"),
+        history.stderr.contains("syncctl history plan.txt"),
         "{}",
         history.stderr
     );

@@ -262,7 +262,7 @@ fn one_of_several_folders_is_not_recreated_if_it_had_files_although_it_was_never
     fs::remove_dir_all(device.folder())?;
     device.start()?;
     let status = |name| Ok(device.ctl(["--folder", name, "status"])?.stdout);
-    crate::monitoring::wait_for(&["is missing or was replaced"], || status("photos"))?;
+    crate::monitoring::wait_for(&["was moved or deleted"], || status("photos"))?;
     ensure!(!photos.exists() && device.folder().exists());
     fs::rename(&away, &photos)?;
     crate::monitoring::wait_for(&["not shared yet", "1 item"], || status("photos"))?;

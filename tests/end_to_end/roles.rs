@@ -162,7 +162,7 @@ fn owners_admins_and_editors_change_files_and_a_viewer_does_not() -> Result<()> 
     has(&devices[3], "dora/moved", "old of dora")?;
     let words = devices[3].ctl_ok(["status"])?;
     ensure!(
-        words.contains("were not published: this device is a viewer"),
+        words.contains("are not sent, because this device is a viewer"),
         "{words}"
     );
     the_viewers_edit_is_an_old_version(&devices[3])?;

@@ -288,7 +288,7 @@ fn backups_run_but_are_incomplete_until_the_latest_phrase_is_written_down() -> R
     };
     group[0].write("file", "saved")?;
     let tree = group.settle()?;
-    for (index, words) in [(1, "anna has not recorded"), (0, "run: syncctl recovery show")] {
+    for (index, words) in [(1, "anna has not recorded"), (0, "not written down; back it up")] {
         fails(
             &group[index].ctl(["vault", "add", text(&disk.location)])?,
             0,

@@ -308,7 +308,7 @@ fn a_move_waits_for_a_required_lock() {
         group
             .play("2 mv a/s t")
             .has(1, "a/s/y=2! a/x=1!")
-            .reports(2, "syncctl lock a/s/");
+            .reports(2, "first lock a/s/");
         group
             .play("2 lock a/s/; rest; 2 unlock t/")
             .all_have("a/x=1! t/y=2");

@@ -9,6 +9,7 @@ use p2p_sync_proto::{FOLDER_METADATA, findings, v1};
 
 use crate::client::{CALL_TIMEOUT, Channel, Client, Daemon, Locks, MAX_RESPONSE, Vaults};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 
 /// Asks for the status.
 pub(crate) async fn status(daemon: &Daemon) -> Result<v1::Status, Failure> {
@@ -93,7 +94,7 @@ pub(crate) async fn set_voters(
     let result = daemon.call_on(SET_TIMEOUT, call).await;
     let response = result.map_err(|failure| match failure.reason == p2p_sync_proto::reason::NO_QUORUM {
         true => failure.hint(
-            "start a majority of the present voters: syncctl voters list\nif they are lost, repeat this command with --force",
+            format!("start a majority of the present voters: {SYNCCTL} voters list\nif they are lost, repeat this command with --force"),
         ),
         false => failure,
     })?;

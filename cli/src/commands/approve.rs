@@ -7,6 +7,7 @@ use crate::args::{ApproveArgs, InviteRole};
 use crate::client::{CALL_TIMEOUT, Client, Daemon};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{escape, short};
 use crate::ui::Ui;
 use crate::view::member::named;
@@ -127,7 +128,7 @@ fn requests_text(requests: &[v1::JoinRequested]) -> String {
         rows.push(cells.map(|cell| escape(cell.as_bytes())).to_vec());
     }
     format!(
-        "{}\nEnter the six-digit code shown on the device: syncctl approve DEVICE CODE",
+        "{}\nEnter the six-digit code shown on the device: {SYNCCTL} approve DEVICE CODE",
         table(&rows)
     )
 }

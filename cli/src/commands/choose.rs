@@ -11,6 +11,7 @@ use crate::args::ChooseCommand;
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, MAX_RESPONSE, place, queries, time_is_up};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, prose, shell, size};
 use crate::ui::Ui;
 
@@ -185,7 +186,9 @@ async fn without(daemon: &Daemon, ui: &mut Ui<'_>, typed: Vec<OsString>) -> Resu
     }
     let text = "Nothing was excluded: this device may have the only copy of some files";
     Err(Failure::new(Exit::No, "NOT_HELD_ELSEWHERE", text)
-        .hint("check that another device is up to date: syncctl progress")
+        .hint(format!(
+            "check that another device is up to date: {SYNCCTL} progress"
+        ))
         .into())
 }
 
@@ -212,7 +215,10 @@ fn render_without(last: &v1::LeaveOutResponse, typed: &[OsString]) -> String {
         }
     }
     let again: Vec<String> = typed.iter().map(place::again).collect();
-    text.push_str(&format!("To download again: syncctl include {}", again.join(" ")));
+    text.push_str(&format!(
+        "To download again: {SYNCCTL} include {}",
+        again.join(" ")
+    ));
     text
 }
 
@@ -300,7 +306,7 @@ fn render_with(taken: &v1::TakeInResponse) -> String {
     for path in taken.still_out.iter().take(SHOWN) {
         let name = shell(path);
         text.push_str(&format!(
-            "\nStill excluded: {}; see: syncctl ignore test {name}",
+            "\nStill excluded: {}; see: {SYNCCTL} ignore test {name}",
             escape(path)
         ));
     }
@@ -317,10 +323,10 @@ async fn read(daemon: &Daemon, typed: &[OsString]) -> Result<Vec<Vec<u8>>, Stop>
 
 fn advise(failure: Failure) -> Failure {
     match failure.reason.as_str() {
-        reason::NO_SUCH_DIRECTORY => failure.hint("list directories: syncctl choose"),
+        reason::NO_SUCH_DIRECTORY => failure.hint(format!("list directories: {SYNCCTL} choose")),
         reason::PATH_IGNORED => failure
-            .hint("see what is excluded: syncctl choose")
-            .hint("see what is ignored: syncctl ignore list"),
+            .hint(format!("see what is excluded: {SYNCCTL} choose"))
+            .hint(format!("see what is ignored: {SYNCCTL} ignore list")),
         _ => failure,
     }
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::args::ConfirmDeletesArgs;
 use crate::client::{CALL_TIMEOUT, Client, Daemon};
 use crate::exit::Stop;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::workflows::mass_undo;
 
@@ -28,12 +29,11 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: ConfirmDeletesAr
         .call(CALL_TIMEOUT, async |mut client: Client| {
             client.confirm_deletes(request).await
         })
-        .await
-        .map_err(|failure| mass_undo::point_to_holder(failure, &device))?;
+        .await?;
     let json = ConfirmJson {
         schema: "p2psync.confirm-deletes/1",
         restore: false,
     };
-    let text = "Applying the changes on all devices; to wait: syncctl wait --for in-sync";
-    ui.answer(&json, || text.to_owned())
+    let text = format!("Applying the changes on all devices; to wait: {SYNCCTL} wait --for in-sync");
+    ui.answer(&json, || text)
 }

@@ -21,6 +21,7 @@ use crate::args::ConflictCommand;
 use crate::client::{CALL_TIMEOUT, Channel, Conflicts, Daemon, MAX_RESPONSE, place, time_is_up};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, shell, size};
 use crate::ui::Ui;
 use crate::view::version::{VersionJson, author, kind, time};
@@ -115,7 +116,7 @@ fn render_all(conflicts: &[v1::Conflict]) -> String {
     }
     let count = counted(conflicts.len() as u64, "conflict", "conflicts");
     format!(
-        "{}\n{count}\nTo compare:  syncctl conflict show PATH\nTo merge:    syncctl conflict merge PATH\nTo choose:   syncctl conflict keep PATH --version DEVICE",
+        "{}\n{count}\nTo compare:  {SYNCCTL} conflict show PATH\nTo merge:    {SYNCCTL} conflict merge PATH\nTo choose:   {SYNCCTL} conflict keep PATH --version DEVICE",
         render(conflicts)
     )
 }
@@ -180,7 +181,9 @@ impl Named {
                 reason::BAD_PATH,
                 "Expected a file, not the folder root",
             );
-            return Err(failure.hint("list conflicts: syncctl conflict list").into());
+            return Err(failure
+                .hint(format!("list conflicts: {SYNCCTL} conflict list"))
+                .into());
         }
         let request = v1::ListConflictsRequest {
             path: path.clone(),
@@ -191,7 +194,9 @@ impl Named {
         let Some(conflict) = page.conflicts.into_iter().next() else {
             let text = format!("{} has no conflict", escape(&path));
             let failure = Failure::new(Exit::No, reason::NO_CONFLICT, text);
-            return Err(failure.hint("list conflicts: syncctl conflict list").into());
+            return Err(failure
+                .hint(format!("list conflicts: {SYNCCTL} conflict list"))
+                .into());
         };
         Ok(Self {
             conflict,
@@ -246,10 +251,10 @@ impl Named {
     fn explain(&self, failure: Failure) -> Failure {
         let again = &self.again;
         match failure.reason.as_str() {
-            reason::CHANGED_MEANWHILE => failure.hint(format!("review the current versions: syncctl conflict show {again}")),
-            reason::BYTES_NOT_AT_HAND => failure.hint("connect a device that has this version; see: syncctl peers"),
+            reason::CHANGED_MEANWHILE => failure.hint(format!("review the current versions: {SYNCCTL} conflict show {again}")),
+            reason::BYTES_NOT_AT_HAND => failure.hint(format!("connect a device that has this version; see: {SYNCCTL} peers")),
             reason::NOT_MERGED => failure.hint(format!(
-                "choose a version: syncctl conflict keep {again} --version DEVICE\nor use another merge tool: --with PROGRAM"
+                "choose a version: {SYNCCTL} conflict keep {again} --version DEVICE\nor use another merge tool: --with PROGRAM"
             )),
             _ => failure,
         }

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::client::Daemon;
 use crate::exit::{Exit, Failure, SEE_LOG, Stop};
+use crate::text::program;
 use crate::text::{counted, or_null, prose};
 use crate::ui::Ui;
 
@@ -78,6 +79,7 @@ fn unreachable(failure: &Failure) -> Finding {
         code: failure.reason.clone(),
         message: failure.message.clone(),
         fix: failure.hint.clone().unwrap_or_else(|| SEE_LOG.to_owned()),
+        actions: Vec::new(),
     }
 }
 
@@ -111,7 +113,11 @@ fn render(findings: &[Finding]) -> String {
         };
         let check = prose(&finding.check);
         let _ = writeln!(text, "{severity:<9}{check}: {}", prose(&finding.message));
-        for (number, line) in finding.fix.lines().enumerate() {
+        let fix = match &finding.actions[..] {
+            [] => finding.fix.clone(),
+            actions => program::with_actions("", actions),
+        };
+        for (number, line) in fix.lines().enumerate() {
             let label = if number == 0 { "fix:" } else { "" };
             let _ = writeln!(text, "{:9}{label:<6}{}", "", prose(line));
         }

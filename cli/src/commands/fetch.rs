@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, place};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, prose};
 use crate::ui::Ui;
 
@@ -73,25 +74,25 @@ fn failure(left: &v1::FetchResponse, name: &str, typed: &str) -> Option<Failure>
             Exit::No,
             "EXCLUDED",
             format!("{name} is excluded on this device"),
-            "to sync its directory: syncctl include DIR".to_owned(),
+            format!("to sync its directory: {SYNCCTL} include DIR"),
         ),
         (FetchState::Ignored, _) => (
             Exit::No,
             "IGNORED",
             format!("{name} is ignored on this device"),
-            format!("to see the pattern: syncctl ignore test {typed}"),
+            format!("to see the pattern: {SYNCCTL} ignore test {typed}"),
         ),
         (FetchState::Paused, _) => (
             Exit::No,
             "PAUSED",
             format!("Cannot download {name} while sync is paused"),
-            "to continue: syncctl resume".to_owned(),
+            format!("to continue: {SYNCCTL} resume"),
         ),
         (FetchState::Unknown, _) => (
             Exit::NoInput,
             "NOT_FOUND",
             format!("No such file in the synced folder: {name}"),
-            format!("for details: syncctl why {typed}"),
+            format!("for details: {SYNCCTL} why {typed}"),
         ),
         (_, Some(stuck)) => (
             Exit::No,
@@ -101,7 +102,7 @@ fn failure(left: &v1::FetchResponse, name: &str, typed: &str) -> Option<Failure>
                 escape(&stuck.path),
                 prose(&stuck.reason)
             ),
-            "it is retried automatically; check the other devices: syncctl peers".to_owned(),
+            format!("it is retried automatically; check the other devices: {SYNCCTL} peers"),
         ),
         (_, None) => return None,
     };

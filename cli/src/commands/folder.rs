@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::args::{FolderCommand, NewFolder};
 use crate::client::{CALL_TIMEOUT, Daemon, Folders, queries};
 use crate::exit::Stop;
+use crate::text::program;
 use crate::text::{counted, escape, prose, shell, short};
 use crate::ui::confirm::confirm;
 use crate::ui::{Ui, phrase};
@@ -109,9 +110,9 @@ async fn remove(daemon: &Daemon, ui: &mut Ui<'_>, name: String, yes: bool) -> Re
     let selected = daemon.in_folder(&name);
     // A folder that has failed cannot list its locks, and must still be removable.
     let locks = queries::count_own_locks(&selected).await.unwrap_or_default();
-    let hinted = ui.folder.replace(name.clone());
+    let hinted = program::select(Some(name.clone()));
     let last_copies = last_copies::warn(&selected, ui).await;
-    ui.folder = hinted;
+    program::select(hinted);
     // Scripts have always removed folders without `--yes`.
     if ui.input.is_terminal && last_copies.is_some_and(|it| it.total > 0) {
         confirm(ui, yes, "Stop syncing this folder?")?;

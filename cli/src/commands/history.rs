@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::client::{CALL_TIMEOUT, Client, Daemon, place};
 use crate::exit::Stop;
 use crate::text::layout::table;
+use crate::text::program::{self, SYNCCTL};
 use crate::text::{JsonPath, escape};
 use crate::ui::Ui;
 use crate::view::version::{VersionJson, author, size_or_kind, time};
@@ -52,7 +53,9 @@ pub(crate) async fn run(
         .call(CALL_TIMEOUT, call)
         .await
         .map_err(|failure| match failure.reason.as_str() {
-            reason::NO_SUCH_VERSION => failure.hint("check the path, or list recent changes: syncctl log"),
+            reason::NO_SUCH_VERSION => {
+                failure.hint(format!("check the path, or list recent changes: {SYNCCTL} log"))
+            }
             _ => failure,
         })?;
     let request = v1::LocateContentsRequest::of(&page.versions);
@@ -125,7 +128,7 @@ fn render(page: &v1::GetHistoryResponse, found: &v1::LocateContentsResponse, ski
             .any(|it| location(it, found) == Some(UNKNOWN))
     {
         text.push_str(&format!(
-            "{names} may have the unknown versions; see: syncctl peers\n"
+            "{names} may have the unknown versions; see: {SYNCCTL} peers\n"
         ));
     }
     if page.more {
@@ -179,7 +182,12 @@ fn notes(version: &v1::PathVersion) -> String {
             escape(&version.moved)
         ));
     }
-    notes.extend(version.merge.as_ref().map(v1::Merge::sentence));
+    notes.extend(
+        version
+            .merge
+            .as_ref()
+            .map(|it| it.sentence(program::selected().as_deref())),
+    );
     notes.join(", ")
 }
 

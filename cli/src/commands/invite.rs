@@ -9,6 +9,7 @@ use crate::args::{InviteCommand, InviteWanted};
 use crate::client::{CALL_TIMEOUT, Channel, Client, Daemon, Invites, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, or_null, short, when};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -213,7 +214,7 @@ fn state(state: v1::InviteState) -> &'static str {
 
 fn invites_text(invites: &[v1::Invite]) -> String {
     if invites.is_empty() {
-        return "No invites; to create one: syncctl invite create".to_owned();
+        return format!("No invites; to create one: {SYNCCTL} invite create");
     }
     let heading = [
         "KEY", "PERSON", "ROLE", "SCOPE", "USES", "STATE", "EXPIRES", "CREATOR",
@@ -259,9 +260,9 @@ fn advice(
         format!("{} uses", invite.max_uses)
     };
     let versions = if is_short {
-        "\nOlder releases need a long ticket:  syncctl invite create"
+        format!("\nOlder releases need a long ticket:  {SYNCCTL} invite create")
     } else {
-        ""
+        String::new()
     };
     let reach = if invite.private_only {
         "\n\nThe ticket has only private addresses. For a device on another network, forward\n\

@@ -7,6 +7,7 @@ use p2p_sync_proto::v1;
 use crate::args::JoinArgs;
 use crate::client::Daemon;
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::workflows::joining;
 
@@ -28,8 +29,11 @@ fn ticket_text(parts: &[OsString]) -> Result<Option<String>, Failure> {
         .replace('\u{fffd}', "");
     match text.trim() {
         _ if parts.is_empty() => Ok(None),
-        "" => Err(Failure::new(Exit::Data, "BAD_TICKET", "The ticket is empty")
-            .hint("copy the whole ticket printed by: syncctl invite create")),
+        "" => Err(
+            Failure::new(Exit::Data, "BAD_TICKET", "The ticket is empty").hint(format!(
+                "copy the whole ticket printed by: {SYNCCTL} invite create"
+            )),
+        ),
         text => Ok(Some(text.to_owned())),
     }
 }

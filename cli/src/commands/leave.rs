@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::client::{Client, Daemon, queries};
 use crate::exit::Stop;
+use crate::text::program::{self, SYNCCTL};
 use crate::text::{escape, or_null, prose, short};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -44,14 +45,14 @@ pub(crate) async fn run(
 ) -> Result<(), Stop> {
     let status = queries::status(daemon).await.unwrap_or_default();
     if status.has_warning(Code::RECOVERY_UNREAD) {
-        ui.warn(if yes {
-            "the group's recovery phrase was never backed up, and leaving erases it"
+        ui.warn(&if yes {
+            "the group's recovery phrase was never backed up, and leaving erases it".to_owned()
         } else {
-            "the group's recovery phrase is not backed up, and leaving erases it; first run: syncctl recovery show"
+            format!("the group's recovery phrase is not backed up, and leaving erases it; first run: {SYNCCTL} recovery show")
         });
     }
     if let Some(withheld) = status.warning(Code::FILES_WITHHELD) {
-        ui.warn(&prose(&withheld.message));
+        ui.warn(&program::explain(&withheld.parts()));
     }
     let last_copies = last_copies::warn(daemon, ui).await;
     let question = "Leave the group? This device will stop syncing and keep its files.";

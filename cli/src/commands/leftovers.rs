@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::args::{Answer, LeftoversArgs};
 use crate::client::Daemon;
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, number};
 use crate::ui::Ui;
 
@@ -35,15 +36,16 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: LeftoversArgs) -
         lines.push(match total {
             _ if !dry_run => leftovers_answered(keep, resolved, total),
             0 => "No leftovers".to_owned(),
-            _ => "\nTo publish them again: syncctl leftovers keep\nTo remove them: syncctl leftovers discard"
-                .to_owned(),
+            _ => format!("\nTo publish them again: {SYNCCTL} leftovers keep\nTo remove them: {SYNCCTL} leftovers discard"),
         });
         lines.join("\n")
     })?;
     if total > 0 && !dry_run {
         let failure = Failure::new(Exit::No, "LEFTOVERS", "The listed files still await an answer");
         return Err(failure
-            .hint("move out those that you need, then run: syncctl leftovers discard")
+            .hint(format!(
+                "move out those that you need, then run: {SYNCCTL} leftovers discard"
+            ))
             .into());
     }
     Ok(())

@@ -9,6 +9,7 @@ use crate::client::{CALL_TIMEOUT, Channel, Daemon};
 use crate::exit::Stop;
 use crate::text::escape;
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::view::{DeviceJson, NO_LIMIT, device_text, speed_limit};
 use crate::workflows::{all_folders, folders};
@@ -128,7 +129,7 @@ fn render(limits: &v1::Limits) -> String {
         .flat_map(|(_, of)| both(of))
         .all(|limit| limit.rule == NO_LIMIT)
     {
-        return "No bandwidth limits; to set one: syncctl limit --up 1MB/s".to_owned();
+        return format!("No bandwidth limits; to set one: {SYNCCTL} limit --up 1MB/s");
     }
     let is_chosen = rows.iter().flat_map(|(_, of)| both(of)).any(|limit| limit.chosen);
     let mut lines = vec![["DEVICE", "UPLOAD", "DOWNLOAD"].map(str::to_owned).to_vec()];
@@ -137,13 +138,13 @@ fn render(limits: &v1::Limits) -> String {
             .map(|(whom, of)| vec![whom, shown(of.upload.as_ref()), shown(of.download.as_ref())]),
     );
     let mut text = table(&lines);
-    text += if limits.exempt_lan {
-        "The local network is exempt\n"
+    text += &if limits.exempt_lan {
+        "The local network is exempt\n".to_owned()
     } else {
-        "To exempt the local network: syncctl limit --exempt-lan\n"
+        format!("To exempt the local network: {SYNCCTL} limit --exempt-lan\n")
     };
     if is_chosen {
-        text += "To revert to the configured limits: syncctl limit --reset\n";
+        text += &format!("To revert to the configured limits: {SYNCCTL} limit --reset\n");
     }
     text
 }

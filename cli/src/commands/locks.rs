@@ -15,6 +15,7 @@ use crate::args::{LockArgs, UnlockArgs};
 use crate::client::{CALL_TIMEOUT, Channel, Client, Daemon, Locks, place, queries};
 use crate::exit::{Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{escape, prose, when};
 use crate::ui::{Ui, confirm};
 use crate::view::lock::{self, OneJson, one, since, what};
@@ -85,12 +86,12 @@ pub(crate) async fn lock(daemon: &Daemon, ui: &mut Ui<'_>, wanted: LockArgs) -> 
     if is_nowhere(daemon, path.path).await {
         ui.warn(&format!(
             "{} does not exist; the lock reserves its name\n  hint: if this was a typo: \
-             syncctl unlock {again}",
+             {SYNCCTL} unlock {again}",
             what(&lock)
         ));
     }
     let text = format!(
-        "Locked {}; when you are done: syncctl unlock {again}",
+        "Locked {}; when you are done: {SYNCCTL} unlock {again}",
         what(&lock)
     );
     let json = LockJson {
@@ -162,10 +163,10 @@ async fn release(daemon: &Daemon, ui: &mut Ui<'_>, path: &OsString) -> Result<()
     let call = async |channel: Channel| Locks::new(channel).release_lock(request).await;
     let done = daemon.call_on(LOCK_TIMEOUT, call).await.map_err(|failure| {
         if failure.reason == p2p_sync_proto::reason::LOCKED {
-            failure.hint(
+            failure.hint(format!(
                 "run this command on the device that holds the lock\n\
-                 or break it as an admin: syncctl unlock --force --reason TEXT PATH",
-            )
+                 or break it as an admin: {SYNCCTL} unlock --force --reason TEXT PATH"
+            ))
         } else {
             failure
         }

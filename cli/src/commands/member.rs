@@ -9,6 +9,7 @@ use crate::args::{MemberCommand, PersonWanted, RemovalWanted, RoleWanted};
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, Invites, Members, queries};
 use crate::exit::{Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, number, or_null, prose, short};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -169,11 +170,11 @@ async fn carry_out(
     ui.answer(&json, || {
         let mut text = removal_text(&done);
         if has_cut {
-            text.push_str("To review the reverted changes: syncctl quarantine list\n");
+            text.push_str(&format!("To review the reverted changes: {SYNCCTL} quarantine list\n"));
         }
         for voter in &voters {
             text.push_str(&format!(
-                "{} is still a lock voter; to replace it: syncctl voters set DEVICE... (with --force if most voters are lost)\n",
+                "{} is still a lock voter; to replace it: {SYNCCTL} voters set DEVICE... (with --force if most voters are lost)\n",
                 called(voter)
             ));
         }
@@ -194,7 +195,7 @@ async fn warn_about_invites(daemon: &Daemon, ui: &mut Ui<'_>) {
         .unwrap_or_default()
         .invites;
     for invite in invites.iter().filter(|it| it.state() == v1::InviteState::Open) {
-        ui.warn(&format!("a removed device can rejoin if it has this open invite; to prevent that: syncctl invite revoke {}", short(&invite.key)));
+        ui.warn(&format!("a removed device can rejoin if it has this open invite; to prevent that: {SYNCCTL} invite revoke {}", short(&invite.key)));
     }
 }
 

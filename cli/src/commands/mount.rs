@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::client::tree::DaemonTree;
 use crate::client::{self, CALL_TIMEOUT, Daemon, MARKER};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, prose, shell};
 use crate::ui::Ui;
 
@@ -49,8 +50,9 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, directory: &Path) -> R
 
     let (warn, mut warnings) = mpsc::channel(MAX_WARNINGS);
     let mut mount = Mount::new(tree, &dir, warn).map_err(|error| {
-        failed("mount on", error)
-            .hint("install fuse3 and check access to /dev/fuse, or use: syncctl cat PATH")
+        failed("mount on", error).hint(format!(
+            "install fuse3 and check access to /dev/fuse, or use: {SYNCCTL} cat PATH"
+        ))
     })?;
     let unmount = mount.unmounter();
     let (end, mut ended) = oneshot::channel();

@@ -9,6 +9,7 @@ use tonic::Response;
 
 use crate::client::Daemon;
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, number, prose};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -56,7 +57,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, dry_run: bool, yes: bo
         );
         let failure = Failure::new(Exit::No, "OVERRIDE_INCOMPLETE", message);
         return Err(failure
-            .hint("fix the listed causes, then run: syncctl override")
+            .hint(format!("fix the listed causes, then run: {SYNCCTL} override"))
             .into());
     }
     Ok(())
@@ -111,13 +112,13 @@ fn text(paths: &[v1::OverriddenPath], dry_run: bool) -> String {
         )
     };
     let end = if paths.is_empty() {
-        "Nothing to override: the group has the same files as this folder"
+        "Nothing to override: the group has the same files as this folder".to_owned()
     } else if dry_run {
-        "Dry run: nothing was changed"
+        "Dry run: nothing was changed".to_owned()
     } else if count(paths, OverrideOutcome::Skipped) == paths.len() as u64 {
-        "Nothing was changed"
+        "Nothing was changed".to_owned()
     } else {
-        "To wait for the other devices: syncctl wait --for others"
+        format!("To wait for the other devices: {SYNCCTL} wait --for others")
     };
-    paths.iter().map(line).collect::<String>() + end
+    paths.iter().map(line).collect::<String>() + &end
 }

@@ -15,7 +15,8 @@ use serde::Serialize;
 use crate::args::{PauseArgs, ResumeArgs};
 use crate::client::{Ambiguity, CALL_TIMEOUT, Channel, Client, Daemon};
 use crate::exit::Stop;
-use crate::text::{escape, prose, short, when};
+use crate::text::program::{self, SYNCCTL};
+use crate::text::{escape, short, when};
 use crate::ui::Ui;
 use crate::view::is_ejected;
 use crate::workflows::{all_folders, folders};
@@ -81,13 +82,11 @@ async fn pause_folder(daemon: &Daemon, ui: &mut Ui<'_>, duration: Option<Duratio
         paused: true,
         until: until.map(|until| until.to_string()),
     };
-    if is_all {
-        ui.folder = None;
-    }
+
     let resume = if is_all {
-        "syncctl resume --all"
+        "syncctl resume --all".to_owned()
     } else {
-        "syncctl resume"
+        format!("{SYNCCTL} resume")
     };
     ui.answer(&json, || match until {
         Some(until) => format!(
@@ -138,7 +137,7 @@ async fn pause_device(
         .map(|until| format!(" until {}", when::local(until)))
         .unwrap_or_default();
     ui.answer(&json, || match paused {
-        true => format!("Paused {name} in all folders{until}; to continue: syncctl resume --device {id}"),
+        true => format!("Paused {name} in all folders{until}; to continue: {SYNCCTL} resume --device {id}"),
         false => format!("Resumed {name}"),
     })
 }
@@ -150,7 +149,7 @@ async fn add_hints(daemon: &Daemon, ui: &mut Ui<'_>) {
     };
     let status = status(daemon).await.ok().filter(|status| !is_ejected(status));
     let path = status.and_then(|status| status.folder).unwrap_or_default().path;
-    ui.folder = None;
+
     if list.folders.len() > 1 {
         ui.note("Other folders are not affected; to pause them too: syncctl pause --all");
     }
@@ -191,7 +190,7 @@ async fn resume_folder(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
         false => status(daemon).await.unwrap_or_default(),
     };
     for paused in status.warnings.iter().filter(|it| it.code == Code::DEVICE_PAUSED) {
-        ui.warn(&prose(&paused.message));
+        ui.warn(&program::explain(&paused.parts()));
     }
     let text = match is_ejected(&status) {
         true => "Sync resumes when the folder's disk is mounted",

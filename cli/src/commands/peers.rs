@@ -10,6 +10,7 @@ use crate::args::PeersCommand;
 use crate::client::{CALL_TIMEOUT, Client, Daemon, queries};
 use crate::exit::Stop;
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{counted, escape, or_null, short};
 use crate::ui::Ui;
 use crate::view::reach::{host_port, is_relayed, relay};
@@ -78,7 +79,7 @@ async fn list(daemon: &Daemon, ui: &mut Ui<'_>, all: bool) -> Result<(), Stop> {
             match known {
                 Some(it) if it.paused => {
                     pauses += &format!(
-                        "{name}: paused; to continue: syncctl resume --device {}\n",
+                        "{name}: paused; to continue: {SYNCCTL} resume --device {}\n",
                         short(&it.device_id)
                     );
                 }
@@ -112,7 +113,12 @@ async fn connect(daemon: &Daemon, ui: &mut Ui<'_>, address: String) -> Result<()
             schema: "p2psync.connect/1",
             address: &address,
         },
-        || format!("Connecting to {}; see: syncctl peers", escape(address.as_bytes())),
+        || {
+            format!(
+                "Connecting to {}; see: {SYNCCTL} peers",
+                escape(address.as_bytes())
+            )
+        },
     )
 }
 
@@ -189,10 +195,12 @@ fn render(peers: &[v1::Peer], relays: &[v1::Relay], all: bool) -> String {
     });
     let mut text = table(&std::iter::once(heading).chain(rows).collect::<Vec<_>>());
     if is_removed {
-        text.push_str("This device is not a member; to join: syncctl join TICKET\n");
+        text.push_str(&format!(
+            "This device is not a member; to join: {SYNCCTL} join TICKET\n"
+        ));
     } else if !hidden.is_empty() {
         let count = counted(hidden.len() as u64, "non-member", "non-members");
-        text.push_str(&format!("{count} not shown; see: syncctl peers --all\n"));
+        text.push_str(&format!("{count} not shown; see: {SYNCCTL} peers --all\n"));
     }
     text.push_str(&health::render(&shown, relays));
     if shown.into_iter().any(is_relayed) {

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::args::PurgeArgs;
 use crate::client::{Daemon, place, queries};
 use crate::exit::{Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, prose, when};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -48,7 +49,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: PurgeArgs) -> Re
     for name in preview.shared_paths.iter().map(|path| escape(path)) {
         ui.warn(&format!(
             "Versions under the former name {name} are not purged, because another file has used that name too. To \
-             erase the past versions of both, run: syncctl purge '{name}'"
+             erase the past versions of both, run: {SYNCCTL} purge '{name}'"
         ));
     }
     for file in &preview.remaining {
@@ -243,9 +244,11 @@ fn text(purges: &[v1::Purge]) -> String {
     if purges.is_empty() {
         lines.push("No purges".to_owned());
     } else if purges.iter().any(|purge| purge.state() == PurgeState::Held) {
-        lines.push("To answer held purges: syncctl purge [PATH] --approve (or --reject)".to_owned());
+        lines.push(format!(
+            "To answer held purges: {SYNCCTL} purge [PATH] --approve (or --reject)"
+        ));
     } else if purges.iter().any(|purge| !purge.waiting.is_empty()) {
-        lines.push("A device that has not confirmed may be offline, need an upgrade, wait for its\nvault, or hold the purge for approval. To check again: syncctl purge".to_owned());
+        lines.push(format!("A device that has not confirmed may be offline, need an upgrade, wait for its\nvault, or hold the purge for approval. To check again: {SYNCCTL} purge"));
     }
     lines.join("\n")
 }

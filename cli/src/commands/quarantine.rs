@@ -10,6 +10,7 @@ use crate::args::QuarantineCommand;
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, MAX_RESPONSE, Quarantine, place, time_is_up};
 use crate::exit::{Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, size};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -143,7 +144,7 @@ async fn accept(
         }
         format!(
             "Accepted version {} of {path} ({}, {})\n\
-             Earlier versions are kept: syncctl history {again}",
+             Earlier versions are kept: {SYNCCTL} history {again}",
             version.id,
             time(&version),
             author(&version),
@@ -200,7 +201,7 @@ async fn drop(
     ui.answer(&json, || {
         if done.held > 0 {
             return format!(
-                "Reverting {}, which the quarantine keeps; to wait: syncctl wait --for in-sync",
+                "Reverting {}, which the quarantine keeps; to wait: {SYNCCTL} wait --for in-sync",
                 counted(done.held, "held entry", "held entries")
             );
         }
@@ -227,10 +228,10 @@ async fn patiently<T>(
 
 fn advise(failure: Failure) -> Failure {
     match failure.reason.as_str() {
-        reason::NO_SUCH_VERSION => failure.hint("list quarantined files: syncctl quarantine list"),
-        reason::ROLE_TOO_LOW => {
-            failure.hint("use a device with write access to this path: syncctl member list")
-        }
+        reason::NO_SUCH_VERSION => failure.hint(format!("list quarantined files: {SYNCCTL} quarantine list")),
+        reason::ROLE_TOO_LOW => failure.hint(format!(
+            "use a device with write access to this path: {SYNCCTL} member list"
+        )),
         _ => failure,
     }
 }

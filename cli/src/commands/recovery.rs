@@ -15,6 +15,7 @@ use serde::Serialize;
 use crate::args::RecoveryCommand;
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, Recovery, queries};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::ui::confirm::ask;
 use crate::ui::phrase::read_phrase;
@@ -45,7 +46,9 @@ async fn show(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
         let text = "The recovery phrase is secret and is shown only on a terminal";
         let failure = Failure::new(Exit::Usage, "NO_TERMINAL", text);
         return Err(failure
-            .hint("run it without --json or redirection: syncctl recovery show")
+            .hint(format!(
+                "run it without --json or redirection: {SYNCCTL} recovery show"
+            ))
             .into());
     }
     let call = async |channel: Channel| {
@@ -67,7 +70,7 @@ async fn show(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
         if typed.to_lowercase() != words[number] {
             let text = "Incorrect word; the recovery phrase was not erased";
             let failure = Failure::new(Exit::No, "NOT_CONFIRMED", text);
-            return Err(failure.hint("try again: syncctl recovery show").into());
+            return Err(failure.hint(format!("try again: {SYNCCTL} recovery show")).into());
         }
     }
     let call = async |channel: Channel| {
@@ -88,7 +91,7 @@ async fn renew(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
     daemon.call_on(CALL_TIMEOUT, call).await?;
     let json = serde_json::json!({ "schema": "p2psync.recovery-new/1" });
     ui.answer(&json, || {
-        "Created a recovery phrase; write it down: syncctl recovery show".to_owned()
+        format!("Created a recovery phrase; write it down: {SYNCCTL} recovery show")
     })
 }
 
@@ -104,7 +107,7 @@ async fn take(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
         role: "owner",
     };
     ui.answer(&json, || {
-        "This device is now an owner; see: syncctl member list".to_owned()
+        format!("This device is now an owner; see: {SYNCCTL} member list")
     })
 }
 

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use crate::client::{CALL_TIMEOUT, Client, Daemon, place};
 use crate::exit::Stop;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape};
 use crate::ui::Ui;
 
@@ -33,7 +34,10 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, path: Option<OsString>
         path: JsonPath::new(&path),
     };
     ui.answer(&json, || match path.as_slice() {
-        [] => "Scanning the folder; to wait: syncctl wait --for in-sync".to_owned(),
-        _ => format!("Scanning {}; to wait: syncctl wait --for in-sync", escape(&path)),
+        [] => format!("Scanning the folder; to wait: {SYNCCTL} wait --for in-sync"),
+        _ => format!(
+            "Scanning {}; to wait: {SYNCCTL} wait --for in-sync",
+            escape(&path)
+        ),
     })
 }

@@ -14,6 +14,7 @@ use serde::Serialize;
 use crate::args::RestoreArgs;
 use crate::client::{Daemon, place, time_is_up};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::{self, SYNCCTL};
 use crate::text::{JsonPath, counted, escape, number, prose, size};
 use crate::ui::Ui;
 use crate::view::version::{VersionJson, author, time};
@@ -113,7 +114,7 @@ async fn put_back(
         for warning in held_changes(daemon).await {
             ui.note(&format!(
                 "warning: this restore does not undo changes that are held.\n{}",
-                prose(&warning.message)
+                program::explain(&warning.parts())
             ));
         }
         for problem in problems.iter().take(PROBLEMS_SHOWN) {
@@ -167,7 +168,7 @@ fn render(path: &[u8], again: &str, last: &v1::RestoreResponse) -> String {
             format!("{} is already at version {}", escape(path), version.id)
         }
         Some(version) => format!(
-            "Restored {} to version {} ({}, {})\nEarlier versions are kept: syncctl history {}",
+            "Restored {} to version {} ({}, {})\nEarlier versions are kept: {SYNCCTL} history {}",
             escape(path),
             version.id,
             time(version),
@@ -194,19 +195,23 @@ fn not_all(last: &v1::RestoreResponse, problems: &[v1::RestoreProblem]) -> Failu
     }
     let failure = Failure::new(Exit::No, "NOT_ALL_RESTORED", text);
     if missing > 0 {
-        failure.hint("see where each version is stored: syncctl history PATH")
+        failure.hint(format!(
+            "see where each version is stored: {SYNCCTL} history PATH"
+        ))
     } else {
-        failure.hint("restore to another location: syncctl restore PATH -o FILE")
+        failure.hint(format!(
+            "restore to another location: {SYNCCTL} restore PATH -o FILE"
+        ))
     }
 }
 
 fn advise(failure: Failure, path: &str) -> Failure {
     match failure.reason.as_str() {
         reason::ROLE_TOO_LOW => failure.hint(format!(
-            "restore to another location: syncctl restore {path} -o FILE"
+            "restore to another location: {SYNCCTL} restore {path} -o FILE"
         )),
         reason::NO_SUCH_VERSION | reason::BYTES_NOT_AT_HAND => {
-            failure.hint(format!("list versions: syncctl history {path}"))
+            failure.hint(format!("list versions: {SYNCCTL} history {path}"))
         }
         _ => failure,
     }
@@ -302,7 +307,7 @@ impl<'p> Target<'p> {
             v1::VersionKind::Unspecified | v1::VersionKind::Directory | v1::VersionKind::Deleted => {
                 let text = "Cannot use --output: this version is a directory or a deletion";
                 return Err(Failure::new(Exit::No, "NOT_A_FILE", text)
-                    .hint("to restore a directory: syncctl rewind PATH --to TIME"));
+                    .hint(format!("to restore a directory: {SYNCCTL} rewind PATH --to TIME")));
             }
         };
         match made {

@@ -13,6 +13,7 @@ use tonic::Response;
 use crate::args::{CommonArgs, RewindArgs, UndoArgs};
 use crate::client::{Daemon, place, queries};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, number, or_null, prose, shell, when};
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
@@ -105,7 +106,7 @@ pub(crate) async fn undo(
         .filter(|rest| rest.is_empty() || rest.ends_with('@'));
     let name = name.map_or(&*id, |rest| rest.trim_end_matches('@')).to_owned();
     if path.is_some() {
-        let hint = format!("run: syncctl confirm-deletes {name} --restore --only DIR");
+        let hint = format!("run: {SYNCCTL} confirm-deletes {name} --restore --only DIR");
         return Err(
             Failure::new(Exit::Usage, "USAGE", "--path does not apply to a mass change")
                 .hint(hint)
@@ -162,7 +163,7 @@ async fn run(
     if result.has_changes() {
         text.push(match args.dry_run {
             true => "Nothing was changed".to_owned(),
-            false => "To take this back: syncctl undo".to_owned(),
+            false => format!("To take this back: {SYNCCTL} undo"),
         });
     }
     let json = json(&result, args.dry_run);
@@ -172,8 +173,8 @@ async fn run(
     }
     let message = format!("{} cannot be changed", counted(json.failed, "path", "paths"));
     let mut again = match (result.event.get(..12), typed) {
-        (Some(id), None) => format!("fix the cause, then run: syncctl undo {id}"),
-        (Some(id), Some(path)) => format!("fix the cause, then run: syncctl undo {id} --path {path}"),
+        (Some(id), None) => format!("fix the cause, then run: {SYNCCTL} undo {id}"),
+        (Some(id), Some(path)) => format!("fix the cause, then run: {SYNCCTL} undo {id} --path {path}"),
         (None, _) => "fix the cause, then run this command again".to_owned(),
     };
     if result.earlier_available > 0 {
@@ -200,7 +201,7 @@ async fn call(daemon: &Daemon, request: v1::RewindRequest) -> Result<v1::RewindR
         .call_on(TIMEOUT, call)
         .await
         .map_err(|failure| match failure.reason.as_str() {
-            reason::NO_SUCH_VERSION => failure.hint("list recent changes: syncctl log"),
+            reason::NO_SUCH_VERSION => failure.hint(format!("list recent changes: {SYNCCTL} log")),
             _ => failure,
         })
 }
@@ -234,7 +235,7 @@ fn earlier_bursts(result: &v1::RewindResponse) -> Vec<String> {
     let title = result
         .earlier_bursts
         .first()
-        .map(|_| "Earlier changes, for syncctl undo ID:".to_owned());
+        .map(|_| format!("Earlier changes, for {SYNCCTL} undo ID:"));
     let line = |it: &v1::EarlierBurst| {
         format!(
             "  {:.12}  {}  {}",
@@ -250,8 +251,9 @@ fn earlier_bursts(result: &v1::RewindResponse) -> Vec<String> {
 }
 
 fn summary(result: &v1::RewindResponse, is_preview: bool) -> impl Iterator<Item = String> {
-    let held = "Other devices may hold this as a mass change until you run: syncctl confirm-deletes";
-    std::iter::once(result.summary(is_preview)).chain(result.may_be_held.then(|| held.to_owned()))
+    let held =
+        format!("Other devices may hold this as a mass change until you run: {SYNCCTL} confirm-deletes");
+    std::iter::once(result.summary(is_preview)).chain(result.may_be_held.then_some(held))
 }
 
 fn listing(result: &v1::RewindResponse, is_complete: bool) -> Vec<String> {

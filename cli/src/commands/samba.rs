@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::args::SambaCommand;
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, Folders, queries};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::prose;
 use crate::ui::Ui;
 
@@ -98,7 +99,7 @@ async fn config(daemon: &Daemon, ui: &mut Ui<'_>, name: Option<String>) -> Resul
             format!("{name:?} is not a valid share name"),
         );
         return Err(failure
-            .hint("choose another: syncctl samba config --name projects")
+            .hint(format!("choose another: {SYNCCTL} samba config --name projects"))
             .into());
     }
     let definition = &shares::definition(name, path, &user);

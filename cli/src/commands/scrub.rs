@@ -11,6 +11,7 @@ use crate::args::ScrubArgs;
 use crate::client::{CALL_TIMEOUT, Daemon, MAX_RESPONSE, place};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, prose};
 use crate::ui::Ui;
 use crate::workflows::all_folders;
@@ -55,7 +56,7 @@ async fn accept(daemon: &Daemon, ui: &mut Ui<'_>, paths: Vec<Vec<u8>>) -> Result
     let json = json!({ "schema": "p2psync.scrub-accept/1", "accepted": accepted });
     ui.answer(&json, || {
         let files = counted(paths.len() as u64, "file as it is", "files as they are");
-        format!("Publishing {files}; to wait: syncctl wait --for in-sync")
+        format!("Publishing {files}; to wait: {SYNCCTL} wait --for in-sync")
     })
 }
 
@@ -143,8 +144,9 @@ fn text(report: &v1::ScrubResponse) -> String {
         );
     }
     if count(report, DamageState::Published) > 0 {
-        lines
-            .push("If nobody edited a file that was synced as an edit, run: syncctl restore PATH".to_owned());
+        lines.push(format!(
+            "If nobody edited a file that was synced as an edit, run: {SYNCCTL} restore PATH"
+        ));
     }
     lines.join("\n").trim_end().to_owned()
 }
@@ -158,11 +160,15 @@ fn verdict(report: &v1::ScrubResponse) -> Result<(), Failure> {
     if remaining > 0 {
         let mut hints = Vec::new();
         if remaining > kept_both {
-            hints.push("connect a device with an intact copy; the repair is automatic");
-            hints.push("or restore from a backup, or keep it as is: syncctl scrub --accept PATH");
+            hints.push("connect a device with an intact copy; the repair is automatic".to_owned());
+            hints.push(format!(
+                "or restore from a backup, or keep it as is: {SYNCCTL} scrub --accept PATH"
+            ));
         }
         if kept_both > 0 {
-            hints.push("where both were kept, choose one: syncctl conflict list");
+            hints.push(format!(
+                "where both were kept, choose one: {SYNCCTL} conflict list"
+            ));
         }
         let message = format!(
             "{} attention",
@@ -172,9 +178,8 @@ fn verdict(report: &v1::ScrubResponse) -> Result<(), Failure> {
     }
     if report.failed > 0 {
         let message = format!("Cannot check {}", counted(report.failed, "file", "files"));
-        return Err(
-            Failure::new(Exit::No, "NOT_CHECKED", message).hint("fix the cause, then run: syncctl scrub")
-        );
+        return Err(Failure::new(Exit::No, "NOT_CHECKED", message)
+            .hint(format!("fix the cause, then run: {SYNCCTL} scrub")));
     }
     Ok(())
 }

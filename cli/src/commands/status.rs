@@ -6,6 +6,7 @@ mod text;
 use std::time::SystemTime;
 
 use p2p_sync_proto::findings::Code;
+use p2p_sync_proto::v1;
 
 use crate::client::{Daemon, queries};
 use crate::exit::Stop;
@@ -44,10 +45,13 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
             details: overview.as_ref().map_or(&[], |it| &it.peers),
         };
         let mut offers = folders::fetch(daemon, true).await.unwrap_or_default();
-        // The warning about an accepted offer ends with its name.
-        let queued = status.warning(Code::JOIN_QUEUED);
-        let accepted = queued.and_then(|it| it.message.rsplit(' ').next());
-        offers.offers.retain(|it| Some(&*it.name) != accepted);
+        // The command that cancels an accepted offer ends with its name.
+        let queued = status
+            .warning(Code::JOIN_QUEUED)
+            .map(v1::Warning::parts)
+            .unwrap_or_default();
+        let accepted = queued.actions.iter().find_map(|it| it.arguments.last());
+        offers.offers.retain(|it| Some(&it.name) != accepted);
         let text = text::render(&status, &rest, SystemTime::now());
         text + &folder::render_offers(&offers)
     };
@@ -58,7 +62,6 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
 
 #[cfg(test)]
 mod tests {
-    use p2p_sync_proto::v1;
 
     use super::*;
     use crate::tests::sample_status;

@@ -15,6 +15,7 @@ use crate::args::{VaultCommand, VaultPlace};
 use crate::client::{Channel, Daemon, Vaults, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, prose, size, when};
 use crate::ui::Ui;
 use crate::ui::confirm::{ask, ask_hidden};
@@ -110,7 +111,7 @@ async fn add(daemon: &Daemon, ui: &mut Ui<'_>, place: VaultPlace) -> Result<(), 
             .collect();
         format!(
             "Added a vault in {}\nThe recovery phrase created on {} opens it\n\
-             Syncing with it in the background; to wait: syncctl wait --for vault",
+             Syncing with it in the background; to wait: {SYNCCTL} wait --for vault",
             escape(&vault.location),
             creators.join(" or ")
         )
@@ -156,7 +157,7 @@ async fn status(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
         let objects = counted(vault.damaged_count, "object", "objects");
         rows.push((
             "Damaged",
-            format!("{objects}; run: syncctl vault check --read-data"),
+            format!("{objects}; run: {SYNCCTL} vault check --read-data"),
         ));
     }
     if vault.missing_count > 0 {
@@ -167,8 +168,7 @@ async fn status(daemon: &Daemon, ui: &mut Ui<'_>) -> Result<(), Stop> {
                 "{files}; {}",
                 Some(prose(&vault.lack_of_space))
                     .filter(|it| !it.is_empty())
-                    .as_deref()
-                    .unwrap_or(vault::WHY_MISSING)
+                    .unwrap_or_else(vault::why_missing)
             ),
         ));
         rows.extend(
@@ -255,7 +255,9 @@ fn check_text(report: &v1::CheckVaultResponse, read_data: bool) -> String {
             .iter()
             .any(|it| it.lost_chunks > 0 || it.path.starts_with("log/") && !it.missing)
         {
-            text += "\nTo give up an object, so that it blocks no prune: syncctl vault check --forget OBJECT";
+            text += &format!(
+                "\nTo give up an object, so that it blocks no prune: {SYNCCTL} vault check --forget OBJECT"
+            );
         }
     }
     if report.unreadable > 0 {
@@ -263,7 +265,7 @@ fn check_text(report: &v1::CheckVaultResponse, read_data: bool) -> String {
         text += &format!("\nSkipped {objects} another key or a later release");
     }
     if !read_data {
-        text += "\nTo verify the file contents too: syncctl vault check --read-data";
+        text += &format!("\nTo verify the file contents too: {SYNCCTL} vault check --read-data");
     }
     text
 }

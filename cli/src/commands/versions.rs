@@ -13,6 +13,7 @@ use crate::client::{Daemon, place};
 use crate::exit::{Failure, Stop};
 use crate::text::JsonPath;
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
 
@@ -111,7 +112,7 @@ fn usage_text(
             .map(|file| row(file.amount, &escape(&file.path))),
     );
     format!(
-        "{} on disk; original size {}\n{limits}\n\n{}\n\n{}\n\nTo free disk space: syncctl versions prune [PATH] [--all]",
+        "{} on disk; original size {}\n{limits}\n\n{}\n\n{}\n\nTo free disk space: {SYNCCTL} versions prune [PATH] [--all]",
         describe(total),
         size(usage.original_bytes),
         table(&kinds).trim_end(),

@@ -18,6 +18,7 @@ use self::state::Condition;
 use crate::args::{Awaited, WaitArgs};
 use crate::client::{self, Daemon};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::prose;
 use crate::ui::{Keyboard, Ui};
 use crate::workflows::all_folders;
@@ -83,7 +84,7 @@ async fn wait_for_folder(
             is_terminal: false,
         },
         has_yes: false,
-        folder: ui.folder.clone(),
+
         writer: &mut out,
         err: &mut err,
         json: false,
@@ -235,21 +236,21 @@ impl Wait<'_> {
                     "Still not {} after {waited:.1}s",
                     self.awaited.as_str().replace('-', " ")
                 ),
-                "for details: syncctl status",
+                format!("for details: {SYNCCTL} status"),
             ),
             Awaited::Vault => (
                 format!(
                     "The backup is still not complete after {waited:.1}s: {}",
                     self.missing.borrow()
                 ),
-                "for details: syncctl vault status",
+                format!("for details: {SYNCCTL} vault status"),
             ),
             Awaited::Others => (
                 format!(
                     "Other devices are still not up to date after {waited:.1}s: {}",
                     self.missing.borrow()
                 ),
-                "watch the transfers: syncctl progress --follow",
+                format!("watch the transfers: {SYNCCTL} progress --follow"),
             ),
         };
         Failure::new(Exit::TempFail, "TIMEOUT", text).hint(hint)

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::client::Daemon;
 use crate::exit::{Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, prose, short, when};
 use crate::ui::Ui;
 use crate::view::{DeviceJson, StatusJson, folder_state, role};
@@ -205,7 +206,7 @@ fn render(change: &Change) -> String {
             )
         }
         Change::JoinRequested(c) => format!(
-            "request    {} asks to join; see: syncctl approve",
+            "request    {} asks to join; see: {SYNCCTL} approve",
             device(&c.device)
         ),
         Change::MemberRemoved(c) => format!("member     {} was removed", device(&c.device)),

@@ -3,11 +3,15 @@
 use std::ffi::OsString;
 use std::fmt::Write as _;
 
+use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::action::{advice, here, see};
 use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::client::{CALL_TIMEOUT, Client, Daemon, place, queries};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::{self, SYNCCTL};
+use crate::text::unescape;
 use crate::text::{JsonPath, escape, or_null, prose, short, size, when};
 use crate::ui::Ui;
 use crate::view::DeviceJson;
@@ -81,7 +85,7 @@ impl From<v1::DeviceCopy> for HolderJson {
 }
 
 pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, path: OsString) -> Result<(), Stop> {
-    let again = place::again(&path);
+    let (again, typed) = (place::again(&path), unescape(path.as_bytes()));
     let path = place::of(daemon, &path).await?;
     if path.is_empty() {
         let failure = Failure::new(
@@ -89,12 +93,12 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, path: OsString) -> Res
             "BAD_PATH",
             "Expected a path inside the folder, not the folder root",
         );
-        return Err(failure.hint("see: syncctl status").into());
+        return Err(failure.hint(format!("see: {SYNCCTL} status")).into());
     }
     let request = v1::WhyRequest { path };
     let call = async |mut client: Client| client.why(request).await;
     let answer = daemon.call(CALL_TIMEOUT, call).await?;
-    let mut text = render(&answer, &again);
+    let mut text = render(&answer, &typed);
     if !ui.json
         && answer.cause() == v1::PathCause::Deleted
         && let Some(to) = moved_to(daemon, answer.path.clone()).await
@@ -107,7 +111,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, path: OsString) -> Res
             .is_ok_and(|it| it.reverted_edits.contains(&answer.path))
     {
         text = format!(
-            "{}\nYour edit was undone and kept as an old version; see: syncctl history {again}",
+            "{}\nYour edit was undone and kept as an old version; see: {SYNCCTL} history {again}",
             text.trim_end()
         );
     }
@@ -195,103 +199,104 @@ fn cause_label(cause: v1::PathCause) -> &'static str {
     }
 }
 
-/// Returns what stands in the way, and what to do next.
-fn cause_text(answer: &v1::WhyResponse) -> (String, &str) {
-    if !answer.failure.is_empty() {
-        return (prose(&answer.failure), "");
-    }
-    let bytes = size(answer.bytes_needed);
-    let reason = prose(&answer.reason);
-    let look = "see: syncctl watch";
-    let peers = "see: syncctl peers";
-    let is_unconfirmed = !answer.behind.is_empty() || !answer.offline.is_empty();
-    let lacks_it =
-        |copy: &v1::DeviceCopy| matches!(copy.state(), v1::CopyState::LeftOut | v1::CopyState::Damaged);
-    match answer.cause() {
-        v1::PathCause::InSync if !answer.holders.is_empty() && answer.holders.iter().all(lacks_it) => (
-            "in sync here, but no other connected device has it".to_owned(),
-            "",
-        ),
-        v1::PathCause::Unspecified | v1::PathCause::Unknown => (
-            "not found in the sync index".to_owned(),
-            "if the file exists: syncctl rescan PATH",
-        ),
-        v1::PathCause::InSync if is_unconfirmed => (
-            "in sync here, but other devices may not have it yet".to_owned(),
-            peers,
-        ),
-        v1::PathCause::Deleted if is_unconfirmed => (
-            "deleted here, but other devices may still have it".to_owned(),
-            peers,
-        ),
-        v1::PathCause::Deleted => ("deleted".to_owned(), ""),
-        v1::PathCause::InSync => ("in sync".to_owned(), ""),
-        v1::PathCause::Starting => (
-            "waiting for the group's file list".to_owned(),
-            "check which devices are online: syncctl peers",
-        ),
-        v1::PathCause::Publishing => (
-            "a local change is about to be sent; it waits while a program is writing or saving the file"
-                .to_owned(),
-            look,
-        ),
-        v1::PathCause::Leased => (
-            "another device is editing this file; your change will sync afterwards".to_owned(),
-            "",
-        ),
-        v1::PathCause::NeedsLock => (
-            "not synced: changed without the required lock".to_owned(),
-            "to sync the change: syncctl lock PATH",
-        ),
-        v1::PathCause::Waiting => ("queued".to_owned(), look),
-        v1::PathCause::Fetching => (format!("downloading ({bytes})"), look),
-        v1::PathCause::NoSource => (
-            format!("not available on any connected device ({bytes})"),
-            "its author may be offline or ignore it; see: syncctl peers",
-        ),
-        v1::PathCause::Queued => ("downloaded, waiting to be written".to_owned(), look),
-        v1::PathCause::Installing => ("being written".to_owned(), look),
-        v1::PathCause::Parked | v1::PathCause::LocalOnly if !answer.hint.is_empty() => {
-            (reason, answer.hint.as_str())
-        }
-        v1::PathCause::Parked if answer.removal && !answer.blockers.is_empty() => (
-            "cannot delete the directory: it is not empty".to_owned(),
-            "move or delete its contents",
-        ),
-        v1::PathCause::Parked if answer.reason.is_empty() => {
-            ("changed while being updated; will retry".to_owned(), look)
-        }
-        v1::PathCause::Parked => (reason, "fix the cause; the daemon retries automatically"),
-        v1::PathCause::DeletionHeld => (
-            "part of a mass deletion that is paused until you confirm it".to_owned(),
-            "to undo: syncctl undo held; to apply: syncctl confirm-deletes",
-        ),
-        v1::PathCause::JoinHeld => (
-            "not synced: differed from the group's version when this device joined".to_owned(),
-            "choose: syncctl join --keep-both, or syncctl join --prefer-group",
-        ),
-        v1::PathCause::LocalOnly => (
-            reason,
-            "move it out of the folder, or ask an admin for write access",
-        ),
-        v1::PathCause::Ignored if !reason.is_empty() => (reason, "to download it: syncctl include DIRECTORY"),
-        v1::PathCause::Ignored => ("ignored".to_owned(), "show the pattern: syncctl ignore test PATH"),
-        v1::PathCause::Unreadable => (
-            format!("cannot be synced: {reason}"),
-            "fix the cause, then run: syncctl rescan PATH",
-        ),
-    }
+fn is_unconfirmed(answer: &v1::WhyResponse) -> bool {
+    !answer.behind.is_empty() || !answer.offline.is_empty()
 }
 
-/// Returns the answer for people; `again` is the path as it was typed.
-fn render(answer: &v1::WhyResponse, again: &str) -> String {
-    let (cause, next) = cause_text(answer);
+fn is_only_here(answer: &v1::WhyResponse) -> bool {
+    let lacks_it =
+        |copy: &v1::DeviceCopy| matches!(copy.state(), v1::CopyState::LeftOut | v1::CopyState::Damaged);
+    !answer.holders.is_empty() && answer.holders.iter().all(lacks_it)
+}
+
+/// Returns whether the path is a directory whose contents prevent its removal.
+const fn is_not_empty(answer: &v1::WhyResponse) -> bool {
+    answer.removal && !answer.blockers.is_empty() && answer.actions.is_empty()
+}
+
+/// Returns the path's state, or what keeps it from syncing.
+fn cause_text(answer: &v1::WhyResponse) -> String {
+    use v1::PathCause as Cause;
+    let (bytes, reason) = (size(answer.bytes_needed), prose(&answer.reason));
+    let text = match answer.cause() {
+        _ if !answer.failure.is_empty() => return prose(&answer.failure),
+        Cause::Unspecified | Cause::Unknown => "not found in the sync index",
+        Cause::InSync if is_only_here(answer) => "in sync here, but no other connected device has it",
+        Cause::InSync if is_unconfirmed(answer) => "in sync here, but other devices may not have it yet",
+        Cause::InSync => "in sync",
+        Cause::Deleted if is_unconfirmed(answer) => "deleted here, but other devices may still have it",
+        Cause::Deleted => "deleted",
+        Cause::Starting => "waiting for the group's file list",
+        Cause::Publishing => {
+            "a local change is about to be sent; it waits while a program is writing or saving the file"
+        }
+        Cause::Leased => "another device is editing this file; your change will sync afterwards",
+        Cause::NeedsLock => "not synced: changed without the required lock",
+        Cause::Waiting => "queued",
+        Cause::Fetching => return format!("downloading ({bytes})"),
+        Cause::NoSource => return format!("not available on any connected device ({bytes})"),
+        Cause::Queued => "downloaded, waiting to be written",
+        Cause::Installing => "being written",
+        Cause::Parked if is_not_empty(answer) => "cannot delete the directory: it is not empty",
+        Cause::Parked if reason.is_empty() => "changed while being updated; will retry",
+        Cause::DeletionHeld => "part of a mass deletion that is paused until you confirm it",
+        Cause::JoinHeld => "not synced: differed from the group's version when this device joined",
+        Cause::Ignored if reason.is_empty() => "ignored",
+        Cause::Parked | Cause::LocalOnly | Cause::Ignored => return reason,
+        Cause::Unreadable => return format!("cannot be synced: {reason}"),
+    };
+    text.to_owned()
+}
+
+/// Returns what the user can do next.
+fn actions(answer: &v1::WhyResponse) -> Vec<v1::Action> {
+    use v1::PathCause as Cause;
+    let action = match answer.cause() {
+        _ if !answer.failure.is_empty() => return Vec::new(),
+        Cause::Unspecified | Cause::Unknown => here("if the file exists", "rescan PATH"),
+        Cause::InSync if is_only_here(answer) => return Vec::new(),
+        Cause::InSync | Cause::Deleted if is_unconfirmed(answer) => see("peers"),
+        Cause::InSync | Cause::Deleted | Cause::Leased => return Vec::new(),
+        Cause::Starting => here("check which devices are online", "peers"),
+        Cause::Publishing | Cause::Waiting | Cause::Fetching | Cause::Queued | Cause::Installing => {
+            see("watch")
+        }
+        Cause::NeedsLock => here("to sync the change", "lock PATH"),
+        Cause::NoSource => here("its author may be offline or ignore it; see", "peers"),
+        Cause::Parked | Cause::LocalOnly if !answer.actions.is_empty() => return answer.actions.clone(),
+        Cause::Parked if is_not_empty(answer) => advice("move or delete its contents"),
+        Cause::Parked if answer.reason.is_empty() => see("watch"),
+        Cause::Parked => advice("fix the cause; the daemon retries automatically"),
+        Cause::DeletionHeld => {
+            return vec![here("to undo", "undo held"), here("to apply", "confirm-deletes")];
+        }
+        Cause::JoinHeld => {
+            return vec![
+                here("choose", "join --keep-both"),
+                here("or", "join --prefer-group"),
+            ];
+        }
+        Cause::LocalOnly => advice("move it out of the folder, or ask an admin for write access"),
+        Cause::Ignored if answer.reason.is_empty() => here("show the pattern", "ignore test PATH"),
+        Cause::Ignored => here("to download it", "include DIRECTORY"),
+        Cause::Unreadable => here("fix the cause, then run", "rescan PATH"),
+    };
+    vec![action]
+}
+
+/// Returns the answer for people; `typed` is the path as the user wrote it.
+fn render(answer: &v1::WhyResponse, typed: &[u8]) -> String {
+    let suggest = |actions: Vec<v1::Action>| {
+        let filled = Vec::from_iter(actions.into_iter().map(|it| it.fill("PATH", typed)));
+        prose(&program::with_actions("", &filled))
+    };
+    let (cause, next) = (cause_text(answer), actions(answer));
     let mut text = format!("{}: {cause}\n", escape(&answer.path));
     let mut line = |name: &str, value: String| {
         let _ = writeln!(text, "  {name:<10}{value}");
     };
     if answer.paused {
-        line("paused", "to continue: syncctl resume".to_owned());
+        line("paused", format!("to continue: {SYNCCTL} resume"));
     }
     let names = |list: &[v1::Device]| list.iter().map(device_text).collect::<Vec<_>>().join(", ");
     if !answer.from.is_empty() {
@@ -310,12 +315,17 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
         line("locked", sentence(lock));
     }
     if answer.needs_lock {
-        let text = "lock it before editing: syncctl lock PATH";
-        line("policy", text.replace("PATH", again));
+        line(
+            "policy",
+            suggest(vec![here("lock it before editing", "lock PATH")]),
+        );
     }
     if let Some(merge) = &answer.merge {
         let time = merge.time.map(when::local).unwrap_or_default();
-        line("merge", format!("{time}: {}", merge.sentence()));
+        line(
+            "merge",
+            format!("{time}: {}", merge.sentence(program::selected().as_deref())),
+        );
     }
     for blocker in &answer.blockers {
         line("contains", escape(blocker));
@@ -340,7 +350,7 @@ fn render(answer: &v1::WhyResponse, again: &str) -> String {
         line("offline", names(&answer.offline));
     }
     if !next.is_empty() {
-        line("hint", next.replace("PATH", again));
+        line("hint", suggest(next));
     }
     text
 }
@@ -373,7 +383,7 @@ mod tests {
             failure: "Sync stopped".into(),
             ..Default::default()
         };
-        assert_eq!(cause_text(&answer).0, "Sync stopped");
+        assert_eq!(cause_text(&answer), "Sync stopped");
     }
 
     #[test]
@@ -400,7 +410,7 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            render(&answer, "'a b'"),
+            render(&answer, b"a b"),
             "\
 a b: not available on any connected device (1.5 KiB)
   author    atlas (0a0b0c0d)
@@ -423,7 +433,7 @@ a b: not available on any connected device (1.5 KiB)
             blockers: vec![b"d/core".to_vec()],
             ..Default::default()
         };
-        let text = render(&answer, "d");
+        let text = render(&answer, b"d");
         assert!(text.contains("contains  d/core\n"), "{text}");
     }
 

@@ -39,6 +39,7 @@ pub(crate) fn sample_status() -> v1::Status {
             connected: 1,
         }),
         warnings: vec![v1::Warning {
+            explanation: None,
             code: "CONFLICTS".into(),
             message: "1 conflict".into(),
         }],

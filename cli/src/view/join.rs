@@ -4,6 +4,7 @@ use p2p_sync_proto::v1;
 use serde::Serialize;
 
 use crate::exit::Stop;
+use crate::text::program::SYNCCTL;
 use crate::text::{escape, number, or_null, short};
 use crate::ui::Ui;
 use crate::view::reach::host_port;
@@ -51,8 +52,8 @@ fn render(joined: &v1::JoinResponse, dry_run: bool) -> String {
             "This device is already in group {group} as {role}; the ticket was not used.\n\
              To add another device, run syncctl join there."
         ),
-        Some(role) => format!("Joined group {group} as {role}; see: syncctl status"),
-        None => "Applying your choice; see: syncctl status".to_owned(),
+        Some(role) => format!("Joined group {group} as {role}; see: {SYNCCTL} status"),
+        None => format!("Applying your choice; see: {SYNCCTL} status"),
     }
 }
 
@@ -64,8 +65,8 @@ fn counts_text(counts: v1::JoinCounts) -> String {
 {:>10}  new (shared with the group)
 {:>10}  different (not synced until you choose)
 
-To keep both versions:     syncctl join --keep-both
-To use the group's files:  syncctl join --prefer-group
+To keep both versions:     {SYNCCTL} join --keep-both
+To use the group's files:  {SYNCCTL} join --prefer-group
 ",
         number(counts.same),
         number(counts.old),

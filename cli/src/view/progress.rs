@@ -9,7 +9,8 @@ pub(crate) use p2p_sync_proto::words::{is_nobody_whole, lack, left, names, speed
 use textwrap::core::display_width;
 
 use self::devices::count;
-use crate::text::{counted, escape, prose, size};
+use crate::text::program::{self, SYNCCTL};
+use crate::text::{counted, escape, size};
 use crate::view::{device_text, speed_limit};
 
 /// Cells of a bar.
@@ -34,7 +35,7 @@ pub(crate) fn lines(progress: &v1::Progress, style: Style) -> Vec<String> {
     if progress.differing > 0 {
         let paths = counted(progress.differing, "path differs", "paths differ");
         lines.push(format!(
-            "This folder is send-only, and {paths}; see: syncctl status"
+            "This folder is send-only, and {paths}; see: {SYNCCTL} status"
         ));
     } else if folder.files_to_go > 0 {
         lines.push(format!("Downloading {}", left(&folder)));
@@ -69,7 +70,7 @@ pub(crate) fn limit(limits: Option<v1::LimitsNow>) -> Option<String> {
         .map(|(way, limit)| format!("{} {way}", speed_limit(limit)))
         .collect();
     parts.extend(limits.of_devices.then(|| "per-device limits".to_owned()));
-    (!parts.is_empty()).then(|| format!("{}; see: syncctl limit", parts.join(", ")))
+    (!parts.is_empty()).then(|| format!("{}; see: {SYNCCTL} limit", parts.join(", ")))
 }
 
 /// Returns how things stand where nothing is under way.
@@ -77,7 +78,7 @@ fn at_rest(progress: &v1::Progress) -> Vec<String> {
     if progress.awaiting > 0 {
         let files = counted(progress.awaiting, "file", "files");
         return vec![format!(
-            "Waiting for your decision about {files}; see: syncctl status"
+            "Waiting for your decision about {files}; see: {SYNCCTL} status"
         )];
     }
     let folder = progress.folder.unwrap_or_default();
@@ -89,7 +90,7 @@ fn at_rest(progress: &v1::Progress) -> Vec<String> {
             lines.push(format!("Sync state: {state}"));
         }
         _ if !progress.local_only.is_empty() => {
-            lines.push(prose(&progress.local_only));
+            lines.push(program::explain(&progress.local_only_parts()));
         }
         _ if progress.unread > 0 => lines.push(p2p_sync_proto::words::unread(progress.unread)),
         _ if is_looking(progress) => lines.push("Scanning for local changes".to_owned()),

@@ -4,6 +4,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{escape, way};
 pub(crate) use p2p_sync_proto::words::{is_relayed, relay};
 
+use crate::text::program::SYNCCTL;
 use crate::view::{device_text, listed};
 
 /// Returns a line for each way in which connected members are reached, with their names.
@@ -25,7 +26,7 @@ pub(crate) fn ways(peers: &[v1::Peer]) -> Vec<String> {
         .filter_map(|(way, names)| Some(format!("{} {way}", listed(names)?)))
         .collect();
     if peers.iter().any(is_relayed) {
-        lines.push("relayed connections can be slow; see: syncctl peers".to_owned());
+        lines.push(format!("relayed connections can be slow; see: {SYNCCTL} peers"));
     }
     lines
 }

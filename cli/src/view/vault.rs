@@ -4,13 +4,17 @@ use p2p_sync_proto::v1::{Vault, VaultState, VaultWriter};
 use serde_json::{Value, json};
 
 use crate::exit::{Exit, Failure};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, number, prose, size, when};
 
 /// The missing files that an error names.
 const MAX_NAMED: usize = 5;
-pub(crate) const WHY_MISSING: &str =
-    "they are excluded, ignored, unreadable or not yet downloaded on this device; see: syncctl why FILE";
-const MAKE_ROOM: &str = "give the vault more space, or free some: syncctl vault prune";
+
+pub(crate) fn why_missing() -> String {
+    format!(
+        "they are excluded, ignored, unreadable or not yet downloaded on this device; see: {SYNCCTL} why FILE"
+    )
+}
 
 const fn state_name(state: VaultState) -> &'static str {
     match state {
@@ -98,16 +102,19 @@ pub(crate) fn require_complete(vault: &Vault) -> Result<(), Failure> {
                     "The backup lacks {files}: {names}. {}",
                     prose(&vault.lack_of_space)
                 ),
-                MAKE_ROOM,
+                format!("give the vault more space, or free some: {SYNCCTL} vault prune"),
             )
         }
-        0 => (format!("The backup is {}", state(vault)), "see: syncctl status"),
+        0 => (
+            format!("The backup is {}", state(vault)),
+            format!("see: {SYNCCTL} status"),
+        ),
         count => {
             let (files, names) = (counted(count, "file", "files"), missing(vault, MAX_NAMED));
             let text = format!("The backup lacks {files} that no copy here can supply");
             let reason = Some(prose(&vault.reason)).filter(|it| !it.is_empty());
             let also = reason.map(|reason| format!("; {reason}")).unwrap_or_default();
-            (format!("{text}: {}{also}", names.join(", ")), WHY_MISSING)
+            (format!("{text}: {}{also}", names.join(", ")), why_missing())
         }
     };
     Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text).hint(hint))

@@ -139,7 +139,7 @@ impl MergeJson {
             parents: merge.parents.clone(),
             device: merge.device.clone().map(DeviceJson::from),
             time: merge.time.map(|time| time.to_string()),
-            undo: merge.undo_command(),
+            undo: merge.undo().and_then(|it| it.command(None)),
         }
     }
 }

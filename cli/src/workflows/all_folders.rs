@@ -12,6 +12,7 @@ use crate::args::AllFolders;
 use crate::client::{self, Ambiguity, Daemon, Purpose};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::escape;
+use crate::text::program;
 use crate::ui::{Keyboard, Ui};
 use crate::workflows::folders;
 
@@ -118,15 +119,17 @@ async fn run_one(
         has_yes: ui.has_yes,
         writer: if ui.json { &mut captured } else { &mut *ui.writer },
         err: &mut *ui.err,
-        folder: Some(folder.name.clone()),
+
         json: ui.json,
         is_terminal: ui.is_terminal,
         pipe: ui.pipe,
     };
+    let outer = program::select(Some(folder.name.clone()));
     let failure = match command(&selected, &mut inner).await {
         Ok(()) | Err(Stop::ReaderGone) => None,
         Err(Stop::Failed(failure)) => Some(failure),
     };
+    program::select(outer);
     if let Some(failure) = failure.as_ref().filter(|_| !inner.json) {
         inner.failure(failure);
     }

@@ -12,6 +12,7 @@ use p2p_sync_proto::{findings, v1};
 use crate::args::{Mode, NewFolder};
 use crate::client::{self, CALL_TIMEOUT, Daemon, Folders, queries};
 use crate::exit::Failure;
+use crate::text::program::SYNCCTL;
 use crate::text::prose;
 use crate::ui::Ui;
 use crate::workflows::lan;
@@ -82,7 +83,9 @@ pub(crate) async fn add(
         }
     };
     if added.has_stignore && !ui.json {
-        ui.note("The patterns of .stignore apply on this device; see: syncctl ignore list");
+        ui.note(&format!(
+            "The patterns of .stignore apply on this device; see: {SYNCCTL} ignore list"
+        ));
     }
     for problem in &added.stignore_problems {
         ui.warn(&prose(problem));

@@ -11,6 +11,7 @@ use crate::args::NewFolder;
 use crate::client::{CALL_TIMEOUT, Channel, Client, Daemon, queries};
 use crate::exit::Stop;
 use crate::text::escape;
+use crate::text::program::{self, SYNCCTL};
 use crate::ui::Ui;
 use crate::ui::confirm::{confirm, may_ask};
 use crate::view::join::show;
@@ -107,11 +108,15 @@ pub(crate) async fn excluding_all(
         Err(Stop::Failed(failure)) if is_changed && failure.grpc.is_some() => {
             let reset = queries::set_opt_in(daemon, false).await;
             if reset.is_err() {
-                ui.warn("This folder still excludes everything; to undo that, run in it: syncctl include .");
+                ui.warn(&format!(
+                    "This folder still excludes everything; to undo that, run in it: {SYNCCTL} include ."
+                ));
             }
         }
         Ok(()) if !ui.json => {
-            ui.note("Only included directories are downloaded; add one: syncctl include DIRECTORY");
+            ui.note(&format!(
+                "Only included directories are downloaded; add one: {SYNCCTL} include DIRECTORY"
+            ));
         }
         _ => {}
     }
@@ -152,7 +157,7 @@ pub(crate) async fn join_at(
         ui.note(&format!("Folder: {} ({})", escape(&folder.path), folder.name));
     }
     let daemon = &daemon.in_folder(&folder.name);
-    ui.folder = Some(folder.name.clone());
+    program::select(Some(folder.name.clone()));
     let confirmed = confirm_sharing(daemon, ui, &ticket).await;
     let is_declined = confirmed.is_err();
     let joined = match confirmed {
@@ -162,7 +167,7 @@ pub(crate) async fn join_at(
     };
     // After a time-out the daemon may still be joining.
     if is_added && (is_declined || matches!(&joined, Err(Stop::Failed(failure)) if failure.grpc.is_some())) {
-        ui.folder = None;
+        program::select(None);
         folders::remove(daemon, folder.name).await?;
     }
     joined

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::client::{Client, Daemon};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{escape, short};
 use crate::ui::Ui;
 use crate::view::member::named;
@@ -150,7 +151,10 @@ fn lan_text(devices: &[v1::LanDevice]) -> String {
         ];
         rows.push(cells.map(|cell| escape(cell.as_bytes())).to_vec());
     }
-    format!("{}\nTo send a join request: syncctl join lan:NAME", table(&rows))
+    format!(
+        "{}\nTo send a join request: {SYNCCTL} join lan:NAME",
+        table(&rows)
+    )
 }
 
 fn code_text(step: &v1::JoinCode) -> String {

@@ -9,6 +9,7 @@ use serde::Serialize;
 use tonic::Code;
 
 use crate::client::Daemon;
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, number, prose, size};
 use crate::ui::Ui;
 
@@ -68,6 +69,8 @@ fn render(found: &v1::ListLastCopiesResponse) -> String {
     if let more @ 1.. = found.total.saturating_sub(NAMED as u64) {
         let _ = writeln!(text, "  and {} more", number(more));
     }
-    text + "To keep one for the group, restore it first with a role that may write: syncctl restore PATH\n\
+    text + &format!(
+        "To keep one for the group, restore it first with a role that may write: {SYNCCTL} restore PATH\n\
             To get it on this device afterwards: p2p_sync_daemon versions FOLDER_PATH PATH --extract DIR"
+    )
 }

@@ -9,6 +9,7 @@ use p2p_sync_proto::v1;
 
 use crate::client::queries::follow_progress;
 use crate::client::{Daemon, Purpose, Vaults};
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::view::progress::{Style, lines};
 use crate::view::vault;
@@ -53,7 +54,7 @@ impl Block {
         if lines.len() > room {
             let more = lines.len() - room + 1;
             lines.truncate(room - 1);
-            lines.push(format!("and {more} more lines: syncctl progress"));
+            lines.push(format!("and {more} more lines: {SYNCCTL} progress"));
         }
         self.replace_lines(&lines)
     }

@@ -12,6 +12,7 @@ use tonic::Response;
 
 use crate::client::{Daemon, place};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, prose};
 use crate::ui::Ui;
 
@@ -53,7 +54,7 @@ pub(crate) async fn run(
         None => Vec::new(),
     };
     let report = restore(daemon, &device, path, dry_run).await;
-    let report = report.map_err(|failure| point_to_holder(failure, &device))?;
+    let report = report?;
     let files = report.files.iter().map(|file| UndoneFileJson {
         path: JsonPath::new(&file.path),
         outcome: describe(file).0,
@@ -83,8 +84,7 @@ pub(crate) async fn run(
 /// Returns the text of a dry run.
 pub(crate) async fn preview(daemon: &Daemon, device: &str) -> Result<String, Failure> {
     let report = restore(daemon, device, Vec::new(), true).await;
-    let report = report.map_err(|failure| point_to_holder(failure, device))?;
-    Ok(text(&report, true))
+    Ok(text(&report?, true))
 }
 
 async fn restore(
@@ -158,10 +158,12 @@ fn text(report: &v1::RestoreChangesResponse, dry_run: bool) -> String {
     }
     if !unrelated.is_empty() {
         let files = files_by_directory(&unrelated);
-        lines.push(format!("Keeping unrelated changes to {files}; see: syncctl log"));
+        lines.push(format!(
+            "Keeping unrelated changes to {files}; see: {SYNCCTL} log"
+        ));
     }
     let files = files_by_directory(&paths_with(report, &RESTORED));
-    let wait = "to wait: syncctl wait --for in-sync";
+    let wait = format!("to wait: {SYNCCTL} wait --for in-sync");
     if dry_run {
         lines.push(format!("Would restore {files}; nothing was changed"));
     } else if !paths_with(report, &RESTORED).is_empty()
@@ -170,16 +172,4 @@ fn text(report: &v1::RestoreChangesResponse, dry_run: bool) -> String {
         lines.push(format!("Restored {files}; {wait}"));
     }
     lines.join("\n")
-}
-
-/// Deletions that a device's own guard holds are not published, so only that device can answer for them.
-pub(crate) fn point_to_holder(failure: Failure, device: &str) -> Failure {
-    if device.is_empty() || !failure.message.contains("await confirmation") {
-        return failure;
-    }
-    let device = escape(device.as_bytes());
-    failure.hint(format!(
-        "{device} may be holding unpublished deletions; on {device}, run: syncctl status\n\
-         and answer there: syncctl undo held, or syncctl confirm-deletes"
-    ))
 }

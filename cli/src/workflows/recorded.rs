@@ -9,6 +9,7 @@ use p2p_sync_proto::words::counted;
 use crate::client::{Channel, Daemon, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::escape;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::ui::confirm::{ask, may_ask};
 
@@ -44,7 +45,7 @@ pub(crate) async fn warn(daemon: &Daemon, ui: &mut Ui<'_>) {
         && let Ok(files) = list(daemon).await
         && files.total > 0
     {
-        let remedy = files.can_reset.then(|| remedy(daemon, "forget"));
+        let remedy = files.can_reset.then(|| remedy("forget"));
         ui.warn(&format!(
             "a device that joins sees the name of {}, because the rule came after the scan{}",
             describe(&files.paths, files.total),
@@ -90,14 +91,6 @@ pub(crate) async fn reset(daemon: &Daemon) -> Result<(), Failure> {
 }
 
 /// Returns the end of a warning that an `ignore` subcommand resolves.
-pub(crate) fn remedy(daemon: &Daemon, command: &str) -> String {
-    let folder = daemon
-        .global
-        .folder
-        .as_ref()
-        .map(|name| format!(" --folder {name}"));
-    format!(
-        "; to prevent that: syncctl{} ignore {command}",
-        folder.unwrap_or_default()
-    )
+pub(crate) fn remedy(command: &str) -> String {
+    format!("; to prevent that: {SYNCCTL} ignore {command}")
 }

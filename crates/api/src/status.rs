@@ -32,7 +32,12 @@ impl Cause {
         };
         info.metadata.insert(Self::KEY.to_owned(), self.name().to_owned());
         details.set_error_info(info.reason, info.domain, info.metadata);
-        Status::with_error_details(status.code(), status.message(), details)
+        Status::with_error_details_and_metadata(
+            status.code(),
+            status.message(),
+            details,
+            status.metadata().clone(),
+        )
     }
 
     pub fn is_in(self, status: &Status) -> bool {

@@ -44,19 +44,19 @@ const CHECKSUM_LEN: usize = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {
     /// It does not start with [`PREFIX`].
-    #[error("Invalid ticket: it must start with p2ps1")]
+    #[error("This is not an invite: it must start with p2ps1")]
     Prefix,
     /// The ticket contains a character that is not base32.
-    #[error("The ticket contains an invalid character")]
+    #[error("The invite contains an invalid character")]
     Encoding,
     /// The checksum or the length is wrong: part of the ticket is missing or was changed.
-    #[error("The ticket is incomplete or mistyped")]
+    #[error("The invite is incomplete or mistyped")]
     Damaged,
     /// The ticket was created by a newer version.
-    #[error("Unsupported ticket version {0}; upgrade p2p-sync on this device")]
+    #[error("Unsupported invite version {0}; upgrade p2p-sync on this device")]
     Version(u8),
     /// There are more than [`MAX_ADDRESSES`] addresses, or one is empty, too long or not UTF-8.
-    #[error("The ticket contains invalid addresses")]
+    #[error("The invite contains invalid addresses")]
     Addresses,
 }
 

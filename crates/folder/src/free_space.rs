@@ -138,8 +138,7 @@ impl SharedReserve {
                 return io::Error::new(io::ErrorKind::StorageFull, no_room);
             }
             let used = Size(shared.old_versions);
-            let text =
-                format!("{no_room}; old versions use {used}, to free it: syncctl versions prune --all");
+            let text = format!("{no_room}; old versions use {used}, which pruning them frees");
             io::Error::new(io::ErrorKind::StorageFull, text)
         })
     }
@@ -292,10 +291,7 @@ mod tests {
         let reserve = SharedReserve::from(Reserve::Bytes(u64::MAX));
         reserve.set_old_versions(88 << 20);
         let text = reserve.check(&dir, 5).unwrap_err().to_string();
-        assert!(
-            text.contains("88.0 MiB") && text.contains("syncctl versions prune"),
-            "{text}"
-        );
+        assert!(text.contains("88.0 MiB") && text.contains("pruning"), "{text}");
         assert_eq!(reserve.take_needs(), BTreeSet::from([5]));
         assert!(reserve.take_needs().is_empty());
     }

@@ -130,8 +130,7 @@ pub enum ScanError {
     RootDeleted,
     /// The folder is in its place, but the daemon's own directory is missing.
     #[error(
-        "The directory .p2p-sync was deleted. Confirm the folder's location to resume; restart the daemon to recreate it, or \
-         run: syncctl folder move NAME PATH"
+        "The directory .p2p-sync was deleted. Restart p2p-sync to recreate it, or confirm the folder's location to resume"
     )]
     OwnDirGone,
     /// A backup that includes the daemon's own directory was copied over the folder.

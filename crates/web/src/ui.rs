@@ -3,18 +3,21 @@
 pub(crate) mod assets;
 pub(crate) mod forms;
 mod icons;
-mod messages;
+
 pub(crate) mod pictures;
 pub(crate) mod plain;
 pub(crate) mod setting;
 
 use maud::{Markup, html};
+
+use p2p_sync_proto::v1::Action;
 use p2p_sync_proto::words::{escape, escape_line};
 use tonic::Status;
 
 pub(crate) use self::forms::{beside, both, invalid, is_edited, original, remembered};
 pub(crate) use self::icons::icon;
 use crate::http::Reply;
+use crate::http::response::error_text;
 
 /// Marks a notice as a failure.
 const FAILURE: &str = "Error: ";
@@ -154,8 +157,7 @@ pub(crate) fn empty(name: &str, title: &str, about: &str) -> Markup {
 
 /// Returns the text of the notice about a failed action.
 pub(crate) fn failure(status: &Status) -> String {
-    let lines: Vec<String> = status
-        .message()
+    let lines: Vec<String> = error_text(status)
         .lines()
         .map(|line| escape_line(line.as_bytes()))
         .collect();
@@ -181,21 +183,19 @@ pub(crate) fn notice(text: &str) -> Markup {
     }
 }
 
-/// Returns a message of the daemon with its commands set as code.
+/// Returns a sentence of the daemon, with local times.
 pub(crate) fn message(text: &str) -> Markup {
-    with_commands(&messages::adapt(text))
+    html! { (crate::time::localize(text)) }
 }
 
-fn with_commands(text: &str) -> Markup {
-    let Some(start) = text.find("syncctl ") else {
-        return html! { (text) };
-    };
-    let (before, rest) = text.split_at(start);
-    let ends = ["; ", ". ", ", ", " (", " or "]
-        .iter()
-        .filter_map(|end| rest.find(end));
-    let (command, after) = rest.split_at(ends.min().unwrap_or(rest.len()));
-    html! { (before) code { (command) } (with_commands(after)) }
+/// Returns actions that follow a sentence, with their commands set as code. The views show what a reference would.
+pub(crate) fn actions<'a>(actions: impl IntoIterator<Item = &'a Action>) -> Markup {
+    html! {
+        @for action in actions.into_iter().filter(|it| !it.is_reference) {
+            (action.separator()) (action.text)
+            @if let Some(command) = action.command(None) { ": " code { (command) } }
+        }
+    }
 }
 
 /// Returns one notice for the results of several changes.
@@ -203,7 +203,7 @@ pub(crate) fn summary(results: Vec<Result<String, Status>>) -> String {
     let failed = results.iter().filter(|it| it.is_err()).count();
     let lines: Vec<_> = results
         .into_iter()
-        .map(|it| it.unwrap_or_else(|error| error.message().to_owned()))
+        .map(|it| it.unwrap_or_else(|error| error_text(&error)))
         .collect();
     match failed {
         _ if lines.is_empty() => "Nothing was changed.".to_owned(),
@@ -220,7 +220,7 @@ fn anchor(title: &str) -> String {
 /// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
 pub(crate) fn section(title: &str, manual: &str, content: Result<Markup, Status>) -> Markup {
     let content = content
-        .unwrap_or_else(|status| html! { p.faint { (message(&escape(status.message().as_bytes()))) } });
+        .unwrap_or_else(|status| html! { p.faint { (message(&escape(error_text(&status).as_bytes()))) } });
     html! {
         section id=(anchor(title)) { div.heading { h2 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
     }
@@ -228,13 +228,17 @@ pub(crate) fn section(title: &str, manual: &str, content: Result<Markup, Status>
 
 #[cfg(test)]
 mod tests {
+    use p2p_sync_proto::action;
+
     use super::*;
 
     #[test]
-    fn commands_in_a_message_are_code_and_everything_is_escaped() {
+    fn commands_are_code_and_everything_is_escaped() {
+        let why = action::here("Run <b>", "why PATH").fill("PATH", "<a>");
         assert_eq!(
-            message("<a> failed. Run: syncctl why <a>; then: syncctl rescan").0,
-            "&lt;a&gt; failed. Run: <code>syncctl why &lt;a&gt;</code>; then: <code>syncctl rescan</code>"
+            actions(&[why, action::see("peers")]).0,
+            ". Run &lt;b&gt;: <code>syncctl why '&lt;a&gt;'</code>"
         );
+        assert_eq!(message("<a>: syncctl why").0, "&lt;a&gt;: syncctl why");
     }
 }

@@ -25,7 +25,7 @@ pub(super) use self::journal::journal;
 pub(super) use self::lock::lock;
 pub(crate) use self::status::summary;
 pub(super) use self::status::{folder_state, status};
-pub(super) use self::why::{join_counts, why};
+pub(super) use self::why::{join_counts, stuck_path, why};
 
 fn path_bytes(path: &Path) -> Vec<u8> {
     path.as_os_str().as_bytes().to_vec()

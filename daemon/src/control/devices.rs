@@ -3,6 +3,7 @@
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{LeaveError, LockStatus};
 use p2p_sync_core::lock::LockError;
+use p2p_sync_proto::action::suggest;
 use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
@@ -54,7 +55,10 @@ impl LoopClient {
                 let requirement = Requirement::new("appoint an owner", Role::Owner);
                 Err(requirement.status(&error.into(), self.own_role()))
             }
-            Err(error) => Err(refused(reason::CANNOT_LEAVE, error.to_string())),
+            Err(error) => Err(suggest(
+                refused(reason::CANNOT_LEAVE, error.to_string()),
+                super::actions::of_departure(&error),
+            )),
         }
     }
 }

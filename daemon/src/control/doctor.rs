@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status};
 use super::health::peer_list;
 use super::service::Rpcs;
 use crate::sync::api::StatusSnapshot;
+use crate::sync::api::Warning;
 use crate::sync::health::{Disk, Report};
 
 /// How long the event loop may take to publish its status; `syncctl` waits 15 s for all checks.
@@ -38,13 +39,9 @@ impl DoctorService for Rpcs {
         if report.is_live && report.vault.is_none() {
             findings.push(Check("vault").skipped("This folder is not backed up to a vault"));
         }
-        findings.extend(is_hung.then(|| {
-            Check("daemon").error(
-                Code::NOT_RESPONDING,
-                "The sync engine does not respond",
-                "check the disk and the log; if this lasts, restart the daemon",
-            )
-        }));
+        findings.extend(
+            is_hung.then(|| Check("daemon").error(Code::NOT_RESPONDING, "The sync engine does not respond")),
+        );
         Ok(Response::new(v1::RunChecksResponse { findings }))
     }
 }
@@ -112,7 +109,7 @@ pub(super) fn findings(snapshot: &StatusSnapshot, report: &Report, disks: &[Disk
     if snapshot.ejection().is_some() {
         return status.warnings.iter().map(of_warning).collect();
     }
-    let mut findings = vec![machine::daemon(&status)];
+    let mut findings = vec![machine::daemon(&status, snapshot)];
     let needed = [snapshot.engine.bytes_needed, 0];
     findings.extend(
         disks
@@ -190,28 +187,35 @@ struct Check(&'static str);
 
 impl Check {
     fn ok(self, message: impl Into<String>) -> Finding {
-        self.finding(Severity::Ok, "", message.into(), String::new())
+        self.plain(Severity::Ok, message.into())
     }
 
     fn skipped(self, message: impl Into<String>) -> Finding {
-        self.finding(Severity::Skipped, "", message.into(), String::new())
+        self.plain(Severity::Skipped, message.into())
     }
 
-    fn warning(self, code: Code, message: impl Into<String>, fix: impl Into<String>) -> Finding {
-        self.finding(Severity::Warning, code.name(), message.into(), fix.into())
+    fn warning(self, code: Code, message: impl Into<String>) -> Finding {
+        self.report(Severity::Warning, &Warning::new(code, message))
     }
 
-    fn error(self, code: Code, message: impl Into<String>, fix: impl Into<String>) -> Finding {
-        self.finding(Severity::Error, code.name(), message.into(), fix.into())
+    fn error(self, code: Code, message: impl Into<String>) -> Finding {
+        self.report(Severity::Error, &Warning::new(code, message))
     }
 
-    fn finding(self, severity: Severity, code: &str, message: String, fix: String) -> Finding {
+    fn report(self, severity: Severity, warning: &Warning) -> Finding {
         Finding {
             check: self.0.to_owned(),
             severity: severity.into(),
-            code: code.to_owned(),
+            ..of_warning(&warning.to_proto())
+        }
+    }
+
+    fn plain(self, severity: Severity, message: String) -> Finding {
+        Finding {
+            check: self.0.to_owned(),
+            severity: severity.into(),
             message,
-            fix,
+            ..Finding::default()
         }
     }
 }

@@ -16,6 +16,7 @@ use p2p_sync_daemon_api::rule_files::RuleEdit;
 use p2p_sync_folder::ignore_rules::{self, GROUP_FILE, IGNORE_FILE, Pattern, Place, RuleFile, Rules};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::action::suggest;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1::ignore_service_server::IgnoreService;
 use p2p_sync_proto::{reason, v1};
@@ -127,7 +128,8 @@ impl RuleEditor {
                 .iter()
                 .find(|it| it.code == Code::GROUP_RULES_UNKNOWN)
             {
-                return Err(refused(reason::BYTES_NOT_AT_HAND, warning.message.clone()));
+                let refusal = refused(reason::BYTES_NOT_AT_HAND, warning.message.clone());
+                return Err(suggest(refusal, warning.actions.clone()));
             }
         }
 

@@ -13,6 +13,7 @@ use p2p_sync_core::lock::{LockError, Resource};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::files::WriteError;
 use p2p_sync_platform::ext::OsStrExt as _;
+use p2p_sync_proto::action::{here, suggest};
 use p2p_sync_proto::v1::lock_service_server::LockService;
 use p2p_sync_proto::words::escape;
 use p2p_sync_proto::{reason, v1};
@@ -137,8 +138,13 @@ impl LockService for Rpcs {
         };
         // `auto` stays possible, since it ends a rule that was set for such a name.
         if policy != Policy::Auto && path.as_ref().is_some_and(|path| is_pattern(path.as_bytes())) {
-            return Err(bad_argument(
-                "A lock policy applies to a path, not a pattern. Put the files into a directory, and run: syncctl policy set DIR required",
+            let refusal = bad_argument("A lock policy applies to a path, not a pattern");
+            return Err(suggest(
+                refusal,
+                [here(
+                    "Put the files into a directory, and run",
+                    "policy set DIR required",
+                )],
             ));
         }
         let policies = self.locks.policies(request::set_policy(path, policy)).await?;

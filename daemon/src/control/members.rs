@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use p2p_sync_core::access::GrantFlags;
 use p2p_sync_core::engine::{Cut, InviteReport, MemberReport, MembersCommand, Membership, Removal};
 use p2p_sync_core::ids::DeviceId;
+use p2p_sync_proto::action::{here, see, suggest};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::invite_service_server::InviteService;
 use p2p_sync_proto::v1::member_service_server::MemberService;
@@ -200,10 +201,10 @@ impl LoopClient {
         let found = self.event(text).await?.0.event.stored;
         if !devices.contains(&found.author) {
             let text = format!(
-                "Event {text} belongs to {}, not to the device being removed; see: syncctl log",
+                "Event {text} belongs to {}, not to the device being removed",
                 naming::beginning(&found.author)
             );
-            return Err(bad_argument(text));
+            return Err(suggest(bad_argument(text), [see("log")]));
         }
         let (log, seq) = (found.log, found.seq);
         Ok(Some(Cut::Event { log, seq }))
@@ -224,31 +225,31 @@ fn removable(
     own: Option<DeviceId>,
     request: &v1::RemoveMemberRequest,
 ) -> Result<(), Status> {
-    let bad = |text: String| Err(bad_argument(text));
     let [first, ..] = devices else {
-        return bad("Specify a device".to_owned());
+        return Err(bad_argument("Specify a device"));
     };
     if devices.len() == 1 {
         return Ok(());
     }
     if request.cut.is_some() || !request.cut_event.is_empty() {
         let text = format!(
-            "A cut applies to one device, but several match ({}); remove them one at a time: syncctl member \
-             remove {} --cut SEQ",
-            naming::list(devices),
-            naming::beginning(first),
+            "A cut applies to one device, but several match ({})",
+            naming::list(devices)
         );
-        return bad(text);
+        let singly = here("remove them one at a time", "member remove DEVICE --cut SEQ");
+        return Err(suggest(
+            bad_argument(text),
+            [singly.fill("DEVICE", naming::beginning(first))],
+        ));
     }
     if let Some(own) = own.filter(|own| devices.contains(own)) {
-        let others: Vec<DeviceId> = devices.iter().copied().filter(|device| *device != own).collect();
-        let others: Vec<String> = others.iter().map(naming::beginning).collect();
-        let text = format!(
-            "This device cannot remove itself; remove the others: syncctl member remove {}; then run: \
-             syncctl leave",
-            others.join(" ")
-        );
-        return bad(text);
+        let mut remove = here("remove the others", "member remove DEVICE");
+        let others = devices.iter().filter(|device| **device != own);
+        remove.arguments.splice(2.., others.map(naming::beginning));
+        return Err(suggest(
+            bad_argument("This device cannot remove itself"),
+            [remove, here("then run", "leave")],
+        ));
     }
     Ok(())
 }

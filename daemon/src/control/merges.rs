@@ -79,7 +79,7 @@ impl LoopClient {
 /// Returns the words for a record; `None` if it is neither a merge nor an undo.
 pub(crate) fn describe(record: &MergeRecord, names: &StatusSnapshot) -> Option<MergeText> {
     message(record, names).map(|merge| MergeText {
-        sentence: merge.sentence(),
+        sentence: merge.sentence(None),
         version: merge.version,
     })
 }

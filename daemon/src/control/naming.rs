@@ -5,6 +5,7 @@ use p2p_sync_core::engine::{InviteReport, MemberReport};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ledger::Person;
 use p2p_sync_core::ticket::{self, Ticket};
+use p2p_sync_proto::action::{see, suggest};
 use p2p_sync_proto::reason;
 use tonic::Status;
 
@@ -75,8 +76,11 @@ fn one_or_persons(text: &str, known: &[MemberReport]) -> Result<Vec<DeviceId>, S
     if let Some(person) = text.strip_prefix(PERSON) {
         let devices = of_person(person, known);
         return if devices.is_empty() {
-            let text = format!("No device belongs to {person:.100}; see: syncctl member list");
-            Err(not_found(reason::NO_SUCH_MEMBER, text))
+            let text = format!("No device belongs to {person:.100}");
+            Err(suggest(
+                not_found(reason::NO_SUCH_MEMBER, text),
+                [see("member list")],
+            ))
         } else {
             Ok(devices)
         };

@@ -3,6 +3,7 @@
 use futures::FutureExt as _;
 use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{JoinChoice, LanDevice};
+use p2p_sync_proto::action::{here, suggest};
 use p2p_sync_proto::v1;
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -97,8 +98,9 @@ pub(super) fn newcomers_role(code: i32) -> Result<Role, Status> {
         Ok(v1::Role::Unspecified | v1::Role::Editor) => Ok(Role::Editor),
         Ok(v1::Role::Viewer) => Ok(Role::Viewer),
         Ok(v1::Role::Admin) => Ok(Role::Admin),
-        Ok(v1::Role::Owner) => Err(bad_argument(
-            "A device cannot join as an owner; promote it afterwards: syncctl member role DEVICE owner",
+        Ok(v1::Role::Owner) => Err(suggest(
+            bad_argument("A device cannot join as an owner"),
+            [here("promote it afterwards", "member role DEVICE owner")],
         )),
         Err(_) => Err(bad_argument("Unknown role")),
     }

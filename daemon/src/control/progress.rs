@@ -102,6 +102,7 @@ fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
             .iter()
             .any(|code| warning.code == *code)
     });
+    let local_only = local_only.map(|it| it.to_proto()).unwrap_or_default();
     v1::Progress {
         state: convert::folder_state(snapshot).into(),
         folder: Some(amount(&progress.folder)),
@@ -110,9 +111,8 @@ fn progress(snapshot: &StatusSnapshot) -> v1::Progress {
         unread: snapshot.unread,
         differing: snapshot.differing_paths(),
         awaiting: snapshot.engine.mass_changes.iter().map(|it| it.count).sum(),
-        local_only: local_only
-            .map(|warning| warning.message.clone())
-            .unwrap_or_default(),
+        local_only: local_only.message,
+        local_only_explanation: local_only.explanation,
         files: progress.files.iter().map(|it| file(it, snapshot)).collect(),
         devices: progress.devices.iter().map(|it| device(it, snapshot)).collect(),
         elsewhere: match progress.elsewhere {

@@ -6,6 +6,7 @@ use p2p_sync_core::engine::DELETE_GUARD;
 use p2p_sync_core::engine::rewind::{ChangeKind, Plan, Reason, RewindRequest, RewindStep};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::clock;
+use p2p_sync_proto::action::{see, suggest};
 use p2p_sync_proto::reason;
 use p2p_sync_proto::v1::rewind_service_server::RewindService;
 use p2p_sync_proto::v1::{self, RewindAction};
@@ -136,9 +137,8 @@ async fn selection(client: &LoopClient, request: &v1::RewindRequest) -> Result<S
         (None, name) => {
             let event = client.event(name).await?.0.event.stored;
             if device.is_some_and(|device| device != event.author) {
-                return Err(bad_argument(format!(
-                    "Event {name} belongs to another device; see: syncctl log"
-                )));
+                let refusal = bad_argument(format!("Event {name} belongs to another device"));
+                return Err(suggest(refusal, [see("log")]));
             }
             if request.first_event.is_empty() {
                 return Ok(Selection::Burst(event.log, event.seq));

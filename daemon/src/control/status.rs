@@ -4,6 +4,7 @@ use p2p_sync_core::engine::{CommandError, PairError, RefuseReason, VotersError};
 use p2p_sync_core::lock::LockError;
 use p2p_sync_daemon_api::status::Cause;
 pub(crate) use p2p_sync_daemon_api::status::{invalid, not_permitted, refused, with_reason};
+use p2p_sync_proto::action::suggest;
 use p2p_sync_proto::reason;
 use tonic::{Code, Status};
 
@@ -17,12 +18,13 @@ impl From<ControlError> for Status {
 
 /// Returns the status for a command that was not done.
 pub(crate) fn from_error(error: &ControlError) -> Status {
-    with_message(error, error_text(error))
+    suggest(with_message(error, error_text(error)), super::actions::of(error))
 }
 
 /// Returns the status for a command that was not done, with another message.
 pub(super) fn with_message(error: &ControlError, message: impl Into<String>) -> Status {
     let (code, reason) = match error {
+        ControlError::Advised(error, _) => return with_message(error, message),
         ControlError::Command(command) => of_command(command),
         ControlError::BadAddress { .. } => (Code::InvalidArgument, reason::BAD_ADDRESS),
         ControlError::Io { .. } | ControlError::Write { .. } => (Code::Internal, reason::IO),
@@ -95,6 +97,7 @@ fn of_command(error: &CommandError) -> (Code, &'static str) {
         CommandError::NoRecovery => (Code::FailedPrecondition, reason::NO_RECOVERY),
         CommandError::WrongRecovery => (Code::InvalidArgument, reason::WRONG_RECOVERY),
         CommandError::Invalid(_)
+        | CommandError::Blocked(..)
         | CommandError::NotRestored(_)
         | CommandError::Leave(_)
         | CommandError::Selection(_)

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::engine::Remaining;
 use p2p_sync_folder::clock;
+use p2p_sync_proto::action::{here, suggest};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::transfer_service_server::TransferService;
 use tonic::{Request, Response, Status};
@@ -45,9 +46,8 @@ impl TransferService for Rpcs {
 
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
         let Some(path) = convert::rel_path(request.into_inner().path)? else {
-            let message =
-                "Name a file or directory inside the folder; to wait for all: syncctl wait --for in-sync";
-            return Err(bad_argument(message));
+            let refusal = bad_argument("Name a file or directory inside the folder");
+            return Err(suggest(refusal, [here("to wait for all", "wait --for in-sync")]));
         };
         let state = self.client.handle.fetch_first(path).await?;
         let (state, remaining) = match state {
@@ -61,10 +61,7 @@ impl TransferService for Rpcs {
             state: state.into(),
             files_needed: remaining.files,
             bytes_needed: remaining.bytes,
-            stuck: remaining.stuck.map(|(path, reason)| v1::StuckPath {
-                path: path.as_bytes().to_vec(),
-                reason,
-            }),
+            stuck: remaining.stuck.as_ref().map(convert::stuck_path),
         }))
     }
 }

@@ -177,7 +177,7 @@ impl UndoRpcs {
         };
         if device.is_none() && within.is_some() {
             return Err(Status::invalid_argument(
-                "Only a published mass change can be restored in part; name its device as in syncctl status",
+                "Only a published mass change can be restored in part; name its device as the status does",
             ));
         }
         let target = device.map(|device| UndoTarget {

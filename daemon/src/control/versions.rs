@@ -8,6 +8,7 @@ use p2p_sync_core::engine::purging::{PurgePreview, PurgeReport, PurgeStage};
 use p2p_sync_core::ids::{DeviceId, EventId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::installer::{Prune, Purged};
+use p2p_sync_proto::action::{here, see, suggest};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::own_save_service_server::OwnSaveService;
 use p2p_sync_proto::v1::version_service_server::VersionService;
@@ -85,10 +86,11 @@ impl VersionService for Rpcs {
         let preview = self.client.preview_purge(&path).await?;
         if let Some(former) = preview.shared_paths.first().filter(|_| preview.versions == 0) {
             let message = format!(
-                "Cannot purge {path}: its past versions are under its former name {former}, which another file has used too. \
-                 To erase the past versions of both, run: syncctl purge '{former}'"
+                "Cannot purge {path}: its past versions are under its former name {former}, which another file has used too"
             );
-            return Err(bad_argument(message));
+            let both =
+                here("To erase the past versions of both, run", "purge PATH").fill("PATH", former.as_bytes());
+            return Err(suggest(bad_argument(message), [both]));
         }
         let bytes = |paths: &BTreeSet<RelPath>| paths.iter().map(|path| path.as_bytes().to_vec()).collect();
         let purged = preview.former_paths.iter().chain([&path]).cloned().collect();
@@ -147,8 +149,9 @@ impl LoopClient {
             }
             tokio::time::sleep(PREVIEW_PAUSE).await;
         }
-        Err(bad_argument(
-            "Cannot purge a file with changes that have not synced; see: syncctl why PATH",
+        Err(suggest(
+            bad_argument("Cannot purge a file with changes that have not synced"),
+            [see("why PATH").fill("PATH", path.as_bytes())],
         ))
     }
 

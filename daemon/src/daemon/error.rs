@@ -98,7 +98,7 @@ pub enum DaemonError {
     },
     /// A folder of the configuration overlaps one that was added by command.
     #[error("The configured folder {} overlaps the folder {}, and folders cannot be nested. Change the configuration, \
-        or undo that change and run: syncctl folder remove", configured.display(), added.display())]
+        or undo that change and run: syncctl folder remove NAME", configured.display(), added.display())]
     Nested {
         /// The folder in the configuration.
         configured: PathBuf,

@@ -52,12 +52,15 @@ impl DaemonError {
 /// Returns a status with the state `failed`, and the services that report it.
 pub(crate) fn report_failure(
     settings: &Settings,
+    name: &str,
     kind: Option<Failure>,
     why: String,
 ) -> (watch::Sender<Arc<StatusSnapshot>>, ControlService) {
     let mut snapshot =
         StatusSnapshot::starting(settings.name.clone(), settings.folder.clone(), SystemTime::now());
     snapshot.failure = Some(why);
+    let actions = crate::sync::missing::actions(kind).into_iter();
+    snapshot.failure_actions = actions.map(|it| it.fill("NAME", name)).collect();
     let (status, service, _) = report(settings, snapshot, broadcast::channel(1).0);
     service.health.lock().failure = kind;
     (status, service)

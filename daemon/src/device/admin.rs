@@ -59,7 +59,7 @@ pub(super) fn refused<T>(why: String) -> Result<T, FolderError> {
 
 pub(super) fn resolve(path: &Path) -> Result<PathBuf, FolderError> {
     if !path.is_absolute() {
-        return refused(format!("{} is not an absolute path", path.display()));
+        return refused(format!("{} is not a full path", path.display()));
     }
     let real = real_path(path).map_err(|error| plan::unreachable(path, error))?;
     match real.to_str() {

@@ -15,6 +15,7 @@ use p2p_sync_core::engine::{FolderState, PeerStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
+use p2p_sync_proto::action::on_device;
 use p2p_sync_proto::words::escape;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -285,12 +286,13 @@ pub(super) async fn keep_offers(device: Weak<Device>, mut received: mpsc::Receiv
         };
         let _gone = confirm.send(());
         let (name, sender) = (&offer.name, escape(offer.device_name.as_bytes()));
-        let message = format!(
-            "{sender} offers the folder {name}; accept it with: syncctl folder accept {name} --path DIR"
-        );
-        tracing::info!("{message}");
+        let notice = Warning {
+            code: "FOLDER_OFFERED",
+            message: format!("{sender} offers the folder {name}"),
+            actions: vec![on_device("accept it with", "folder accept NAME --path DIR").fill("NAME", name)],
+        };
+        tracing::info!("{}", notice.text());
         let command = locked(&device.settings).notify_command.clone();
-        let code = "FOLDER_OFFERED";
-        tokio::spawn(async move { notices::run(&command, Warning { code, message }).await });
+        tokio::spawn(async move { notices::run(&command, notice).await });
     }
 }

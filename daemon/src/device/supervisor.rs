@@ -357,9 +357,8 @@ impl Supervisor {
                     let known = block_in_place(|| last_known::read(&self.settings));
                     *locked(&self.folder.last_known) = known;
                 }
-                let (kind, advice) = crate::sync::missing::advice(folder, name);
-                let why = format!("{} is missing or was replaced. {advice}", folder.display());
-                (Some(kind), why, None)
+                let (kind, state) = crate::sync::missing::describe(folder);
+                (Some(kind), format!("{} {state}", folder.display()), None)
             }
             _ => (
                 Some(Failure::Temporary),
@@ -371,7 +370,7 @@ impl Supervisor {
             error!(folder = name, error = chain, "Cannot start syncing");
         }
         let (_running, stopping) = watch::channel(false);
-        let (_status, service) = standby::report_failure(&self.settings, kind, why);
+        let (_status, service) = standby::report_failure(&self.settings, name, kind, why);
         let run = Run {
             handle: service.handle.clone(),
             served: service.into_served(stopping),

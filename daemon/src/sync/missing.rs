@@ -3,23 +3,33 @@
 use std::path::Path;
 
 use p2p_sync_daemon_api::folder::Failure;
+use p2p_sync_proto::action::{Action, on_device};
 
 pub(crate) fn has_entries(dir: &Path) -> bool {
     dir.read_dir().is_ok_and(|mut entries| entries.next().is_some())
 }
 
-/// Classifies what is at the path now, and returns the sentences that fit. Blocks.
-pub(crate) fn advice(folder: &Path, name: &str) -> (Failure, String) {
-    let (kind, case) = match has_entries(folder) {
+/// Classifies what is at the path now, and returns the description that follows the folder's name. Blocks.
+pub(crate) fn describe(folder: &Path) -> (Failure, &'static str) {
+    match has_entries(folder) {
         true => (
             Failure::Replaced,
-            "Another directory is in its place. If that is a complete copy, confirm its location to resume. To do so",
+            "was moved or deleted, and another directory is in its place. If that is a complete copy, confirm its location to resume",
         ),
         false => (
             Failure::Gone,
-            "Sync resumes when it is put back or its disk is mounted. If it was deleted, choose Download again in the web \
-             UI (syncctl open). If it was moved",
+            "was moved or deleted, or its disk is not connected. Sync resumes when it is back. If it was deleted, choose \
+             Download again in the web UI",
         ),
+    }
+}
+
+/// Returns the actions for a folder that has failed in this way.
+pub(crate) fn actions(failure: Option<Failure>) -> Vec<Action> {
+    let text = match failure {
+        Some(Failure::Gone) => "If it was moved, run",
+        Some(Failure::Replaced | Failure::Restored) => "To confirm, run",
+        Some(Failure::Temporary) | None => return Vec::new(),
     };
-    (kind, format!("{case}, run: syncctl folder move {name} PATH"))
+    vec![on_device(text, "folder move NAME PATH")]
 }

@@ -252,10 +252,7 @@ pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
     if report.is_stale(now) {
         let age = now.duration_since(report.complete_at.unwrap_or(report.added_at));
         let age = span(age.unwrap_or_default().as_secs());
-        warnings.push(warning!(
-            VAULT_STALE,
-            "No complete backup to the vault for {age}; see: syncctl vault status"
-        ));
+        warnings.push(warning!(VAULT_STALE, "No complete backup to the vault for {age}"));
     }
     let unreadable = match (report.locked, report.waiting) {
         (0, 0) => None,
@@ -265,7 +262,7 @@ pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
     if let Some(why) = unreadable {
         warnings.push(warning!(
             VAULT_UNREADABLE,
-            "The vault has changes that this device cannot apply: {why}. On another member, run: syncctl wait --for vault"
+            "The vault has changes that this device cannot apply: {why}"
         ));
     }
     if report.damaged > 0 {
@@ -274,10 +271,7 @@ pub(crate) fn warnings(report: &VaultReport, now: SystemTime) -> Vec<Warning> {
             "damaged or missing object",
             "damaged or missing objects",
         );
-        warnings.push(warning!(
-            VAULT_DAMAGED,
-            "Found {objects} in the vault; check it: syncctl vault check --read-data"
-        ));
+        warnings.push(warning!(VAULT_DAMAGED, "Found {objects} in the vault"));
     }
     warnings
 }

@@ -138,7 +138,7 @@ fn added_folders_follow_a_renamed_home_or_are_missing() -> Result<()> {
         "rm third; mv ../disk fourth; mv fourth/clients fourth/customers",
     )?;
     ben.start()?;
-    wait_for(&["is missing"], || {
+    wait_for(&["was moved or deleted"], || {
         Ok(ben.ctl(["--folder", "clients", "status"])?.stdout)
     })?;
     for args in [&["doctor"][..], &["wait", "--for", "in-sync", "--timeout", "3s"]] {

@@ -115,7 +115,7 @@ fn a_schedule_is_edited_period_by_period() -> Result<()> {
     let fields = format!("{fields}&upload.0.to=18:00");
     let slow = browser.send("/this-device", &fields.replace("=500", "=1"))?;
     ensure!(
-        slow.contains(r#"data-field="upload.0""#) && slow.contains("use Pause"),
+        slow.contains(r#"data-field="upload.0""#) && slow.contains("pause the folder"),
         "{slow}"
     );
     browser.answer("/this-device", &fields)?;

@@ -229,9 +229,7 @@ fn a_daemon_that_waits_for_its_missing_folder_shows_what_it_had() -> Result<()> 
         let away = anna.folder().with_file_name("away");
         fs::rename(anna.folder(), &away)?;
         anna.launch()?;
-        wait_for(&["is missing or was replaced"], || {
-            Ok(anna.ctl(["status"])?.stdout)
-        })?;
+        wait_for(&["was moved or deleted"], || Ok(anna.ctl(["status"])?.stdout))?;
         let browser = Browser::open(anna)?;
         wait_for(
             &["Last synced here</dt><dd>1 file, 4 B", "<dd>owner", &members],

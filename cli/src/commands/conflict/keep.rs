@@ -13,6 +13,7 @@ use super::{Named, is_copy, version, who};
 use crate::args::KeepArgs;
 use crate::client::Daemon;
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, unescape};
 use crate::ui::Ui;
 use crate::view::version::VersionJson;
@@ -105,7 +106,7 @@ fn render(
     }
     for version in given_up {
         lines.push(format!(
-            "Discarded the version by {}\nTo restore it: syncctl restore {} --version {}",
+            "Discarded the version by {}\nTo restore it: {SYNCCTL} restore {} --version {}",
             who(version),
             named.file_again(),
             version.id
@@ -159,7 +160,7 @@ fn choose<'n>(named: &'n Named, text: &OsStr) -> Result<&'n v1::ConflictVersion,
         ),
     };
     Err(failure.hint(format!(
-        "list the versions: syncctl conflict show {}",
+        "list the versions: {SYNCCTL} conflict show {}",
         named.again
     )))
 }

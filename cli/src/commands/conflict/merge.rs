@@ -13,6 +13,7 @@ use super::{Named, version, who};
 use crate::args::MergeArgs;
 use crate::client::{Channel, Conflicts, Daemon};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape};
 use crate::ui::Ui;
 
@@ -41,7 +42,9 @@ pub(super) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, wanted: MergeArgs) -> 
         );
         let failure = Failure::new(Exit::No, "NO_FILE", text);
         return Err(failure
-            .hint("choose a version: syncctl conflict keep PATH --version DEVICE")
+            .hint(format!(
+                "choose a version: {SYNCCTL} conflict keep PATH --version DEVICE"
+            ))
             .into());
     };
     if wanted.program.is_none() && !wanted.mark && has_own_program(daemon, &named).await? {
@@ -120,7 +123,9 @@ async fn finish(
                 "Cannot merge: the result is larger than 16 MiB",
             );
             return Err(failure
-                .hint("merge the file by hand, then run: syncctl conflict keep PATH")
+                .hint(format!(
+                    "merge the file by hand, then run: {SYNCCTL} conflict keep PATH"
+                ))
                 .into());
         }
         let copies = named.copies().filter(|_| is_merged);
@@ -152,7 +157,7 @@ fn say(ui: &mut Ui<'_>, named: &Named, touching: usize) -> Result<(), Stop> {
     ui.answer(&json, || {
         if is_merged {
             format!(
-                "Merged all versions of {path}\nTo undo: syncctl conflict unmerge {}",
+                "Merged all versions of {path}\nTo undo: {SYNCCTL} conflict unmerge {}",
                 named.file_again()
             )
         } else {
@@ -174,11 +179,11 @@ fn touch(named: &Named, touching: usize, is_marked: bool, lacks_ancestor: bool) 
     };
     let again = &named.again;
     let hint = if is_marked {
-        format!("edit the file, then: syncctl conflict keep {again}")
+        format!("edit the file, then: {SYNCCTL} conflict keep {again}")
     } else {
         text.push_str("; nothing was changed");
         format!(
-            "add --mark for conflict markers, or --with meld for a merge tool\ncompare the versions: syncctl conflict show {again}"
+            "add --mark for conflict markers, or --with meld for a merge tool\ncompare the versions: {SYNCCTL} conflict show {again}"
         )
     };
     Failure::new(Exit::No, "CHANGES_TOUCH", text).hint(hint)
@@ -194,13 +199,14 @@ async fn bytes(daemon: &Daemon, named: &Named, version: &v1::PathVersion) -> Res
             "Cannot merge the version by {}: it is too large, or no connected device has it",
             who(version)
         );
-        Failure::new(Exit::No, "NOT_AT_HAND", text).hint("choose a version: syncctl conflict keep PATH")
+        Failure::new(Exit::No, "NOT_AT_HAND", text)
+            .hint(format!("choose a version: {SYNCCTL} conflict keep PATH"))
     })
 }
 
 fn no_text(named: &Named) -> Failure {
     let text = format!("Cannot merge {}: not a text file", escape(&named.conflict.path));
-    Failure::new(Exit::No, "NO_TEXT", text).hint(
-        "choose a version: syncctl conflict keep PATH --version DEVICE\nor use a merge tool: --with PROGRAM",
-    )
+    Failure::new(Exit::No, "NO_TEXT", text).hint(format!(
+        "choose a version: {SYNCCTL} conflict keep PATH --version DEVICE\nor use a merge tool: --with PROGRAM"
+    ))
 }

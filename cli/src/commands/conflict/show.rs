@@ -13,11 +13,8 @@ use super::{ConflictJson, Named, render, who};
 use crate::client::Daemon;
 use crate::exit::Stop;
 use crate::text::layout::wrap;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
-
-/// What stands in place of a difference.
-const NOTHING_TO_SHOW: &str = "No diff: a version is binary, too large or unavailable.\nTo inspect it: \
-                               syncctl restore PATH --version V -o FILE\n";
 
 #[derive(Debug, Serialize)]
 struct ShownConflictJson {
@@ -113,7 +110,7 @@ fn describe(difference: &Difference, is_terminal: bool) -> Vec<u8> {
     }
     .into_bytes();
     match diff {
-        None => text.extend(NOTHING_TO_SHOW.as_bytes()),
+        None => text.extend(format!("No diff: a version is binary, too large or unavailable.\nTo inspect it: {SYNCCTL} restore PATH --version V -o FILE\n").bytes()),
         Some(diff) if diff.is_empty() => text.extend(b"No differences\n"),
         Some(diff) if is_terminal => {
             // What another device wrote must not steer this terminal.

@@ -95,6 +95,7 @@ fn finding(
         code: code.into().map_or("", Code::name).to_owned(),
         message: message.into(),
         fix: fix.to_owned(),
+        actions: Vec::new(),
     }
 }
 

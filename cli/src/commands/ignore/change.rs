@@ -12,6 +12,7 @@ use super::withdraw;
 use crate::args::Patterns;
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, queries};
 use crate::exit::Stop;
+use crate::text::program::{self, SYNCCTL};
 use crate::text::prose;
 use crate::ui::Ui;
 use crate::workflows::recorded;
@@ -124,7 +125,7 @@ pub(super) async fn remove(
     ui.answer(&json, || match changed {
         true => "Removed from the ignore list; rescanning the folder".to_owned(),
         false => format!(
-            "Nothing to do: {} has no such pattern; see: syncctl ignore list",
+            "Nothing to do: {} has no such pattern; see: {SYNCCTL} ignore list",
             whose(group)
         ),
     })
@@ -148,7 +149,7 @@ async fn send(
     let changed = daemon.call_on(CALL_TIMEOUT, call).await?.changed;
     let warnings = queries::status(daemon).await.unwrap_or_default().warnings;
     for warning in warnings.iter().filter(|it| it.code == Code::BAD_PATTERN) {
-        ui.warn(&prose(&warning.message));
+        ui.warn(&program::explain(&warning.parts()));
     }
     Ok(changed)
 }

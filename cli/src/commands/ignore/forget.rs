@@ -4,6 +4,7 @@ use p2p_sync_proto::reason;
 
 use crate::client::{Daemon, queries};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
 use crate::workflows::recorded::{RESETS, describe, list, reset};
@@ -21,8 +22,10 @@ pub(super) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, yes: bool) -> Result<(
             "Cannot forget {}: the folder has a vault, which may already have a copy",
             describe(&files.paths, files.total)
         );
-        let hint = "if the folder was never shared, delete the vault's files after: syncctl vault remove\n\
-                    otherwise delete them on the other devices: syncctl ignore withdraw PATH";
+        let hint = format!(
+            "if the folder was never shared, delete the vault's files after: {SYNCCTL} vault remove\n\
+                    otherwise delete them on the other devices: {SYNCCTL} ignore withdraw PATH"
+        );
         return Err(Failure::new(Exit::No, reason::HAS_VAULT, text).hint(hint).into());
     }
     if !files.can_reset {
@@ -30,7 +33,7 @@ pub(super) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, yes: bool) -> Result<(
             "Cannot forget {}: the folder has been shared, or is joining",
             describe(&files.paths, files.total)
         );
-        let hint = "to delete them on the other devices: syncctl ignore withdraw PATH";
+        let hint = format!("to delete them on the other devices: {SYNCCTL} ignore withdraw PATH");
         return Err(Failure::new(Exit::No, "ALREADY_SHARED", text).hint(hint).into());
     }
     let question = format!("Forget {}? {RESETS}", describe(&files.paths, files.total));

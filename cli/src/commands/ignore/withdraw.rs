@@ -9,6 +9,7 @@ use p2p_sync_proto::words::counted;
 use crate::client::{Channel, Daemon, place, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::escape;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::ui::confirm::confirm;
 use crate::workflows::recorded::{TIMEOUT, describe, remedy};
@@ -55,14 +56,11 @@ pub(super) async fn warn(daemon: &Daemon, ui: &mut Ui<'_>) {
     let files = preview(daemon, whole_folder(false)).await.unwrap_or_default();
     if files.undelivered > 0 {
         let listed = describe(&names(&files, |it| it.undelivered > 0), files.undelivered);
-        let remedy = remedy(
-            daemon,
-            if files.unsent > 0 {
-                "withdraw"
-            } else {
-                "withdraw PATH"
-            },
-        );
+        let remedy = remedy(if files.unsent > 0 {
+            "withdraw"
+        } else {
+            "withdraw PATH"
+        });
         ui.warn(&format!(
             "devices without this rule will wait for {listed}, which this device no longer sends{remedy}"
         ));
@@ -112,11 +110,11 @@ pub(super) async fn run(
     if files.total == 0 || !files.unmatched.is_empty() {
         let hint = if paths.is_empty() {
             warn(daemon, ui).await;
-            "name the files that another device has, or that are gone here: syncctl ignore withdraw [--missing] PATH"
+            format!("name files that others have, or add --missing: {SYNCCTL} ignore withdraw PATH")
         } else if files.missing > 0 {
-            "to include files that you have deleted here, add --missing"
+            "to include files that you have deleted here, add --missing".to_owned()
         } else {
-            "a file must have been synced here and be ignored now; see: syncctl ignore test PATH"
+            format!("a file must have been synced here and be ignored now; see: {SYNCCTL} ignore test PATH")
         };
         let at = files
             .unmatched
@@ -157,6 +155,6 @@ pub(super) async fn run(
     }
     let json = serde_json::json!({ "schema": "p2psync.ignore_withdraw/1", "total": done.withdrawn });
     ui.answer(&json, || {
-        format!("{text}; to erase a file's old versions too: syncctl purge FILE")
+        format!("{text}; to erase a file's old versions too: {SYNCCTL} purge FILE")
     })
 }

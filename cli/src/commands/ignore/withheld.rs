@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, MAX_RESPONSE, place};
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape};
 use crate::ui::Ui;
 
@@ -39,7 +40,7 @@ pub(super) async fn release(daemon: &Daemon, ui: &mut Ui<'_>, paths: &[OsString]
     let released = daemon.call_on(CALL_TIMEOUT, call).await?;
     if released.total == 0 && !paths.is_empty() {
         let failure = Failure::new(Exit::No, "NOT_WITHHELD", "Nothing is withheld there".to_owned());
-        return Err(failure.hint("see: syncctl ignore withheld; a path that is still ignored needs: syncctl ignore remove PATTERN").into());
+        return Err(failure.hint(format!("see: {SYNCCTL} ignore withheld; a path that is still ignored needs: {SYNCCTL} ignore remove PATTERN")).into());
     }
     answer(
         ui,

@@ -5,6 +5,7 @@ use qrcode::types::QrError;
 use qrcode::{EcLevel, QrCode};
 
 use crate::exit::{Exit, Failure};
+use crate::text::program::SYNCCTL;
 
 /// White on black, whatever colours the terminal has: a reader needs the light parts to be the light ones.
 const COLOURS: &str = "\x1b[38;5;231;48;5;16m";
@@ -15,7 +16,7 @@ const PLAIN: &str = "\x1b[0m";
 pub(super) fn draw(ticket: &str, with_colours: bool) -> Result<String, Failure> {
     let cannot = |e: QrError| {
         Failure::new(Exit::Software, "QR", format!("Cannot create a QR code: {e}"))
-            .hint("use a text ticket instead: syncctl invite create")
+            .hint(format!("use a text ticket instead: {SYNCCTL} invite create"))
     };
     // Capital letters take little more than half of the room, and a ticket may have them.
     let code =

@@ -17,6 +17,7 @@ use serde::Serialize;
 use super::event::{ItemJson, render};
 use crate::client::Daemon;
 use crate::exit::{Exit, Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{escape, when};
 use crate::ui::Ui;
 
@@ -79,7 +80,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
             _ => Exit::NoInput,
         };
         let text = format!("Cannot read {}: {e}", escape(path.as_os_str().as_bytes()));
-        Failure::new(exit, "IO", text).hint("to create a proof: syncctl ledger prove PATH -o FILE")
+        Failure::new(exit, "IO", text).hint(format!("to create a proof: {SYNCCTL} ledger prove PATH -o FILE"))
     })?;
     Ok(bytes)
 }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::file::{NewFile, check_absent};
 use crate::client::{Daemon, LedgerClient, place};
 use crate::exit::{Failure, Stop};
+use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, escape, shell, short, size};
 use crate::ui::Ui;
 
@@ -60,7 +61,7 @@ pub(super) async fn run(
     };
     ui.answer(&json, || {
         format!(
-            "Wrote a proof of item {} of event {} to {} ({})\nTo verify it: syncctl ledger check-proof {} --genesis {}",
+            "Wrote a proof of item {} of event {} to {} ({})\nTo verify it: {SYNCCTL} ledger check-proof {} --genesis {}",
             made.item,
 short(&made.event_id),
             escape(path),

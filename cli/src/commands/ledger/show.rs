@@ -9,6 +9,7 @@ use super::event::{EventJson, author, judged, kind, role_then, time};
 use crate::client::{CALL_TIMEOUT, Daemon, LedgerClient, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::layout::table;
+use crate::text::program::SYNCCTL;
 use crate::text::{counted, escape, hex, short};
 use crate::ui::Ui;
 use crate::view::role;
@@ -62,7 +63,9 @@ async fn genesis(daemon: &Daemon) -> Result<String, Failure> {
     let id = queries::status(daemon).await?.group_id;
     if id.is_empty() {
         let text = "This device is not in a group";
-        return Err(Failure::new(Exit::No, "NO_GROUP", text).hint("join a group: syncctl join TICKET"));
+        return Err(
+            Failure::new(Exit::No, "NO_GROUP", text).hint(format!("join a group: {SYNCCTL} join TICKET"))
+        );
     }
     Ok(id)
 }

@@ -14,6 +14,7 @@ use crate::args::EditArgs;
 use crate::client::{CALL_TIMEOUT, Channel, Daemon, Locks, folder_of, place, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::escape;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::view::lock::{one, what};
 
@@ -35,7 +36,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: EditArgs) -> Res
             "No program is given, and $EDITOR is not set",
         );
         return Err(failure
-            .hint(format!("name one: syncctl edit {again} -- PROGRAM"))
+            .hint(format!("name one: {SYNCCTL} edit {again} -- PROGRAM"))
             .into());
     };
     let path = resource(daemon, &args.path).await?;
@@ -47,7 +48,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: EditArgs) -> Res
         .await
         .map_err(|stop| match stop {
             Stop::Failed(failure) if failure.reason == reason::LOCKED => failure
-                .hint(format!("wait for the lock: syncctl edit --wait 10m {again}"))
+                .hint(format!("wait for the lock: {SYNCCTL} edit --wait 10m {again}"))
                 .into(),
             other => other,
         })?;
@@ -63,7 +64,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: EditArgs) -> Res
     } else {
         let text = match lock.note == note {
             true => format!(
-                "{} may still be open, so it stays locked; when you are done: syncctl unlock {again}",
+                "{} may still be open, so it stays locked; when you are done: {SYNCCTL} unlock {again}",
                 what(&lock)
             ),
             false => format!(

@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::client::{CALL_TIMEOUT, Daemon, place};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::counted;
+use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 
 #[derive(Debug, Serialize)]
@@ -30,7 +31,9 @@ pub(super) async fn unlock(daemon: &Daemon, ui: &mut Ui<'_>, typed: &OsString) -
             "No outdated file is read-only at this path",
         );
         return Err(failure
-            .hint("list such files, and locks: syncctl status; syncctl locks")
+            .hint(format!(
+                "list such files, and locks: {SYNCCTL} status; {SYNCCTL} locks"
+            ))
             .into());
     }
     let json = UnlockedJson {

@@ -3,13 +3,14 @@
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
-use p2p_sync_proto::findings::{Code, Kind, sentence};
+use p2p_sync_proto::findings::{Code, Kind};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::{FolderState, Progress};
-pub(crate) use p2p_sync_proto::words::state;
-use p2p_sync_proto::words::{mass_change, typed_device, undo_command};
+
+use p2p_sync_proto::words::{mass_change, typed_device, undo_id};
 
 use crate::client::queries;
+use crate::text::program::{self, SYNCCTL};
 use crate::text::{counted, escape, number, prose, short, span, when};
 use crate::view::progress::{lack, left, limit, speed, standing};
 use crate::view::reach::{host_port, ways};
@@ -27,6 +28,10 @@ const MAX_ADDRESSES: usize = 3;
 const MAX_LEFT_OUT: usize = 5;
 /// Devices whose lack is shown.
 const MAX_LACKING: usize = 3;
+
+pub(super) fn state(status: &v1::Status) -> String {
+    p2p_sync_proto::words::state(status, program::selected().as_deref())
+}
 
 /// The answers that complete the status.
 #[derive(Debug, Clone, Copy, Default)]
@@ -116,10 +121,10 @@ fn merges(merges: &[v1::Merge]) -> Vec<String> {
     for merge in merges.iter().take(MAX_MERGES) {
         let time = merge.time.map(when::local).unwrap_or_default();
         lines.push(format!("{}: {}, {time}", escape(&merge.path), merge.summary()));
-        lines.extend(merge.undo_command().map(|command| format!("to undo: {command}")));
+        lines.extend(merge.undo().map(|it| it.line(program::selected().as_deref())));
     }
     if merges.len() > MAX_MERGES {
-        lines.push("for earlier merges see: syncctl log".to_owned());
+        lines.push(format!("for earlier merges see: {SYNCCTL} log"));
     }
     lines
 }
@@ -132,10 +137,13 @@ fn applied(changes: &[v1::MassChange]) -> Vec<String> {
         let typed = typed_device(&device.name, short(&device.id));
         let time = change.time.map(when::local).unwrap_or_default();
         lines.push(format!("{}, {time}", mass_change(change)));
-        lines.push(format!("to undo: {}", undo_command(&typed, change.change)));
+        lines.push(format!(
+            "to undo: {SYNCCTL} undo {}",
+            undo_id(&typed, change.change)
+        ));
     }
     if changes.len() > MAX_MERGES {
-        lines.push("for earlier changes see: syncctl status --json".to_owned());
+        lines.push(format!("for earlier changes see: {SYNCCTL} status --json"));
     }
     lines
 }
@@ -219,7 +227,7 @@ fn backlogs(progress: &Progress, folder: &v1::FolderStatus) -> Vec<String> {
     let more = lines.len().saturating_sub(MAX_LACKING);
     if more > 0 {
         lines.truncate(MAX_LACKING);
-        lines.push(format!("{} more: syncctl progress", number(more as u64)));
+        lines.push(format!("{} more: {SYNCCTL} progress", number(more as u64)));
     }
     lines.extend(standing(progress));
     lines
@@ -242,16 +250,14 @@ fn finding_lines<'a>(findings: impl Iterator<Item = &'a v1::Finding>) -> Vec<Str
             None => codes.push((finding, 0)),
         }
     }
+    let text = |it: &v1::Finding| prose(&program::with_actions(&it.message, &it.actions));
     let lines = codes.into_iter().map(|(finding, more)| match more {
         // Its fix is to read the next row.
         _ if finding.code == Code::PATH_STUCK => prose(&finding.message),
-        0 => prose(&sentence(finding)),
-        more => format!(
-            "{} (and {more} more like this: syncctl doctor)",
-            prose(&sentence(finding))
-        ),
+        0 => text(finding),
+        more => format!("{} (and {more} more like this: {SYNCCTL} doctor)", text(finding)),
     });
-    at_most(lines.collect(), "kinds: syncctl doctor")
+    at_most(lines.collect(), &format!("kinds: {SYNCCTL} doctor"))
 }
 
 /// Returns one line for each cause for which paths are stuck.
@@ -273,13 +279,13 @@ fn stuck(folder: &v1::FolderStatus) -> Vec<String> {
             ),
         }
     });
-    let mut lines = at_most(lines.collect(), "causes: syncctl status --json");
+    let mut lines = at_most(lines.collect(), &format!("causes: {SYNCCTL} status --json"));
     let unnamed = folder.stuck_total.saturating_sub(folder.stuck.len() as u64);
     if unnamed > 0 {
         lines.push(format!("and {} more", number(unnamed)));
     }
     if !lines.is_empty() {
-        lines.push("for details: syncctl why PATH".to_owned());
+        lines.push(format!("for details: {SYNCCTL} why PATH"));
     }
     lines
 }
@@ -292,7 +298,7 @@ fn left_out(dirs: &[Vec<u8>]) -> Option<String> {
     if more > 0 {
         shown.push(format!("{more} more"));
     }
-    (!shown.is_empty()).then(|| format!("{}; see: syncctl choose", shown.join(", ")))
+    (!shown.is_empty()).then(|| format!("{}; see: {SYNCCTL} choose", shown.join(", ")))
 }
 
 fn at_most(mut lines: Vec<String>, what: &str) -> Vec<String> {
@@ -315,7 +321,7 @@ fn group(status: &v1::Status) -> String {
         return "unknown until the folder has started".to_owned();
     }
     if status.group_id.is_empty() {
-        return "none yet; join one: syncctl join TICKET".to_owned();
+        return format!("none yet; join one: {SYNCCTL} join TICKET");
     }
     let id = escape(short(&status.group_id).as_bytes());
     if status

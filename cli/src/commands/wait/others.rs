@@ -14,6 +14,7 @@ use p2p_sync_proto::v1::{Elsewhere, FolderState, Holds, Progress, SettleRequest}
 use super::{Met, daemon};
 use crate::client::{Channel, queries};
 use crate::exit::{Exit, Failure};
+use crate::text::program::{self, SYNCCTL};
 use crate::text::{counted, prose};
 use crate::view::progress::{is_nobody_whole, lack, names};
 
@@ -71,7 +72,7 @@ async fn until_delivered(channel: Channel, missing: &RefCell<String>) -> Result<
         let message = tokio::select! {
             message = stream.message() => message?,
             () = tokio::time::sleep(LOCAL_ONLY_GRACE), if !local_only.is_empty() => {
-                let hint = "move the files out of the folder, or ignore them: syncctl ignore add PATTERN";
+                let hint = format!("move the files out of the folder, or ignore them: {SYNCCTL} ignore add PATTERN");
                 return Err(Failure::new(Exit::No, "LOCAL_ONLY", local_only).hint(hint));
             }
         };
@@ -86,7 +87,7 @@ async fn until_delivered(channel: Channel, missing: &RefCell<String>) -> Result<
             return Ok(progress);
         }
         missing.replace(what_is_missing(&progress));
-        local_only = progress.local_only;
+        local_only = progress.local_only_parts().text(program::selected().as_deref());
     }
 }
 
@@ -96,29 +97,33 @@ fn in_vain(progress: &Progress) -> Option<Failure> {
     match progress.state() {
         FolderState::Failed => {
             return no("FOLDER_FAILED", "Sync has stopped after an error")
-                .map(|it| it.hint("see: syncctl status"));
+                .map(|it| it.hint(format!("see: {SYNCCTL} status")));
         }
         FolderState::Paused => {
-            return no("PAUSED", "Sync is paused").map(|it| it.hint("to continue: syncctl resume"));
+            return no("PAUSED", "Sync is paused")
+                .map(|it| it.hint(format!("to continue: {SYNCCTL} resume")));
         }
         FolderState::Removed => {
             return no(
                 "REMOVED",
                 "This device is no longer a member, so its changes are not synced",
             )
-            .map(|it| it.hint("to rejoin: syncctl join TICKET"));
+            .map(|it| it.hint(format!("to rejoin: {SYNCCTL} join TICKET")));
         }
         _ => {}
     }
     if progress.elsewhere() == Elsewhere::Alone {
         return no("ALONE", "The folder is not shared with any other device")
-            .map(|it| it.hint("invite another device: syncctl invite create"));
+            .map(|it| it.hint(format!("invite another device: {SYNCCTL} invite create")));
     }
     if progress.held > 0 && progress.unpublished == 0 {
         let files = counted(progress.held, "local file differs", "local files differ");
         let text = format!("{files} from the group's and will not sync until you choose");
-        return no("JOIN_HELD", &text)
-            .map(|it| it.hint("choose: syncctl join --keep-both, or syncctl join --prefer-group"));
+        return no("JOIN_HELD", &text).map(|it| {
+            it.hint(format!(
+                "choose: {SYNCCTL} join --keep-both, or {SYNCCTL} join --prefer-group"
+            ))
+        });
     }
     None
 }
@@ -133,7 +138,7 @@ fn describe(progress: &Progress) -> String {
     let mut text = match unread.fold(progress.differing, u64::saturating_add) {
         0 => format!("{have} {} up to date", verb(best)),
         paths => format!(
-            "All changes were sent to {have}, but {}; see: syncctl status",
+            "All changes were sent to {have}, but {}; see: {SYNCCTL} status",
             counted(paths, "path differs", "paths differ")
         ),
     };
@@ -150,7 +155,7 @@ fn describe(progress: &Progress) -> String {
 fn what_is_missing(progress: &Progress) -> String {
     match progress.elsewhere() {
         Elsewhere::NobodyConnected => "no other device is connected".to_owned(),
-        _ if !progress.local_only.is_empty() => prose(&progress.local_only),
+        _ if !progress.local_only.is_empty() => program::explain(&progress.local_only_parts()),
         _ if progress.unpublished > 0 => {
             let changes = counted(progress.unpublished, "change", "changes");
             format!("{changes} waiting to be sent")

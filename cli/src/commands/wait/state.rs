@@ -8,6 +8,7 @@ use p2p_sync_proto::v1::watch_response::Change;
 
 use crate::client::{Channel, Client};
 use crate::exit::{Exit, Failure};
+use crate::text::program::{self, SYNCCTL};
 use crate::view::is_ejected;
 
 /// What is waited for.
@@ -54,26 +55,30 @@ pub(super) fn hopeless(condition: Condition, status: &v1::Status) -> Option<Fail
     let refused = status.warning(Code::JOIN_FAILED);
     let (reason, text, hint) = match (folder.state(), condition) {
         (v1::FolderState::Starting, Condition::InSync) => {
-            let text = refused?.message.clone();
-            ("JOIN_FAILED", text, "see: syncctl status")
+            let text = refused?.parts().text(program::selected().as_deref());
+            ("JOIN_FAILED", text, format!("see: {SYNCCTL} status"))
         }
         (v1::FolderState::Failed, _) => {
             let text = format!("Sync has stopped: {}", folder.failure);
-            ("FOLDER_FAILED", text, "see: syncctl status")
+            ("FOLDER_FAILED", text, format!("see: {SYNCCTL} status"))
         }
         (v1::FolderState::Removed, _) => {
             let text = "This device is no longer a member of the group".to_owned();
-            ("REMOVED", text, "ask for a new ticket, then: syncctl join TICKET")
+            (
+                "REMOVED",
+                text,
+                format!("ask for a new ticket, then: {SYNCCTL} join TICKET"),
+            )
         }
         (v1::FolderState::Paused, Condition::InSync) if is_ejected(status) => (
             "PAUSED",
             "The folder is ejected".to_owned(),
-            "mount its disk again, or if it is still mounted: syncctl resume",
+            format!("mount its disk again, or if it is still mounted: {SYNCCTL} resume"),
         ),
         (v1::FolderState::Paused, Condition::InSync) => (
             "PAUSED",
             "Sync is paused".to_owned(),
-            "to continue: syncctl resume",
+            format!("to continue: {SYNCCTL} resume"),
         ),
         _ => return None,
     };

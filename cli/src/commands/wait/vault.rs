@@ -15,6 +15,7 @@ use super::state::{Condition, hopeless};
 use super::{Met, daemon};
 use crate::client::{Channel, Client, Vaults};
 use crate::exit::{Exit, Failure};
+use crate::text::program::SYNCCTL;
 use crate::text::{counted, escape, prose};
 use crate::view::vault;
 
@@ -66,10 +67,10 @@ pub(super) async fn wait(channel: Channel, missing: &RefCell<String>) -> Result<
                         prose(&error)
                     );
                     return Err(Failure::new(Exit::No, "VAULT_INCOMPLETE", text.trim_end())
-                        .hint("see: syncctl status"));
+                        .hint(format!("see: {SYNCCTL} status")));
                 }
                 text += &format!(
-                    "; {} not synced yet, see: syncctl status",
+                    "; {} not synced yet, see: {SYNCCTL} status",
                     counted(needed, "path is", "paths are")
                 );
             }

@@ -74,6 +74,7 @@ pub(crate) fn sample() -> Progress {
         ],
         elsewhere: v1::Elsewhere::NotYet.into(),
         local_only: String::new(),
+        local_only_explanation: None,
         differing: 0,
         awaiting: 0,
     }

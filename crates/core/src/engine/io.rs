@@ -28,7 +28,7 @@ use std::sync::Arc;
 pub use self::command::{Command, JoinChoice, Reply};
 pub use self::config::{DELETE_GUARD, EngineConfig};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
-pub use self::error::{CommandError, RefusedBy};
+pub use self::error::{CommandError, NextStep, RefusedBy};
 pub use self::folder_command::{
     CopyCheck, EvictionReport, ExcludeRequest, FolderCommand, OverrideOutcome, OverrideReport,
     SelectionError, WithdrawalReport,

@@ -65,7 +65,7 @@ impl Speed {
         let speed = Self((number * bits / 8.0).round() as u64);
         if speed < LOWEST {
             return Err(format!(
-                "{text:?} is too slow: the minimum is {LOWEST}; to stop transfers, run: syncctl pause"
+                "{text:?} is too slow: the minimum is {LOWEST}; to stop transfers, pause the folder"
             ));
         }
         Ok(speed)
@@ -145,7 +145,7 @@ mod tests {
             ("-1MB/s", "not a speed"),
             ("1.2.3MB/s", "not a speed"),
             ("10kB/s", "too slow"),
-            ("0MB/s", "syncctl pause"),
+            ("0MB/s", "pause the folder"),
         ] {
             let error = Speed::parse(text).unwrap_err();
             assert!(error.contains(hint), "{text}: {error}");

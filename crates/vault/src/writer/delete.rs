@@ -41,7 +41,7 @@ pub(super) fn refused<T>(why: impl Into<String>) -> Result<T, Error> {
 
 fn irreparable<T>(id: ObjectId) -> Result<T, Error> {
     refused(format!(
-        "An object is damaged; give it up with: syncctl vault check --forget {id}"
+        "An object is damaged; a vault check with --forget {id} gives it up"
     ))
 }
 
@@ -172,9 +172,7 @@ impl Writer {
         self.check_authority(source)?;
         let mut faults = self.index.faults()?.into_iter();
         let Some((id, is_missing, _)) = faults.find(|(id, ..)| path.ends_with(&id.to_string())) else {
-            return refused(
-                "No damaged or missing object has this path; list them with: syncctl vault check",
-            );
+            return refused("No damaged or missing object has this path; a vault check lists them");
         };
         // It may be readable again.
         self.evacuate(source, &[id], &|_| true, false)?;

@@ -105,7 +105,7 @@ impl Writer {
     /// Storage that has refused a deletion is tried again on request, and monthly.
     fn check_prunable(&self, source: &dyn Source, mode: Prune) -> Result<(), Error> {
         if !self.holds(source)?.is_empty() {
-            return refused("The vault keeps everything; to change that: syncctl vault prune --keep default");
+            return refused("The vault keeps everything; to change that, prune with --keep default");
         }
         let refused_ms = self.index.get("refused")?.map(i64::cast_unsigned);
         if mode != Prune::Now && refused_ms.is_some_and(|ms| self.observed_ms < ms + PERIOD_MS) {

@@ -4,6 +4,8 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, LOCATION};
 use axum::http::{HeaderValue, Response, StatusCode};
 use maud::Markup;
+use p2p_sync_proto::action;
+use p2p_sync_proto::v1::Explanation;
 use tonic::Code;
 
 /// The error response to a request.
@@ -27,6 +29,12 @@ impl Refusal {
     }
 }
 
+/// Returns the text of an error, without its references to commands that only show more.
+pub(crate) fn error_text(status: &tonic::Status) -> String {
+    let Explanation { sentence, actions } = Explanation::of(status);
+    action::text(&sentence, actions.iter().filter(|it| !it.is_reference), None)
+}
+
 impl From<tonic::Status> for Refusal {
     fn from(status: tonic::Status) -> Self {
         let code = match status.code() {
@@ -37,7 +45,7 @@ impl From<tonic::Status> for Refusal {
             Code::Unavailable | Code::DeadlineExceeded => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        Self::new(code, status.message())
+        Self::new(code, error_text(&status))
     }
 }
 

@@ -310,14 +310,14 @@ fn lists_stuck(folder: &v1::FolderStatus) -> bool {
 fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     let shown = folder.stuck.iter().take(MAX_ROWS);
     let more = folder.stuck_total.saturating_sub(shown.len() as u64);
-    let has_no_source = |stuck: &v1::StuckPath| stuck.reason.starts_with("no connected device has");
+
     let row = |stuck: &v1::StuckPath| {
         let link = |to: &str| link(to, "path", &stuck.path);
         let content = html! {
             a href=(link(&visitor.at("/file"))) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes())))
         };
         let ignore = html! {
-            @if has_no_source(stuck) { (visitor.form(&link(IGNORE_PATH), &html! { button.quiet { "Ignore on this device" } })) }
+            @if stuck.has_no_source { (visitor.form(&link(IGNORE_PATH), &html! { button.quiet { "Ignore on this device" } })) }
         };
         ui::row(&ui::tile(Mood::Look, "file"), &content, &ignore)
     };
@@ -325,7 +325,7 @@ fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
         @if lists_stuck(folder) {
             section.attention #stuck {
                 h2 { (counted(folder.stuck_total, "item is not synced", "items are not synced")) }
-                @if shown.clone().any(has_no_source) {
+                @if shown.clone().any(|it| it.has_no_source) {
                     p { "A file arrives when a device that has it is online and not paused. If no device has it any more, the change is usually cancelled once all are online, unless one has a vault." }
                 }
                 ul.rows { @for stuck in shown { (row(stuck)) } }
@@ -374,6 +374,7 @@ mod tests {
         let warning = v1::Warning {
             code: code.to_owned(),
             message: message.to_owned(),
+            explanation: None,
         };
         now.overview
             .findings
@@ -420,6 +421,7 @@ mod tests {
         folder.path = evil.into();
         folder.stuck_total = 1;
         folder.stuck.push(v1::StuckPath {
+            has_no_source: false,
             path: evil.into(),
             reason: evil.to_owned(),
         });

@@ -1,7 +1,7 @@
 //! Presents a folder's findings, each with a button that leads to its remedy.
 
 use maud::{Markup, html};
-use p2p_sync_proto::findings::{Code, Entry, Kind, is_about_absence, sentence};
+use p2p_sync_proto::findings::{Code, Entry, Kind, is_about_absence};
 use p2p_sync_proto::v1::{self, FailureKind};
 use p2p_sync_proto::words::{counted, escape_line};
 
@@ -52,21 +52,17 @@ pub(crate) fn finding(
             .filter(|(to, _)| *to != "/" || title.is_some()),
     };
     let mood = mood(finding);
-    let text = match remedy {
-        // The daemon counts attempts, so one new file can be several changes.
-        _ if finding.code == Code::CHANGES_REJECTED
-            && let Some((_, why)) = finding.message.split_once(": ") =>
-        {
-            format!("Changes made here are not sent, because {why}")
-        }
-        _ if finding.code == Code::LOCKS_UNAVAILABLE => {
-            format!("{}. You can still edit files that need no lock.", finding.message)
-        }
-        Some((to, _)) if to == DEVICE || finding.fix.contains("syncctl ") => finding.message.clone(),
-        // Such a message ends with its own advice.
-        _ if failure == Some(FailureKind::Temporary) => finding.message.clone(),
-        _ => sentence(finding),
+    let text = match finding.code == Code::LOCKS_UNAVAILABLE {
+        true => format!("{}. You can still edit files that need no lock.", finding.message),
+        false => finding.message.clone(),
     };
+    // The device's settings explain themselves, and a temporary failure ends with its own advice.
+    let needs_advice = remedy.is_none_or(|(to, _)| to != DEVICE) && failure != Some(FailureKind::Temporary);
+    let has_view = Entry::of(&finding.code).button.is_some();
+    let actions = finding
+        .actions
+        .iter()
+        .filter(|it| needs_advice && (it.arguments.is_empty() || !has_view));
     let button = html! {
         @if let Some((to, label)) = remedy {
             a.button.quiet[mood != Mood::Look] href=(if to == DEVICE { to.to_owned() } else { visitor.at(to) }) { (label) }
@@ -74,7 +70,11 @@ pub(crate) fn finding(
             a.button.quiet href=(manual::link(visitor, "troubleshooting.md#status-warnings")) { "Help" }
         }
     };
-    row(title, mood, &escape_line(text.as_bytes()), &button)
+    let content = html! {
+        @if let Some(title) = title { strong { (title) } }
+        p.text { (ui::message(&escape_line(text.as_bytes()))) (ui::actions(actions)) }
+    };
+    ui::row(&ui::tile(mood, mood.icon()), &content, &button)
 }
 
 /// Returns a banner about undone edits. Sync works, but the user may still think that they were saved.
@@ -90,14 +90,6 @@ pub(crate) fn reverted(visitor: &Visitor, folder: Option<&str>, now: &Now) -> Ma
             }
         }
     }
-}
-
-fn row(folder: Option<&str>, mood: Mood, text: &str, button: &Markup) -> Markup {
-    let content = html! {
-        @if let Some(folder) = folder { strong { (folder) } }
-        p.text { (ui::message(text)) }
-    };
-    ui::row(&ui::tile(mood, mood.icon()), &content, button)
 }
 
 /// Returns the section with these rows; nothing if there are none. Those about offline devices are not urgent.
@@ -117,17 +109,13 @@ mod tests {
     #[test]
     fn a_command_is_dropped_only_if_a_button_replaces_it() {
         let shown = |code: &str| {
-            let warning = v1::Warning {
+            let conflicts = v1::Finding {
                 code: code.to_owned(),
-                message: "2 conflicts; to resolve, run: syncctl conflict".to_owned(),
+                message: "2 conflicts".to_owned(),
+                actions: Code::CONFLICTS.actions(),
+                ..v1::Finding::default()
             };
-            finding(
-                &Visitor::default(),
-                None,
-                &p2p_sync_proto::findings::of_warning(&warning),
-                FailureKind::Unspecified,
-            )
-            .0
+            finding(&Visitor::default(), None, &conflicts, FailureKind::Unspecified).0
         };
         assert!(shown("CONFLICTS").contains(">2 conflicts</p>"));
         assert!(shown("UNKNOWN").contains("syncctl conflict"));

@@ -366,7 +366,7 @@ impl Standing {
                     dt { "Last attempt" }
                     dd {
                         @if let Some(at) = error.time { (time::recent(at)) ", " }
-                        @if error.message.contains("Connection refused") { "p2p-sync was not running at its address" } @else { "could not connect" }
+                        "could not connect"
                     }
                 }
                 (more)

@@ -91,7 +91,7 @@ pub(crate) fn edited(device: &dyn FolderSource, form: &Query) -> Result<Vec<v1::
             .into_iter()
             .chain([(text.clone(), name.to_owned())])
         {
-            let refused = |why: String| invalid(&field, why.replace("run: syncctl pause", "use Pause"));
+            let refused = |why: String| invalid(&field, why);
             device.check_limit(&rule).map_err(refused)?;
         }
         let before = Some(form.text(&original(name))).filter(|it| !it.is_empty());

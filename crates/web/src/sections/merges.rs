@@ -37,7 +37,7 @@ pub(crate) fn undo_button(visitor: &Visitor, merge: &v1::Merge) -> Markup {
         merge.version.as_bytes(),
     );
     html! {
-        @if merge.undo_command().is_some() {
+        @if merge.undo().is_some() {
             (visitor.form(&action, &html! { button.quiet { "Undo merge" } }))
         }
     }

@@ -131,7 +131,7 @@ pub(crate) fn sentence(change: &Change) -> Sentence<'_> {
 fn put_sentence(put: &v1::PutItem, origin: Option<Origin>) -> Sentence<'_> {
     let is_restore = origin == Some(Origin::Restore);
     if let Some(merge) = &put.merge {
-        return Sentence(String::new(), &merge.path, format!(": {}", merge.sentence()));
+        return Sentence(String::new(), &merge.path, format!(": {}", merge.summary()));
     }
     let moved = format!("moved {} to ", escape(&put.moved_from));
     let (verb, more) = match put.kind() {

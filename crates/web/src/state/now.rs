@@ -166,7 +166,7 @@ impl Now {
 
     /// Returns "Waiting for DEVICE" if the folder has accepted the offer of an offline device.
     pub(crate) fn queued_join(&self) -> Option<&str> {
-        Some(self.finding(Code::JOIN_QUEUED)?.message.rsplit_once(": ")?.0)
+        Some(&self.finding(Code::JOIN_QUEUED)?.message)
     }
 
     pub(crate) fn details(&self, progress: &v1::DeviceProgress) -> Option<&v1::PeerDetails> {

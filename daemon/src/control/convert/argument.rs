@@ -7,6 +7,7 @@ use p2p_sync_core::engine::JoinChoice;
 use p2p_sync_core::ledger::Person;
 use p2p_sync_core::ticket::Ticket;
 pub(in crate::control) use p2p_sync_daemon_api::argument::rel_path;
+use p2p_sync_proto::action::{here, suggest};
 use p2p_sync_proto::{reason, v1};
 use tonic::Status;
 
@@ -24,8 +25,9 @@ pub(in crate::control) fn invite_terms(
 ) -> Result<InviteTerms, Status> {
     let role = role(request.role)?.unwrap_or(Role::Editor);
     if role == Role::Owner {
-        return Err(bad_argument(
-            "A device cannot join as an owner; promote it afterwards: syncctl member role DEVICE owner",
+        return Err(suggest(
+            bad_argument("A device cannot join as an owner"),
+            [here("promote it afterwards", "member role DEVICE owner")],
         ));
     }
     let expires = match &request.valid_for {

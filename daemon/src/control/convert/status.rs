@@ -6,6 +6,7 @@ use p2p_sync_proto::v1;
 use super::device::{named, optional_role, own_device};
 use super::{path_bytes, why};
 use crate::sync::api::StatusSnapshot;
+use crate::sync::api::Warning;
 use p2p_sync_daemon_transfer::bandwidth::{LimitsNow, Speed};
 
 /// Returns a snapshot as a message.
@@ -67,7 +68,7 @@ pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
         bytes_needed: engine.bytes_needed,
         conflicts: engine.conflicts,
         join_held: engine.join_held,
-        failure: snapshot.failure.clone().unwrap_or_default(),
+        failure: snapshot.failure_text(),
         deletions_held: engine.deletions_held,
         stuck,
         stuck_total,
@@ -85,14 +86,21 @@ pub(super) fn folder(snapshot: &StatusSnapshot) -> v1::FolderStatus {
     }
 }
 
+impl Warning {
+    pub(in crate::control) fn to_proto(&self) -> v1::Warning {
+        v1::Warning {
+            code: self.code.to_owned(),
+            message: self.text(),
+            explanation: Some(v1::Explanation {
+                sentence: self.message.clone(),
+                actions: self.actions.clone(),
+            }),
+        }
+    }
+}
+
 pub(super) fn warnings(snapshot: &StatusSnapshot) -> Vec<v1::Warning> {
-    let warnings = snapshot.all_warnings().into_iter();
-    warnings
-        .map(|warning| v1::Warning {
-            code: warning.code.to_owned(),
-            message: warning.message,
-        })
-        .collect()
+    snapshot.all_warnings().iter().map(Warning::to_proto).collect()
 }
 
 fn count(n: usize) -> u32 {
@@ -101,16 +109,19 @@ fn count(n: usize) -> u32 {
 
 /// Returns the state that `syncctl status` shows, as one line for the service manager.
 pub(crate) fn summary(snapshot: &StatusSnapshot) -> String {
-    p2p_sync_proto::words::state(&v1::Status {
-        folder: Some(v1::FolderStatus {
-            state: folder_state(snapshot).into(),
-            failure: snapshot.failure.clone().unwrap_or_default(),
-            unread: snapshot.unread,
-            ..v1::FolderStatus::default()
-        }),
-        peers: Some(peer_counts(snapshot)),
-        ..v1::Status::default()
-    })
+    p2p_sync_proto::words::state(
+        &v1::Status {
+            folder: Some(v1::FolderStatus {
+                state: folder_state(snapshot).into(),
+                failure: snapshot.failure_text(),
+                unread: snapshot.unread,
+                ..v1::FolderStatus::default()
+            }),
+            peers: Some(peer_counts(snapshot)),
+            ..v1::Status::default()
+        },
+        None,
+    )
 }
 
 /// Returns the speeds in force as a message; `None` if there are none.

@@ -85,6 +85,7 @@ fn what_needs_a_look_becomes_a_warning() {
     snapshot.engine.stuck_count = 1;
     snapshot.watcher_degraded = Some("limit reached".into());
     snapshot.warnings = vec![Warning {
+        actions: Vec::new(),
         code: "MORE",
         message: "more".into(),
     }];

@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use p2p_sync_core::engine::{Cause, JoinCounts, LOCAL_ONLY, RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS};
+use p2p_sync_core::engine::{
+    Cause, JoinCounts, LEFTOVER, LOCAL_ONLY, NO_SOURCE, QUARANTINE_HELD, RECEIVE_ONLY_LOCAL,
+    SEND_ONLY_DIFFERS,
+};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::action::{self, advice, here};
 use p2p_sync_proto::v1;
 
 use super::device::named;
@@ -17,11 +21,16 @@ const MAX_STUCK: usize = 100;
 pub(in crate::control) fn stuck(snapshot: &StatusSnapshot) -> (Vec<v1::StuckPath>, u64) {
     let engine = &snapshot.engine;
     let all = engine.stuck.iter().chain(&snapshot.unreadable);
-    let list = all.take(MAX_STUCK).map(|(path, reason)| v1::StuckPath {
+    let list = all.take(MAX_STUCK).map(stuck_path);
+    (list.collect(), engine.stuck_count + snapshot.unreadable_count)
+}
+
+pub(in crate::control) fn stuck_path((path, reason): &(RelPath, String)) -> v1::StuckPath {
+    v1::StuckPath {
         path: path.as_bytes().to_vec(),
         reason: reason.clone(),
-    });
-    (list.collect(), engine.stuck_count + snapshot.unreadable_count)
+        has_no_source: reason == NO_SOURCE,
+    }
 }
 
 /// Returns what a joiner's files turned out to be as a message.
@@ -60,7 +69,7 @@ pub(in crate::control) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::
         removal: report.removal,
         present: report.present,
         paused: report.paused,
-        failure: names.failure.clone().unwrap_or_default(),
+        failure: names.failure_text(),
         author: report.author.map(named),
         copies: bytes(report.copies),
         copy_of: report
@@ -134,22 +143,30 @@ pub(in crate::control) fn why(answer: WhyAnswer, names: &StatusSnapshot) -> v1::
         (None, Cause::JoinHeld) => v1::PathCause::JoinHeld,
     };
     response.cause = cause.into();
-    response.hint = hint(&response.reason).to_owned();
-    response
+    with_actions(response)
 }
 
 fn duration(time: Duration) -> Option<prost_types::Duration> {
     time.try_into().ok()
 }
 
-/// Returns the hint for a reason that `why` gives; empty if the client's own applies.
-fn hint(reason: &str) -> &'static str {
-    match reason {
-        WITHHELD_REASON => "to publish it: syncctl ignore release PATH",
-        SEND_ONLY_DIFFERS => "to undo the other devices' changes: syncctl override",
-        RECEIVE_ONLY_LOCAL => "move it out of the folder, or change the mode to send-receive",
-        _ => "",
-    }
+/// Adds the actions for one of the engine's fixed reasons. Without any, the client's own hint applies.
+fn with_actions(mut response: v1::WhyResponse) -> v1::WhyResponse {
+    response.actions = match response.reason.as_str() {
+        WITHHELD_REASON => vec![here("to publish it", "ignore release PATH")],
+        SEND_ONLY_DIFFERS => vec![here("to undo the other devices' changes", "override")],
+        RECEIVE_ONLY_LOCAL => vec![advice(
+            "move it out of the folder, or change the mode to send-receive",
+        )],
+        LEFTOVER => vec![here("choose with", "leftovers")],
+        QUARANTINE_HELD => vec![
+            here("choose with", "quarantine accept PATH"),
+            here("or", "quarantine drop PATH"),
+        ],
+        _ => Vec::new(),
+    };
+    response.hint = action::text("", &response.actions, None);
+    response
 }
 
 #[cfg(test)]

@@ -4,7 +4,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use p2p_sync_core::engine::RecoveryStatus;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::action::advice;
 use p2p_sync_proto::findings::{Code, of_warning};
+use p2p_sync_proto::v1::Severity;
 use p2p_sync_proto::v1::{self, Finding, PeerState, RelayState};
 use p2p_sync_proto::words::{counted, device_text, listed, span};
 
@@ -12,6 +14,7 @@ use super::Check;
 use crate::control::convert::named;
 use crate::sync::api::StatusSnapshot;
 use crate::sync::api::other_members;
+use crate::sync::api::{Warning, warning};
 use crate::sync::health::{PausedDevices, Report, VaultReport};
 use p2p_sync_daemon_support::address::host_port;
 
@@ -53,7 +56,6 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
                     "No other device is connected, so changes stay on this one: {}",
                     listed(offline.map(|peer| with_absence(peer, report)).collect()).unwrap_or_default()
                 ),
-                "if one is switched on, see why: syncctl peers",
             )
         }
         _ => check.ok(format!(
@@ -73,16 +75,17 @@ pub(super) fn peers(status: &v1::Status, list: &v1::ListPeersResponse, report: &
                 format!("The relay {} grants no reservation", address.unwrap_or_default())
             }
         };
-        let fix = "check that the relay is running and its port is open, or correct [network] relays";
-        findings.push(check.warning(Code::RELAY_DOWN, message, fix));
+        findings.push(check.warning(Code::RELAY_DOWN, message));
     }
     for warning in status
         .warnings
         .iter()
         .filter(|warning| warning.code == Code::DEVICE_ABSENT)
     {
-        let Finding { message, fix, .. } = of_warning(warning);
-        findings.push(check.warning(Code::DEVICE_ABSENT, message, fix));
+        findings.push(Finding {
+            check: check.0.to_owned(),
+            ..of_warning(warning)
+        });
     }
     findings
 }
@@ -97,7 +100,6 @@ pub(super) fn paused_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> Op
     Some(Check("peers").warning(
         Code::PAUSED_ELSEWHERE,
         format!("The folder is paused on {names}, so changes made there do not arrive"),
-        "to continue, run there: syncctl resume",
     ))
 }
 
@@ -116,7 +118,6 @@ pub(super) fn blocked_elsewhere(snapshot: &StatusSnapshot, report: &Report) -> O
     Some(Check("peers").warning(
         Code::BLOCKED_ELSEWHERE,
         format!("The folder needs attention on {names}, so some changes do not sync there"),
-        "to see why, run there: syncctl status",
     ))
 }
 
@@ -173,10 +174,7 @@ pub(super) fn locking(snapshot: &StatusSnapshot, report: &Report) -> Vec<Finding
         return vec![finding];
     };
     let message = format!("{}. {consequence}", finding.message);
-    vec![
-        Check("voters").error(Code::LOCKS_BLOCKED, message, &finding.fix),
-        finding,
-    ]
+    vec![Check("voters").error(Code::LOCKS_BLOCKED, message), finding]
 }
 
 pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
@@ -193,8 +191,12 @@ pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
         )
     };
     let count = format!(
-        "{available} of {} reachable",
-        counted(voters.len() as u64, "lock voter", "lock voters")
+        "{available} of {} online",
+        counted(
+            voters.len() as u64,
+            "device that grants locks is",
+            "devices that grant locks are"
+        )
     );
     if available <= voters.len() / 2 {
         let remaining = voters.iter().filter(|voter| !voter.removed).count();
@@ -217,16 +219,11 @@ pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
                 ),
             }
         };
-        check.warning(
-            Code::LOCKS_UNAVAILABLE,
-            message,
-            "if a device is gone for good, an owner can run: syncctl voters auto --force",
-        )
+        check.warning(Code::LOCKS_UNAVAILABLE, message)
     } else if let Some(removed) = names(&|voter| voter.removed) {
         check.warning(
             Code::VOTER_REMOVED,
-            format!("Removed from the group but still counted as a lock voter: {removed}"),
-            "as an owner, choose other voters: syncctl voters set DEVICE...",
+            format!("Locking works, but a removed device is still among those that grant locks: {removed}"),
         )
     } else {
         check.ok(count)
@@ -236,12 +233,17 @@ pub(super) fn voters(voters: &[v1::Voter]) -> Finding {
 /// Only a clock that is behind another can be detected: an old event may simply have been written long ago.
 pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime) -> Finding {
     let check = Check("clock");
-    let fix = |on: &str| format!("enable time synchronisation on {on}: sudo timedatectl set-ntp true");
+    let report_as = |severity, warning: Warning, on: &str| {
+        let fix = advice(format!(
+            "enable time synchronisation on {on}: sudo timedatectl set-ntp true"
+        ));
+        check.report(severity, &warning.and(fix))
+    };
     if now < UNIX_EPOCH + EARLIEST_TIME {
-        return check.error(
-            Code::CLOCK_UNSET,
-            "The system clock is not set",
-            fix("this device"),
+        return report_as(
+            Severity::Error,
+            warning!(CLOCK_UNSET, "The system clock is not set"),
+            "this device",
         );
     }
     let own = snapshot.engine.device;
@@ -252,22 +254,24 @@ pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime)
         .max_by_key(|(_, lead)| **lead)
     {
         None => check.ok("No change is dated in the future"),
-        Some((device, lead)) if Some(*device) == own => check.warning(
-            Code::CLOCK_SKEW,
-            format!(
+        Some((device, lead)) if Some(*device) == own => report_as(
+            Severity::Warning,
+            warning!(
+                CLOCK_SKEW,
                 "This device's last change is dated {} in the future",
                 span(lead.as_secs())
             ),
-            fix("this device"),
+            "this device",
         ),
-        Some((device, lead)) => check.warning(
-            Code::CLOCK_SKEW,
-            format!(
+        Some((device, lead)) => report_as(
+            Severity::Warning,
+            warning!(
+                CLOCK_SKEW,
                 "At its last change, the clock of {} was {} ahead of this one",
                 device_text(&named(*device, snapshot)),
                 span(lead.as_secs())
             ),
-            fix("both devices"),
+            "both devices",
         ),
     }
 }
@@ -275,25 +279,17 @@ pub(super) fn clock(snapshot: &StatusSnapshot, report: &Report, now: SystemTime)
 pub(super) fn recovery(is_unread: bool, status: Option<&RecoveryStatus>) -> Finding {
     let check = Check("recovery");
     if let Some(key) = status.and_then(|status| status.orphans.first()) {
-        check.warning(
-            Code::RECOVERY_ORPHANED,
-            "A former owner's recovery phrase is still valid",
-            format!(
-                "a more senior owner can revoke it: syncctl member remove {}",
-                key.short().to_hex()
-            ),
-        )
+        let warning = warning!(
+            RECOVERY_ORPHANED,
+            "A former owner's recovery phrase is still valid"
+        );
+        check.report(Severity::Warning, &warning.fill("KEY", &key.short().to_hex()))
     } else if is_unread {
-        check.warning(
-            Code::RECOVERY_UNREAD,
-            "The recovery phrase is not backed up",
-            "write it down: syncctl recovery show",
-        )
+        check.warning(Code::RECOVERY_UNREAD, "The recovery phrase is not backed up")
     } else if status.is_some_and(|status| !status.is_covered) {
         check.warning(
             Code::RECOVERY_MISSING,
-            "The group has no usable recovery phrase, unless you have one from a former owner",
-            "create one on an owner: syncctl recovery new",
+            "This folder has no usable recovery phrase, unless you have one from a former owner",
         )
     } else {
         check.ok("No recovery phrase awaits backup on this device")
@@ -308,7 +304,6 @@ pub(super) fn reverted_edits(paths: &[RelPath]) -> Option<Finding> {
     };
     Some(Check("status").warning(
         Code::EDIT_REVERTED,
-        format!("{edits}, because this device may not publish changes there"),
-        "If there is no (local copy) beside it, find the version: syncctl history PATH. Then save a copy: syncctl restore PATH --version ID -o COPY",
+        format!("{edits}, because this device may only receive changes there"),
     ))
 }

@@ -77,12 +77,12 @@ fn a_fallback_port_is_a_warning_and_a_relayed_address_is_no_port() {
 }
 
 #[test]
-fn an_inotify_limit_is_named_in_the_fix() {
+fn an_inotify_limit_is_named_with_how_to_set_it() {
     let finding = machine::watches(Some(
         "Only 1 of 3 are watched; raise fs.inotify.max_user_watches by at least 2",
     ));
     assert_eq!(verdict(&finding), "warning WATCHER_DEGRADED");
-    assert!(finding.fix.starts_with("raise fs.inotify.max_user_watches"));
+    assert!(finding.message.contains("raise fs.inotify.max_user_watches") && finding.fix.contains("sysctl"));
 }
 
 #[test]
@@ -119,10 +119,7 @@ fn a_vault_reports_its_last_backup_or_each_of_its_warnings_once() {
     let day = |days: u64| UNIX_EPOCH + Duration::from_secs(days * 24 * 3600);
     let check = |report: &VaultReport, now| {
         let warnings = crate::sync::vault::warnings(report, day(now));
-        let warnings = Vec::from_iter(warnings.into_iter().map(|it| v1::Warning {
-            code: it.code.to_owned(),
-            message: it.message,
-        }));
+        let warnings = Vec::from_iter(warnings.iter().map(Warning::to_proto));
         let mut findings = vault::check(report, &warnings, day(now));
         add_other_warnings(&mut findings, warnings);
         assert!(findings.iter().all(|it| it.check == "vault"), "{findings:?}");
@@ -154,18 +151,14 @@ fn a_vault_reports_its_last_backup_or_each_of_its_warnings_once() {
 
 #[test]
 fn every_other_status_warning_is_shown_once_with_a_fix() {
-    let warning = |code: &str, message: &str| v1::Warning {
-        code: code.to_owned(),
-        message: message.to_owned(),
-    };
     let mut findings = vec![group::recovery(true, None)];
     let warnings = vec![
-        warning("RECOVERY_UNREAD", "Again"),
-        warning(
-            "DELETIONS_HELD",
-            "Paused: 200 are missing. To restore: syncctl a. To delete: syncctl b",
-        ),
-        warning("NEW_CODE", "Something happened"),
+        Warning::new(Code::RECOVERY_UNREAD, "Again").to_proto(),
+        Warning::new(Code::DELETIONS_HELD, "a; b: syncctl c").to_proto(),
+        v1::Warning {
+            code: "NEW_CODE".to_owned(),
+            ..v1::Warning::default()
+        },
     ];
     add_other_warnings(&mut findings, warnings);
     let verdicts: Vec<String> = findings.iter().map(verdict).collect();
@@ -177,5 +170,9 @@ fn every_other_status_warning_is_shown_once_with_a_fix() {
             "warning NEW_CODE"
         ]
     );
-    assert_eq!(findings[1].fix, "To restore: syncctl a. To delete: syncctl b");
+    assert_eq!(findings[1].message, "a; b: syncctl c");
+    assert_eq!(
+        findings[1].fix,
+        "To restore the files: syncctl undo held. To delete them on all devices: syncctl confirm-deletes"
+    );
 }

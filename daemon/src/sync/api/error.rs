@@ -6,6 +6,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::{CommandError, RefuseReason};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
+use p2p_sync_proto::action::Action;
 
 /// The error of a command.
 #[derive(Debug, thiserror::Error)]
@@ -13,6 +14,9 @@ pub enum ControlError {
     /// The engine refused it.
     #[error(transparent)]
     Command(#[from] CommandError),
+    /// An error with the actions that it suggests.
+    #[error("{0}")]
+    Advised(Box<Self>, Vec<Action>),
     /// The address cannot be dialled.
     #[error("Cannot connect to {address}: unsupported address")]
     BadAddress {
@@ -108,7 +112,7 @@ pub enum ControlError {
         path: RelPath,
     },
     /// No pattern of this device's own ignores the directory.
-    #[error("Cannot ignore {path} on this device; see: syncctl ignore test")]
+    #[error("Cannot ignore {path} on this device")]
     NotIgnored {
         /// The directory.
         path: RelPath,
@@ -179,6 +183,12 @@ pub(crate) fn error_text(error: &ControlError) -> String {
         return format!("{error}: {}", refusal_text(*by));
     }
     error_chain(error)
+}
+
+impl ControlError {
+    pub(crate) fn suggest(self, action: Action) -> Self {
+        Self::Advised(Box::new(self), vec![action])
+    }
 }
 
 /// Returns the reason of a refusal; the message of [`CommandError::Refused`] has none.

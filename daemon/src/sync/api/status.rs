@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use p2p_sync_core::engine::{PeerStatus, Status};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::action::{self, Action};
 use p2p_sync_proto::findings::Code;
 
 use crate::sync::progress::Progress;
@@ -41,6 +42,8 @@ pub struct StatusSnapshot {
     pub unread: u64,
     /// The failure after which the folder is not synchronised; `None` without one.
     pub failure: Option<String>,
+    /// What the user can do about the failure.
+    pub failure_actions: Vec<Action>,
     /// Directories of the group's folder that this device does not hold.
     pub left_out: Vec<RelPath>,
     /// More that a person should look at. Conflicts, held files, stuck paths and the watcher are added to it when it
@@ -84,6 +87,7 @@ impl StatusSnapshot {
             unreadable_count: 0,
             unread: 0,
             failure: None,
+            failure_actions: Vec::new(),
             left_out: Vec::new(),
             warnings: Vec::new(),
             author_bytes: Vec::new(),
@@ -101,8 +105,10 @@ impl StatusSnapshot {
 pub struct Warning {
     /// A stable identifier in capitals.
     pub code: &'static str,
-    /// One sentence.
+    /// What is the case, without commands.
     pub message: String,
+    /// What the user can do.
+    pub actions: Vec<Action>,
 }
 
 /// Builds a [`Warning`] from the name of its [`Code`] and the arguments of `format!`.
@@ -114,9 +120,43 @@ macro_rules! warning {
 pub(crate) use warning;
 
 impl Warning {
+    /// Returns a warning with the default actions of its code.
     pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
-        let (code, message) = (code.name(), message.into());
-        Self { code, message }
+        Self {
+            code: code.name(),
+            message: message.into(),
+            actions: code.actions(),
+        }
+    }
+
+    /// Replaces a placeholder in the commands.
+    pub(crate) fn fill(mut self, placeholder: &str, value: &str) -> Self {
+        self.actions = self
+            .actions
+            .into_iter()
+            .map(|it| it.fill(placeholder, value))
+            .collect();
+        self
+    }
+
+    /// Appends an action.
+    pub(crate) fn and(mut self, action: Action) -> Self {
+        self.actions.push(action);
+        self
+    }
+
+    /// Replaces the default actions.
+    pub(crate) fn instead(self, actions: impl Into<Vec<Action>>) -> Self {
+        Self {
+            actions: actions.into(),
+            ..self
+        }
+    }
+
+    /// Returns the message with its actions.
+    #[must_use]
+    pub fn text(&self) -> String {
+        action::text(&self.message, &self.actions, None)
     }
 }
 

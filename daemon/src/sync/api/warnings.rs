@@ -7,6 +7,7 @@ mod members;
 use std::time::Duration;
 
 use p2p_sync_core::engine::{FolderState, LockStatus, VoterStatus};
+use p2p_sync_proto::action;
 use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::words::counted;
 
@@ -28,7 +29,7 @@ impl StatusSnapshot {
         }
         status.warnings.push(Warning::new(
             Code::FOLDER_EJECTED,
-            "The folder is ejected; mount its disk again, or if it is still mounted, run: syncctl resume",
+            "The folder is ejected; mount its disk again, or resume it if it is still mounted",
         ));
         status
     }
@@ -42,6 +43,12 @@ impl StatusSnapshot {
 
     fn has_warning(&self, code: Code) -> bool {
         self.warnings.iter().any(|warning| warning.code == code)
+    }
+
+    /// Returns the failure with its actions; empty if there is none.
+    pub(crate) fn failure_text(&self) -> String {
+        let text = |why: &str| action::text(why, &self.failure_actions, None);
+        self.failure.as_deref().map(text).unwrap_or_default()
     }
 
     /// Returns why the folder takes no commands, if it has failed or is ejected.
@@ -94,7 +101,7 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
         warn(
             Code::FOLDER_RESET,
             "The directory .p2p-sync was deleted, along with the old versions in it. All files were checked \
-             against the group's versions"
+             against the shared versions"
                 .to_owned(),
         );
     }
@@ -105,27 +112,20 @@ fn all_warnings(snapshot: &StatusSnapshot) -> Vec<Warning> {
     let mut warn = |code, message| list.push(Warning::new(code, message));
     if engine.join_held > 0 {
         let held = counted(engine.join_held, "local file differs", "local files differ");
-        warn(
-            Code::JOIN_HELD,
-            format!(
-                "{held} from the group's version; choose with: syncctl join --keep-both or --prefer-group"
-            ),
-        );
+        warn(Code::JOIN_HELD, format!("{held} from the shared version"));
     }
     if engine.deletions_held > 0 {
         let held = counted(engine.deletions_held, "entry is", "entries are");
         warn(
             Code::DELETIONS_HELD,
-            format!(
-                "Deletions are paused: {held} unexpectedly missing. To restore the files: syncctl \
-                 undo held. To delete them on all devices: syncctl confirm-deletes"
-            ),
+            format!("Deletions are paused: {held} unexpectedly missing"),
         );
     }
     if engine.conflicts > 0 {
-        let conflicts = counted(engine.conflicts, "conflict", "conflicts");
-        let message = format!("{conflicts}; to resolve, run: syncctl conflict");
-        warn(Code::CONFLICTS, message);
+        warn(
+            Code::CONFLICTS,
+            counted(engine.conflicts, "conflict", "conflicts"),
+        );
     }
     let stuck = engine.stuck_count + snapshot.unreadable_count;
     if stuck > 0 {

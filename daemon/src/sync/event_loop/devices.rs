@@ -130,15 +130,14 @@ impl EventLoop {
         if locks.lacks_quorum && (locks.is_required || !is_apart()) {
             list.push(warning!(
                 LOCKS_UNAVAILABLE,
-                "Files cannot be locked now: {}. Existing locks still hold. If a voter is gone for good, an owner can run: \
-                 syncctl voters auto --force",
+                "Files cannot be locked now: {}. Existing locks still hold",
                 missing_voters(&locks)
             ));
         }
         if self.engine.is_leave_unfinished() {
             list.push(Warning::new(
                 Code::LEAVE_UNFINISHED,
-                "This device has recorded its departure and no longer syncs. To finish: syncctl leave",
+                "This device has recorded its departure and no longer syncs",
             ));
         }
         list
@@ -153,7 +152,6 @@ fn broken_lock(lock: &BrokenLock) -> Warning {
     };
     warning!(
         LOCK_BROKEN,
-        "{by} broke your lock on {resource}{reason}. Others can change it now; before you continue, run: \
-         syncctl lock PATH"
+        "{by} broke your lock on {resource}{reason}. Others can change it now"
     )
 }

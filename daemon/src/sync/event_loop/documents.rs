@@ -89,11 +89,17 @@ impl LockFiles {
             )
         });
         let outdated = (!outdated.is_empty()).then(|| {
-            let mut names: Vec<String> = outdated.iter().take(MAX_LISTED).map(ToString::to_string).collect();
-            names.extend((outdated.len() > MAX_LISTED).then(|| format!("and {} more", outdated.len() - MAX_LISTED)));
+            let mut names: Vec<String> = outdated
+                .iter()
+                .take(MAX_LISTED)
+                .map(ToString::to_string)
+                .collect();
+            names.extend(
+                (outdated.len() > MAX_LISTED).then(|| format!("and {} more", outdated.len() - MAX_LISTED)),
+            );
             warning!(
                 FILES_OUTDATED,
-                "Read-only until a newer version is installed: {}; to edit anyway, run: syncctl unlock --outdated PATH",
+                "Read-only until a newer version is installed: {}",
                 names.join(", ")
             )
         });

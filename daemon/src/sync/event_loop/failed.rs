@@ -18,7 +18,7 @@ use p2p_sync_daemon_store::StoreError;
 /// The instructions at the end of a failure's text.
 const AFTER_CRASH: &str =
     "sync has stopped and resumes automatically. This is a bug; the log has the details";
-const AFTER_RESTORE: &str = "sync has stopped until you confirm that the restore is complete. To do so, run: syncctl folder move NAME PATH";
+const AFTER_RESTORE: &str = "sync has stopped until you confirm that the restore is complete";
 const AFTER_STORAGE_FAILURE: &str =
     "sync has stopped and resumes automatically. If this lasts, free disk space or check the disk";
 

@@ -13,6 +13,7 @@ use p2p_sync_core::ids::{ContentHash, DeviceId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_transfer::Holdings;
 use p2p_sync_folder::installer::RestoreJob;
+use p2p_sync_proto::action::see;
 use tokio::sync::oneshot;
 
 use super::EventLoop;
@@ -198,10 +199,10 @@ impl EventLoop {
             let itself = self.engine.excluded_dirs().get(&path).cloned();
             return Some(match excluded.or(itself).or_else(|| path.parent()) {
                 Some(above) => ControlError::LeftOutAbove { path, above },
-                None => {
-                    CommandError::Invalid("This device syncs only included directories; see: syncctl choose")
-                        .into()
-                }
+                None => ControlError::from(CommandError::Invalid(
+                    "This device syncs only included directories",
+                ))
+                .suggest(see("choose")),
             });
         }
         self.ignore

@@ -85,7 +85,7 @@ impl Listening {
             let ports = Vec::from_iter(ports).join(", ");
             (
                 Code::PORT_UNAVAILABLE,
-                format!("The addresses in use have port {ports}; to choose them, set [network] listen"),
+                format!("The addresses in use have port {ports}"),
             )
         };
         let message = format!("Cannot listen on {error}. {effect}");

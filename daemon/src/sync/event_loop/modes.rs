@@ -52,14 +52,12 @@ impl Notices {
         let of_mode = match engine.mode() {
             FolderMode::SendOnly if status.files_needed > 0 => Some(warning!(
                 SEND_ONLY_DIFFERS,
-                "This folder is send-only, and {} from the group. To undo the other devices' changes: \
-                 syncctl override",
+                "This folder is send-only, and {} from the group",
                 counted(status.files_needed, "path differs", "paths differ")
             )),
             FolderMode::ReceiveOnly if status.rejected > self.reverted => Some(warning!(
                 CHANGES_REJECTED,
-                "{} not published: this folder is receive-only",
-                counted(status.rejected - self.reverted, "change was", "changes were")
+                "Changes made here are not sent, because this folder is receive-only"
             )),
             _ => None,
         };

@@ -222,11 +222,7 @@ impl Monitor {
         let (offer, sender) = folders
             .filter(|_| other_members(status).next().is_none())?
             .awaited_offer()?;
-        Some(warning!(
-            JOIN_QUEUED,
-            "Waiting for {}: this folder joins when that device connects; to cancel: syncctl folder decline {offer}",
-            escape(sender.as_bytes())
-        ))
+        Some(warning!(JOIN_QUEUED, "Waiting for {}", escape(sender.as_bytes())).fill("NAME", &offer))
     }
 
     /// An event is never received before it is written, so its author's clock is now at least its time plus the time since.
@@ -406,14 +402,15 @@ impl EventLoop {
 /// The messages contain no elapsed times, so that the status changes, and the hook runs, only when the facts change.
 fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
     let mut list = Vec::new();
-    let mut warn = |code, message| list.push(Warning::new(code, message));
     let members = || other_members(status).filter(|_| status.role.is_some());
     if members().any(|peer| !report.paused.contains_key(&peer.device))
         && members().all(|peer| !peer.connected)
         && !report.vault.as_ref().is_some_and(VaultReport::is_shared)
     {
-        let message = "No other device is connected, so changes stay on this one; see: syncctl peers";
-        warn(Code::ALL_PEERS_OFFLINE, message.to_owned());
+        list.push(warning!(
+            ALL_PEERS_OFFLINE,
+            "No other device is connected, so changes stay on this one"
+        ));
     }
     for relay in report
         .relays
@@ -421,19 +418,16 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
         .filter(|relay| relay.state == RelayState::Down)
     {
         let address = host_port(&relay.address);
-        warn(
-            Code::RELAY_DOWN,
-            format!("This device cannot be reached through the relay {address}; see: syncctl peers"),
-        );
+        list.push(warning!(
+            RELAY_DOWN,
+            "This device cannot be reached through the relay {address}"
+        ));
     }
     for peer in members() {
         let id = peer.device.short().label();
         let name = if peer.name.is_empty() { &id } else { &peer.name };
         if report.paused.contains_key(&peer.device) {
-            warn(
-                Code::DEVICE_PAUSED,
-                format!("The connection to {name} is paused; to continue: syncctl resume --device {id}"),
-            );
+            list.push(warning!(DEVICE_PAUSED, "The connection to {name} is paused").fill("DEVICE", &id));
             continue;
         }
         let Some(device) = report.devices.get(&peer.device).filter(|device| device.is_absent) else {
@@ -443,10 +437,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
             Some(at) => format!("has been offline since {}", prost_types::Timestamp::from(at)),
             None => "has not connected for a long time".to_owned(),
         };
-        warn(
-            Code::DEVICE_ABSENT,
-            format!("{name} {state}; bring it online, or if it is gone for good: syncctl member remove {id}"),
-        );
+        list.push(warning!(DEVICE_ABSENT, "{name} {state}").fill("DEVICE", &id));
     }
     list
 }

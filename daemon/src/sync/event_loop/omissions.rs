@@ -37,21 +37,25 @@ impl Monitor {
     /// Warns while the files can still be kept from the first other member.
     pub(super) fn recorded_warning(&self, engine: &SyncEngine) -> Option<Warning> {
         let files = self.markers.borrow().omitted?.files;
-        (files > 0 && engine.can_reset_ledger()).then(|| warning!(
-            IGNORED_BUT_RECORDED,
-            "A device that joins would see the name of {}, because the rule came after the scan. To prevent that: syncctl ignore forget",
-            counted(files, "ignored file", "ignored files")
-        ))
+        (files > 0 && engine.can_reset_ledger()).then(|| {
+            warning!(
+                IGNORED_BUT_RECORDED,
+                "A device that joins would see the name of {}, because the rule came after the scan",
+                counted(files, "ignored file", "ignored files")
+            )
+        })
     }
 
     /// Warns about files that the other members wait for in vain.
     pub(super) fn undelivered_warning(&self) -> Option<Warning> {
         let files = self.omissions.undelivered.load(Ordering::Relaxed);
-        (files > 0).then(|| warning!(
-            IGNORED_BUT_QUEUED,
-            "Other devices may be waiting for {}, which this device does not send. To stop them waiting: syncctl ignore withdraw",
-            counted(files, "ignored file", "ignored files")
-        ))
+        (files > 0).then(|| {
+            warning!(
+                IGNORED_BUT_QUEUED,
+                "Other devices may be waiting for {}, which this device does not send",
+                counted(files, "ignored file", "ignored files")
+            )
+        })
     }
 
     /// Returns `None` if nothing can be undelivered.

@@ -114,12 +114,7 @@ impl EventLoop {
         let mut waiting = self.callers.waiting.values();
         waiting
             .any(|it| matches!(it, Waiting::Pair(WaitingPair::Join(..))))
-            .then(|| {
-                Warning::new(
-                    Code::JOIN_UNAPPROVED,
-                    "This device is waiting for approval; on the other device, run: syncctl approve",
-                )
-            })
+            .then(|| Warning::new(Code::JOIN_UNAPPROVED, "This device is waiting for approval"))
     }
 
     /// Gives up the joins, and the searches of the local network, whose callers are gone. A join by ticket needs no caller, so it

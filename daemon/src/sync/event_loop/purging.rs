@@ -61,7 +61,7 @@ impl EventLoop {
         (held > 0).then(|| {
             warning!(
                 PURGES_HELD,
-                "{} your approval before old versions are erased here; review with: syncctl purge",
+                "{} your approval before old versions are erased here",
                 counted(held, "purge needs", "purges need")
             )
         })

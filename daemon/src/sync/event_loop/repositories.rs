@@ -86,7 +86,7 @@ impl Repositories {
             Finished::Checked(dir, _, Err(CheckError::Unsupported(why))) => {
                 let message = format!(
                     "Cannot merge concurrent work in git repository {}: {why}. Its files are synced one by one, so work on one device \
-                     at a time; if two changed it, see syncctl conflict list and run: git fsck",
+                     at a time",
                     shown(&dir)
                 );
                 let code = Code::GIT_UNSUPPORTED;

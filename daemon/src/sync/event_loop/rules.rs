@@ -138,11 +138,12 @@ impl IgnoreState {
             "Cannot get the current {GROUP_FILE}: {why}. Until it is stored, changes to the group's ignore rules do not apply here{held}"
         ));
         let moved = self.moved.iter().rev().take(MAX_WARNINGS);
-        missing.chain(moved.map(|MovedPattern { origin, text, .. }| warning!(
-            PATTERN_MOVED,
-            "The ignore pattern {origin} also applies as {text} because a directory was renamed; to make that \
-             permanent, add the new pattern: syncctl ignore add [--group] PATTERN"
-        )))
+        missing.chain(moved.map(|MovedPattern { origin, text, .. }| {
+            warning!(
+                PATTERN_MOVED,
+                "The ignore pattern {origin} also applies as {text} because a directory was renamed"
+            )
+        }))
     }
 }
 
@@ -176,17 +177,17 @@ impl IgnoreState {
         if engine.missed_deleted_group_rules(clock::now().wall_ms) {
             return Some(warning!(
                 GROUP_RULES_UNKNOWN,
-                "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices, and new files are withheld here. To bring it \
-                 back, run on one of them: syncctl restore {GROUP_FILE}. To end the rules, create it as an empty file"
+                "{GROUP_FILE} was deleted before this device got it, so its rules apply only on other devices, and new files are withheld here"
             ));
         }
         let is_of_group = |pattern: &Pattern| matches!(pattern.place, Place::Group(_));
         let patterns = self.rules.as_ref()?.patterns();
-        (engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| warning!(
-            GROUP_RULES_DELETED,
-            "{GROUP_FILE} was deleted, and its rules still apply. To bring it back: syncctl restore {GROUP_FILE}. To end the \
-             rules, create it as an empty file"
-        ))
+        (engine.is_group_file_deleted() && patterns.iter().any(is_of_group)).then(|| {
+            warning!(
+                GROUP_RULES_DELETED,
+                "{GROUP_FILE} was deleted, and its rules still apply"
+            )
+        })
     }
 
     pub(super) fn reload(&self, services: &Services) {

@@ -97,8 +97,7 @@ impl SaveChecks {
         let (count, example) = self.saves.unkept()?;
         Some(warning!(
             SAVES_NOT_KEPT,
-            "No space for a copy of {} that no other device has confirmed ({}{}). Connect another device, free disk \
-             space, raise [versions] own_saves, or see what uses it: syncctl versions",
+            "No space for a copy of {} that no other device has confirmed ({}{})",
             counted(count, "save", "saves"),
             escape(example.as_bytes()),
             if count > 1 { ", \u{2026}" } else { "" }

@@ -85,35 +85,31 @@ impl EventLoop {
                 DamageState::AwaitingRepair,
                 Code::DAMAGE_UNREPAIRED,
                 "Not repaired yet",
-                "Connect a device with an intact copy; for other options run: syncctl scrub",
             ),
             (
                 DamageState::KeptBoth,
                 Code::DAMAGE_SUSPECTED,
                 "Kept both versions, since it may be an edit that preserved the modification time",
-                "Compare them and choose: syncctl conflict list",
             ),
             (
                 DamageState::Published,
                 Code::EDIT_ASSUMED,
-                "Synced as an edit: it changed while the daemon was stopped, but kept its modification time",
-                "If nobody edited it, run: syncctl restore PATH; to list and dismiss these files, run: syncctl scrub",
+                "Synced as an edit: it changed while p2p-sync was stopped, but kept its modification time",
             ),
             (
                 DamageState::Repaired,
                 Code::DAMAGE_REPAIRED,
                 "Repaired; the damaged bytes are kept as an old version",
-                "Check the disk; for details run: syncctl scrub",
             ),
         ];
-        let warnings = kinds.into_iter().filter_map(|(state, code, outcome, next)| {
+        let warnings = kinds.into_iter().filter_map(|(state, code, outcome)| {
             let mut files = damage.iter().filter(|damage| damage.state == state);
             let first = &files.next()?.path;
             let subject = match files.count() as u64 {
                 0 => first.to_string(),
                 more => format!("{first} and {}", counted(more, "other file", "other files")),
             };
-            let message = format!("Possible disk damage in {subject}. {outcome}. {next}");
+            let message = format!("Possible disk damage in {subject}. {outcome}");
             Some(Warning::new(code, message))
         });
         warnings.collect()

@@ -14,6 +14,7 @@ use tracing::info;
 
 use super::{EventLoop, IgnoreState, LoopError, Services, Transfers};
 use crate::sync::api::{StatusSnapshot, Warning, other_members, warning};
+use crate::sync::missing;
 use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
 use p2p_sync_daemon_store::StoreView;
 
@@ -133,6 +134,7 @@ impl EventLoop {
         let mut warnings = self.warnings(&engine, connections.into_iter().chain(vault));
         warnings.extend(upgrades::warnings(&releases, &engine, &self.services));
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
+        let failure_actions = missing::actions(self.services.monitor.health.lock().failure);
         let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),
             engine,
@@ -141,6 +143,7 @@ impl EventLoop {
             listen: self.listening.all(),
             watcher_degraded: self.services.watcher.degraded(),
             failure,
+            failure_actions,
             warnings,
             left_out: view.map_or_else(Vec::new, |view| self.ignore.left_out(&self.engine, view)),
             unread,

@@ -32,9 +32,11 @@ impl IgnoreState {
     }
 
     pub(super) fn stignore_warnings(&self) -> impl Iterator<Item = Warning> {
-        self.stignore_problems.iter().map(|problem| warning!(
-            STIGNORE_INEXACT,
-            "{problem}. Check the patterns in {IGNORE_FILE}, delete this note there, and run: syncctl rescan"
-        ))
+        self.stignore_problems.iter().map(|problem| {
+            warning!(
+                STIGNORE_INEXACT,
+                "{problem}. Check the patterns in {IGNORE_FILE}, and delete this note there"
+            )
+        })
     }
 }

@@ -47,9 +47,12 @@ impl IgnoreState {
         names.extend((count > MAX_LISTED).then(|| format!("and {} more", count - MAX_LISTED)));
         Some(warning!(
             FILES_WITHHELD,
-            "{} withheld as possibly private: {}. To publish: syncctl ignore release PATH. To keep \
-             private: syncctl ignore add PATTERN",
-            counted(count as u64, "entry is", "entries are"),
+            "{} withheld until you decide: {}",
+            counted(
+                count as u64,
+                "item may be private, and is",
+                "items may be private, and are"
+            ),
             names.join(", ")
         ))
     }
@@ -61,7 +64,7 @@ impl IgnoreState {
         hidden.filter(exists).map(|path| warning!(
             FILE_NOW_IGNORED,
             "A synced file was renamed to {path}, which a built-in pattern ignores, so other devices delete it. To sync \
-             it, rename it again or run: syncctl ignore add '!PATTERN'"
+             it, rename it again"
         ))
     }
 

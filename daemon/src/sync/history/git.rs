@@ -78,14 +78,12 @@ pub(crate) enum CheckError {
     /// The disk is ahead of the ledger, because of git or the check's own repair. The check is to be repeated.
     #[error("its files keep changing")]
     Changing,
-    #[error("it contains changes that have yet to follow a renamed directory; see syncctl conflicts")]
+    #[error("it contains changes that have yet to follow a renamed directory; resolve its conflicts")]
     Moving,
-    #[error(
-        "it was deleted on one device and changed on another; bring the rest back with syncctl restore, or delete it"
-    )]
+    #[error("it was deleted on one device and changed on another; restore the rest, or delete it")]
     HalfDeleted,
     #[error(
-        "the branch {0} is not synced; if a pattern ignores it, run: syncctl ignore add --group '!**/refs/heads/**'"
+        "the branch {0} is not synced; if a pattern ignores it, add the pattern !**/refs/heads/** for all devices"
     )]
     LocalBranch(RelPath),
     /// Nothing was changed, and another attempt would end the same way.

@@ -14,6 +14,7 @@ use p2p_sync_core::ledger::{Item, Put};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
 use p2p_sync_folder::installer::{Kept, KeptFile};
+use p2p_sync_proto::action::see;
 
 use super::events::Events;
 use crate::sync::api::ControlError;
@@ -37,12 +38,11 @@ pub(super) fn page(
 ) -> Result<HistoryPage, ControlError> {
     let rows = all_rows(view, timeline, old_versions, path)?;
     if rows.is_empty() {
-        return Err(ControlError::NoVersion(match view.copy_origin(path) {
-            Some(origin) => {
-                format!("{path} is a conflict copy of {origin}; see: syncctl history '{origin}'")
-            }
-            None => format!("No versions of {path} found"),
-        }));
+        return Err(match view.copy_origin(path) {
+            Some(origin) => ControlError::NoVersion(format!("{path} is a conflict copy of {origin}"))
+                .suggest(see("history PATH").fill("PATH", origin.as_bytes())),
+            None => ControlError::NoVersion(format!("No versions of {path} found")),
+        });
     }
     let more = rows.len() > skip.saturating_add(limit);
     let shown = rows.into_iter().skip(skip).take(limit);

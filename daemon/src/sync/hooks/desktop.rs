@@ -76,11 +76,9 @@ fn compose(notices: &[Warning]) -> Option<(String, String)> {
     ))
 }
 
-/// Drops the advice for terminals. The program reads backslash escapes, and desktops read markup.
+/// Escapes a sentence: the program reads backslash escapes, and desktops read markup.
 fn line(message: &str) -> String {
-    let before = message.split_once("syncctl ").map(|(before, _)| before);
-    let end = before.and_then(|text| text.rfind("; ").max(text.rfind(". ")));
-    let text = escape_line(&message.as_bytes()[..end.unwrap_or(message.len())]);
+    let text = escape_line(message.as_bytes());
     text.replace('\\', "\\\\")
         .replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -94,14 +92,11 @@ mod tests {
     #[test]
     fn notices_are_combined_by_urgency_without_commands_or_markup() {
         let notices = [
-            ("PATH_STUCK", "1 path cannot be synced"),
-            ("CONFLICTS", "2 conflicts; to resolve, run: syncctl conflict"),
-            ("LOCK_BROKEN", "<b>R&D broke your lock. Run: syncctl lock PATH"),
+            (Code::PATH_STUCK, "1 path cannot be synced"),
+            (Code::CONFLICTS, "2 conflicts"),
+            (Code::LOCK_BROKEN, "<b>R&D broke your lock"),
         ]
-        .map(|(code, message)| Warning {
-            code,
-            message: message.to_owned(),
-        });
+        .map(|(code, message)| Warning::new(code, message));
         assert_eq!(compose(&notices[..1]), None);
         let (title, body) = compose(&notices).unwrap();
         assert_eq!(title, "Your lock was broken");

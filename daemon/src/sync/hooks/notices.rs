@@ -92,11 +92,10 @@ impl Notifier {
         if std::mem::replace(&mut told.has_failed, true) {
             return Vec::new();
         }
-        vec![warning!(
-            FOLDER_FAILED,
-            "Cannot sync {}: {why}",
-            snapshot.folder.display()
-        )]
+        vec![
+            warning!(FOLDER_FAILED, "Cannot sync {}: {why}", snapshot.folder.display())
+                .instead(snapshot.failure_actions.clone()),
+        ]
     }
 }
 
@@ -125,7 +124,7 @@ impl Told {
         let mut news = Vec::new();
         for warning in worth {
             let name = match ONE_BY_ONE.iter().any(|code| warning.code == *code) {
-                true => warning.message.clone(),
+                true => warning.text(),
                 false => warning.code.to_owned(),
             };
             let is_news = match warning.code == Code::CONFLICTS {
@@ -141,7 +140,8 @@ impl Told {
         news.dedup_by(|next, first| {
             let is_merged = first.code == Code::DEVICE_ABSENT && next.code == Code::DEVICE_ABSENT;
             if is_merged {
-                first.message = format!("{}. {}", first.message, next.message);
+                first.message = format!("{}. {}", first.text(), next.message);
+                first.actions = std::mem::take(&mut next.actions);
             }
             is_merged
         });
@@ -152,7 +152,7 @@ impl Told {
 /// Returns one line that begins with fixed words. Others choose the names in a warning, and programs take a leading `-` or `~`
 /// for an option or a command.
 fn text_of(notice: &Warning) -> String {
-    format!("Action needed: {}", escape_line(notice.message.as_bytes()))
+    format!("Action needed: {}", escape_line(notice.text().as_bytes()))
 }
 
 /// Runs the program. A notice that cannot be given is worth a line in the log.
@@ -176,6 +176,7 @@ mod tests {
         Warning {
             code,
             message: message.to_owned(),
+            actions: Vec::new(),
         }
     }
 

@@ -351,8 +351,8 @@ impl ScanWorker {
         let chain = p2p_sync_folder::error_chain(error);
         let (kind, text) = match error {
             ScanError::RootChanged | ScanError::RootDeleted => {
-                let (kind, advice) = crate::sync::missing::advice(self.source.folder(), "NAME");
-                (Some(kind), format!("{error}. {advice}"))
+                let (kind, state) = crate::sync::missing::describe(self.source.folder());
+                (Some(kind), format!("The folder {state}"))
             }
             ScanError::OwnDirGone => (Some(Failure::Replaced), chain),
             ScanError::Restored => (Some(Failure::Restored), chain),

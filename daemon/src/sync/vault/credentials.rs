@@ -40,7 +40,7 @@ pub(super) fn load(state_dir: &Path, location: Location) -> Result<Place, Error>
         _ => None,
     };
     let missing =
-        || Error::Folder("Its access key is missing on this device; repeat: syncctl vault add".to_owned());
+        || Error::Folder("Its access key is missing on this device; add the vault again".to_owned());
     Ok(Place::Bucket(address, credentials.ok_or_else(missing)?))
 }
 

@@ -6,6 +6,7 @@ use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::event_item::What;
 use p2p_sync_proto::v1::other_item::Annotation;
 
+use crate::text::program;
 use crate::text::{counted, escape, hex, short, size, when};
 use crate::view::policy::{self, place_text};
 use crate::view::{device_text, role, version};
@@ -134,7 +135,11 @@ fn put_text(item: &v1::PutItem) -> (&'static str, String, String) {
         } else {
             "merge"
         };
-        return (verb, escape(&item.path), merge.sentence());
+        return (
+            verb,
+            escape(&item.path),
+            merge.sentence(program::selected().as_deref()),
+        );
     }
     let mut more = match item.kind() {
         v1::VersionKind::File => size(item.size),

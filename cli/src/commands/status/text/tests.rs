@@ -119,6 +119,7 @@ fn worst() -> v1::Status {
     let folder = status.folder.get_or_insert_default();
     folder.stuck = (0..100)
         .map(|i| v1::StuckPath {
+            has_no_source: false,
             path: format!("photos/2026/{i}.jpg").into(),
             reason: format!("no connected device has its content {}", i % 7),
         })
@@ -129,6 +130,7 @@ fn worst() -> v1::Status {
         .collect();
     status.warnings = ["BAD_PATTERN", "A", "B", "C", "D", "E", "F", "BAD_PATTERN"]
         .map(|code| v1::Warning {
+            explanation: None,
             code: code.into(),
             message: "An ignore pattern is left out for a reason that takes some words to say".into(),
         })
@@ -153,6 +155,7 @@ fn everything_fits_eighty_columns_and_little_more_than_a_screen() {
 #[test]
 fn many_paths_with_one_cause_are_one_line() {
     let path = |path: &str, reason: &str| v1::StuckPath {
+        has_no_source: false,
         path: path.into(),
         reason: reason.into(),
     };

@@ -106,7 +106,7 @@ impl Folder {
         for (path, outcome) in self.differences(purges, global, store) {
             let skipped = match outcome {
                 OverrideOutcome::Skipped(_) => outcome,
-                _ => OverrideOutcome::Skipped("it still differs; see syncctl why"),
+                _ => OverrideOutcome::Skipped("it still differs"),
             };
             report.insert(path, skipped);
         }

@@ -9,8 +9,7 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Why a path keeps its entry that is among the mass changes of a device.
-const MASS_HELD: &str =
-    "it is part of a mass deletion or rewrite that awaits confirmation: syncctl confirm-deletes";
+const MASS_HELD: &str = "it is part of a mass deletion or rewrite that awaits confirmation";
 /// Why a deletion that a start has found is not published yet.
 const AWAITS_MEMBER: &str =
     "it was deleted before the daemon started, which is published when a member connects";
@@ -50,7 +49,7 @@ impl Folder {
         } else if self.scrub.awaits_repair(path) && self.work.needs(path) {
             let reason = match self.work.failure(path) {
                 Some(RestoreFailure::Disk(why)) => format!("{DAMAGED}: {why}"),
-                _ => format!("{DAMAGED}; a device with an intact copy must be online; see: syncctl scrub"),
+                _ => format!("{DAMAGED}; a device with an intact copy must be online"),
             };
             parked(&reason)
         } else if self.unpublished.is_waiting(path) {

@@ -33,7 +33,7 @@ const MAX_MISSES: u32 = 2;
 /// The reason reported for a change that waits for another device's lease.
 const TAKEN: &str = "another device is editing this file; your change will sync within a minute";
 /// The reason reported for a change that requires a lock.
-const BARRED: &str = "it was changed without the required lock; to sync the change, run: syncctl lock PATH";
+const BARRED: &str = "it was changed without the required lock; lock it to send the change";
 
 /// This device's leases, and the changes that wait for locks.
 #[derive(Debug)]

@@ -16,6 +16,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
+use crate::engine::io::NextStep;
 use crate::file_set::git::GitDir;
 use crate::fold::names::origin_by_name;
 use crate::ids::Dot;
@@ -23,7 +24,7 @@ use crate::rel_path::RelPath;
 use crate::tree::{Installed, Node};
 
 /// Why a leftover, or a file that would replace its directory, is not in sync.
-pub(super) const LEFTOVER: &str = "deleted in the group, but found here; choose with: syncctl leftovers";
+pub const LEFTOVER: &str = "deleted in the group, but found here; keep or discard it";
 
 #[derive(Debug, Default)]
 pub(in crate::engine) struct Leftovers {
@@ -109,8 +110,9 @@ impl Answer<'_> {
         if files.is_empty() {
             return Err(CommandError::Invalid("No leftovers await an answer"));
         } else if folder.state.phase != Phase::Running || folder.state.is_suspended() {
-            return Err(CommandError::Invalid(
-                "Cannot decide while sync is paused or starting; see syncctl status",
+            return Err(CommandError::Blocked(
+                "Cannot decide while sync is paused or starting",
+                NextStep::Status,
             ));
         } else if !keep {
             return Ok(files | dirs);

@@ -14,6 +14,7 @@ use super::work::{INSTALL_GROUP, Work};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
 use crate::engine::global::{GlobalState, WRITE_BITS};
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, InstallAction, InstallJob};
 use crate::ids::Dot;
 use crate::rel_path::RelPath;
@@ -69,8 +70,9 @@ impl OutdatedFiles {
         cx: &mut Context<'_>,
     ) -> Result<Vec<RelPath>, CommandError> {
         if state.is_suspended() {
-            return Err(CommandError::Invalid(
-                "Cannot unlock files while sync is paused; run syncctl resume",
+            return Err(CommandError::Blocked(
+                "Cannot unlock files while sync is paused",
+                NextStep::Resume,
             ));
         }
         let is_chosen = |path: &RelPath| top.is_none_or(|top| path == top || path.is_below(top));

@@ -11,6 +11,7 @@ use super::Folder;
 use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
+use crate::engine::io::NextStep;
 use crate::engine::io::purging::{MAX_FILES, PurgeJob, PurgeOutcome, PurgePreview, PurgeStage};
 use crate::engine::io::{CommandError, Reply};
 use crate::engine::lineage::former_versions;
@@ -26,8 +27,10 @@ use crate::time::{BootInstant, Hlc, Now};
 const WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 const SETTING: &str = "purges";
-pub(in crate::engine) const NO_VERSIONS_UNDER_NAME: CommandError =
-    CommandError::Invalid("This file's past versions are under a former name; see: syncctl history PATH");
+pub(in crate::engine) const NO_VERSIONS_UNDER_NAME: CommandError = CommandError::Blocked(
+    "This file's past versions are under a former name",
+    NextStep::History,
+);
 
 /// The known purges, oldest first.
 #[derive(Debug, Default)]
@@ -345,8 +348,9 @@ impl Folder {
             return Err(CommandError::NotAllowed);
         }
         if self.has_mass_change(global) {
-            return Err(CommandError::Invalid(
-                "Cannot purge while a mass change awaits an answer; see syncctl status",
+            return Err(CommandError::Blocked(
+                "Cannot purge while a mass change awaits an answer",
+                NextStep::Status,
             ));
         }
         let keep = current_contents(path, store);

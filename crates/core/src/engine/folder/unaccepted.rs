@@ -17,8 +17,7 @@ use crate::rel_path::RelPath;
 use crate::tree::Installed;
 
 /// The reason in [`Cause::Parked`](crate::engine::Cause::Parked) for a removed device's entry that stays in place.
-pub const QUARANTINE_HELD: &str =
-    "it comes from a device that was removed; choose with: syncctl quarantine accept or drop";
+pub const QUARANTINE_HELD: &str = "it comes from a device that was removed, and is in quarantine";
 
 /// The paths with a need whose installed entry is not simply replaced.
 #[derive(Debug, Default)]

@@ -165,7 +165,7 @@ impl GlobalState {
             return Some(format!("{path} is open in an office program"));
         }
         let requires_lock = store.is_live(path) && !self.is_free(path, store);
-        requires_lock.then(|| format!("it requires a lock; run syncctl lock {path}"))
+        requires_lock.then(|| format!("it requires a lock; first lock {path}"))
     }
 
     pub(in crate::engine) fn locks_of_others(&self, store: Store<'_>) -> Vec<Grant> {

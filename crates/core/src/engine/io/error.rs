@@ -8,6 +8,27 @@ use super::scrub::ScrubError;
 use super::{LeaveError, RestoreReport, SelectionError};
 use crate::lock::LockError;
 
+/// What helps after [`CommandError::Blocked`]. The daemon turns it into commands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NextStep {
+    /// Read the folder's status.
+    Status,
+    /// Resume the folder.
+    Resume,
+    /// Read the file's history.
+    History,
+    /// Back up the recovery phrase.
+    ShowRecovery,
+    /// Leave the group.
+    Leave,
+    /// Add the vault again.
+    AddVault,
+    /// Undo the changes of other devices.
+    Override,
+    /// Answer on the named device, whose own guard may hold deletions that it has not published.
+    AnswerThere,
+}
+
 /// Why a command was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
@@ -15,7 +36,7 @@ pub enum CommandError {
     #[error("This device is not in a group yet")]
     NoGroup,
     /// The role is too low.
-    #[error("Permission denied: this device's role does not allow this; see: syncctl member list")]
+    #[error("Permission denied: this device's role does not allow this")]
     NotAllowed,
     /// The grant to be changed was made by a device at least as senior as this one.
     #[error("Permission denied: this requires a device with a higher role or more seniority")]
@@ -38,11 +59,14 @@ pub enum CommandError {
     /// The arguments are invalid.
     #[error("{0}")]
     Invalid(&'static str),
+    /// The command is not possible as things are, and another one helps.
+    #[error("{0}")]
+    Blocked(&'static str, NextStep),
     /// The text is not a ticket.
-    #[error("The ticket is invalid or incomplete")]
+    #[error("The invite is invalid or incomplete")]
     BadTicket,
     /// This device is already in a group with others.
-    #[error("This device is already in a group with other devices")]
+    #[error("This directory is already shared with other devices")]
     AlreadyInGroup,
     /// Another join is in progress.
     #[error("Another join is in progress")]
@@ -59,7 +83,7 @@ pub enum CommandError {
     #[error("The inviting device rejected the ticket")]
     Refused(RefusedBy),
     /// None of the ticket's devices could be reached in time.
-    #[error("Cannot reach the inviting device at any address in the ticket")]
+    #[error("Cannot reach the inviting device at any address in the invite")]
     Unreachable,
     /// The lock was not granted.
     #[error(transparent)]

@@ -245,7 +245,7 @@ pub enum LeaveError {
     Command(#[from] CommandError),
     /// The group would have no owner.
     #[error(
-        "Cannot leave: this device is the group's only owner. Choose the next owner ({}): syncctl leave --to DEVICE",
+        "Cannot leave: this device is the group's only owner. Choose the next owner ({})",
         .members.join(", ")
     )]
     OnlyOwner {
@@ -256,19 +256,17 @@ pub enum LeaveError {
     #[error("Cannot leave: {0} must be online to become the owner")]
     SuccessorOffline(String),
     /// No member is connected, and the group needs something from this device.
-    #[error(
-        "Cannot leave: no other member is online, and this device {0}. Bring a member online; see: syncctl peers"
-    )]
+    #[error("Cannot leave: no other member is online, and this device {0}. Bring a member online")]
     Alone(&'static str),
     /// Local changes wait to be published.
-    #[error("Cannot leave: this device has unpublished changes; see: syncctl status")]
+    #[error("Cannot leave: this device has unpublished changes")]
     Unpublished,
     /// Local changes wait while sync is paused.
-    #[error("Cannot leave: sync is paused with unpublished changes; run: syncctl resume")]
+    #[error("Cannot leave: sync is paused with unpublished changes")]
     Paused,
     /// No connected member has downloaded everything, and none is making progress.
     #[error(
-        "Cannot leave: no other member has all of this device's changes yet. Check syncctl status on {}",
+        "Cannot leave: no other member has all of this device's changes yet. Check the status on {}",
         .0.join(", ")
     )]
     Undelivered(Vec<String>),
@@ -282,15 +280,11 @@ pub enum LeaveError {
     )]
     VotersOffline(Vec<String>),
     /// The voters cannot be changed from this device, or the attempt failed.
-    #[error(
-        "Cannot leave: this device is a lock voter and could not be replaced. First choose other voters as an owner: \
-         syncctl voters set DEVICE..."
-    )]
+    #[error("Cannot leave: this device is a lock voter and could not be replaced")]
     StillVoter,
     /// The departure is in the ledger, but no member is known to have it.
     #[error(
-        "This device recorded its departure and stopped syncing, but no member has confirmed that yet. Bring one online and \
-         run again: syncctl leave"
+        "This device recorded its departure and stopped syncing, but no member has confirmed that yet. Bring one online"
     )]
     Unconfirmed,
     /// Some files could not be read, so that no member has them; the text names them.

@@ -32,7 +32,7 @@ pub enum MergeError {
     #[error("this device may not change the file")]
     NotAllowed,
     /// Another device holds a lock on the file.
-    #[error("another device has locked the file; see: syncctl locks")]
+    #[error("another device has locked the file")]
     Locked,
     /// The file or its conflict is changing.
     #[error("the file is being changed or synced; try again")]

@@ -8,6 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::error::CommandError;
+use crate::engine::io::NextStep;
 
 /// The reason in [`Cause::Parked`](crate::engine::Cause::Parked) for a path at which a send-only folder differs from the group.
 pub const SEND_ONLY_DIFFERS: &str = "differs from the group's version (this folder is send-only)";
@@ -58,9 +59,10 @@ impl FolderMode {
     /// Checks that a command may bring the group's files into the folder.
     pub(in crate::engine) const fn check_receives(self) -> Result<(), CommandError> {
         match self {
-            Self::SendOnly => Err(CommandError::Invalid(
+            Self::SendOnly => Err(CommandError::Blocked(
                 "This folder is send-only. To get files back from the group, change the mode to \
-                 send-receive; to undo changes of other devices, run syncctl override",
+                 send-receive",
+                NextStep::Override,
             )),
             Self::SendReceive | Self::ReceiveOnly => Ok(()),
         }

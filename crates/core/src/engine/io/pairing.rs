@@ -182,7 +182,7 @@ fn listed(found: &[LanDevice]) -> String {
 
 fn tries(left: u32) -> String {
     match left {
-        0 => "the request was cancelled, so run syncctl join there again".to_owned(),
+        0 => "the request was cancelled, so ask again on that device".to_owned(),
         1 => "1 attempt left".to_owned(),
         left => format!("{left} attempts left"),
     }

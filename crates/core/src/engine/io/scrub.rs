@@ -78,16 +78,16 @@ pub struct ScrubReport {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScrubError {
     /// There is nothing to compare the files with.
-    #[error("Cannot scrub until this device is in a group and has its ledger; see: syncctl status")]
+    #[error("Cannot scrub until this device is in a group and has its ledger")]
     NotReady,
     /// Nothing could be repaired.
-    #[error("Cannot scrub while sync is paused; run: syncctl resume")]
+    #[error("Cannot scrub while sync is paused")]
     Paused,
     /// The path has no installed entry.
     #[error("Cannot scrub {0}: it is not a synced file or directory on this device")]
     Unknown(RelPath),
     /// The file has no readable suspect bytes.
-    #[error("Cannot accept {0}: it is unreadable or does not await repair; see: syncctl scrub")]
+    #[error("Cannot accept {0}: it is unreadable or does not await repair")]
     NotDamaged(RelPath),
     /// The role is too low.
     #[error("Cannot accept {0}: this device has no write access to it")]

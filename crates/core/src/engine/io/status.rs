@@ -256,13 +256,13 @@ pub enum RestoreFailure {
     #[error("another device has locked it")]
     Locked,
     /// The path's policy requires a lock.
-    #[error("it must be locked first with syncctl lock")]
+    #[error("it must be locked first")]
     NeedsLock,
     /// Deleting a conflict copy discards its version, which has no inverse.
-    #[error("its deleted conflict copy is not restored; find it with syncctl history")]
+    #[error("its deleted conflict copy is not restored; find it in the file's history")]
     ConflictCopy,
     /// The file waits for something else, such as the rest of its repository.
-    #[error("it is still waiting; see syncctl why")]
+    #[error("it is still waiting")]
     Waiting,
 }
 

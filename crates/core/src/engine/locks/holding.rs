@@ -113,9 +113,7 @@ impl LockMoves {
             .values()
             .filter(|moving| !moving.is_acquired && moving.attempts > 1);
         failed.map(|LockMove { from, to, .. }| {
-            let reason = format!(
-                "your lock on {from} has not followed its move yet; to see why, run syncctl lock {to}"
-            );
+            let reason = format!("your lock on {from} has not followed its move yet; to see why, lock {to}");
             (to.path().clone(), reason)
         })
     }

@@ -21,6 +21,7 @@ use crate::engine::context::{Context, Store};
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, CommandId, CopyDepth, LeaveError, LeaveReport, Output, Reply};
 use crate::engine::peers::Peers;
 use crate::engine::peers::holders::{Scope, VerifiedFiles};
@@ -62,9 +63,8 @@ impl Leaving {
             if successor.is_some() {
                 folder.state.group_to_change(global)?;
                 if !can_record {
-                    let text =
-                        "Cannot hand over: another machine may have this device's key; see: syncctl status";
-                    return Err(CommandError::Invalid(text).into());
+                    let text = "Cannot hand over: another machine may have this device's key";
+                    return Err(CommandError::Blocked(text, NextStep::Status).into());
                 }
                 global.replica.successor(group, successor)?;
             }
@@ -230,10 +230,7 @@ impl Attempt {
                 self.report.unverified = if !folder.local_only.entries().is_empty() {
                     Some("this device may not publish some of its files".to_owned())
                 } else if folder.ignoring.withheld().next().is_some() {
-                    Some(
-                        "some files are withheld and exist only here; see: syncctl ignore withheld"
-                            .to_owned(),
-                    )
+                    Some("some files are withheld and exist only here".to_owned())
                 } else {
                     None
                 };

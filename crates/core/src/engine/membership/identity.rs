@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Joining, RECOVERY};
 use crate::engine::context::{Context, Store};
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, MembersReply, RecoverySecret, Reply};
 use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
@@ -35,8 +36,9 @@ impl Joining {
         cx: &mut Context<'_>,
     ) -> Result<(), CommandError> {
         if self.recovery.is_some() {
-            return Err(CommandError::Invalid(
-                "This device already has a recovery phrase; back it up: syncctl recovery show",
+            return Err(CommandError::Blocked(
+                "This device already has a recovery phrase",
+                NextStep::ShowRecovery,
             ));
         }
         cx.pending.set_setting(RECOVERY, Some(secret.as_bytes().to_vec()));

@@ -7,6 +7,7 @@ use super::group::Group;
 use super::recovery_keys::RecoveryKeys;
 use crate::access::{GrantFlags, LiveGrant, Role, Scopes};
 use crate::engine::context::Store;
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, Membership, Removal};
 use crate::ids::{DeviceId, GroupId};
 use crate::ledger::{Grant, GrantVia, Invite, Item, Keep, Person, Revoke};
@@ -102,8 +103,9 @@ impl Replica {
             add_admitted(group, &mut removed);
         }
         if removed.contains(&self.me) {
-            return Err(CommandError::Invalid(
-                "A device cannot remove itself; run: syncctl leave",
+            return Err(CommandError::Blocked(
+                "A device cannot remove itself",
+                NextStep::Leave,
             ));
         }
         let before: BTreeSet<DeviceId> = group.members().map(|(device, ..)| *device).collect();

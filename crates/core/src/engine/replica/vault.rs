@@ -13,6 +13,7 @@ use super::recovery_keys::RecoveryKeys;
 use crate::access::{Role, RoleChange};
 use crate::engine::codec::{self, Format};
 use crate::engine::context::{Context, Store};
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, StateView};
 use crate::ids::{ContentHash, DeviceId, EventId, GroupId};
 
@@ -20,8 +21,9 @@ pub(super) const SETTING: &str = "vault";
 
 type Stored = (Format<1>, GroupId, Arc<[u8]>, u64);
 
-pub(in crate::engine) const OTHER_GROUP: CommandError = CommandError::Invalid(
-    "The folder is in another group than when its vault was added; repeat: syncctl vault add",
+pub(in crate::engine) const OTHER_GROUP: CommandError = CommandError::Blocked(
+    "The folder is in another group than when its vault was added",
+    NextStep::AddVault,
 );
 
 /// Where a group is backed up.
@@ -86,14 +88,14 @@ impl VaultAccess {
     pub fn phrase_gap(&self, me: DeviceId) -> Option<String> {
         Some(match self.awaits_phrase.as_ref()? {
             (creator, _) if !self.members.contains(creator) => {
-                "nobody is known to have the recovery phrase; on an owner, run: syncctl recovery new"
-                    .to_owned()
+                "nobody is known to have the recovery phrase; create a new one on an owner".to_owned()
             }
             (creator, _) if *creator == me => {
-                "the recovery phrase is not written down; run: syncctl recovery show, or if it is gone: syncctl recovery new".to_owned()
+                "the recovery phrase is not written down; back it up, or if it is gone, create a new one"
+                    .to_owned()
             }
             (_, name) => format!(
-                "{name} has not recorded that the recovery phrase is written down; upgrade that device, or run there: syncctl recovery show"
+                "{name} has not recorded that the recovery phrase is written down; upgrade that device, or back it up there"
             ),
         })
     }

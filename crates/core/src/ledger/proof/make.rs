@@ -77,7 +77,7 @@ pub enum MakeError<E> {
     #[error("The ledger cannot be read")]
     Source(E),
     /// There is no such item.
-    #[error("The ledger has no such change; list changes with: syncctl log")]
+    #[error("The ledger has no such change")]
     NoSuchItem,
     /// The item is void: according to the ledger, its author's role did not allow it at that time.
     #[error("Cannot prove this change: the ledger does not show that its author's role allowed it")]
@@ -87,7 +87,7 @@ pub enum MakeError<E> {
     #[error("The log of {0} has forked; events after the fork cannot be proven")]
     Forked(DeviceId),
     /// The created proof is not valid: the ledger is damaged.
-    #[error("The generated proof is invalid; check the ledger: syncctl ledger verify --full")]
+    #[error("The generated proof is invalid; the ledger may be damaged")]
     Damaged(#[source] ProofError),
 }
 

@@ -1,15 +1,9 @@
 //! Warnings about joining: requests to approve, and a device that is alone though it should be in another group.
 
 use p2p_sync_core::engine::{CommandError, JoinRequest, Status};
-use p2p_sync_proto::findings::Code;
+use p2p_sync_proto::action::{advice, here};
 
 use crate::sync::api::{ControlError, Warning, error_text, warning};
-
-/// The hint for joining the group again.
-const NEW_TICKET: &str =
-    "create a ticket on a member (syncctl invite create), then run here: syncctl join TICKET";
-/// The hint for staying alone.
-const STAY: &str = "to stop sharing this folder instead, run: syncctl leave --yes";
 
 /// Returns the warnings for a device that should be in another group.
 pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
@@ -18,16 +12,19 @@ pub(super) fn warnings(engine: &Status) -> impl Iterator<Item = Warning> {
         warning!(
             STATE_LOST,
             "This folder belonged to group {}, but this device's key and database are missing, so it is no \
-         longer a member. To rejoin, {NEW_TICKET}; {STAY}",
+         longer a member",
             group.to_hex().get(..8).unwrap_or_default()
         )
     });
     let lost = is_lost(engine).then(|| {
-        warning!(
+        let mut warning = warning!(
             STATE_LOST,
-            "This device lacks the group's history, and will download it from a member. If none connects, \
-         run: syncctl peers connect ADDRESS; or {NEW_TICKET}; {STAY}"
-        )
+            "This device lacks the folder's history, and will download it from a member"
+        );
+        warning
+            .actions
+            .insert(0, here("If none connects, run", "peers connect ADDRESS"));
+        warning
     });
     refused.into_iter().chain(former).chain(lost)
 }
@@ -42,16 +39,17 @@ fn refused(error: &CommandError) -> Warning {
         error if error.is_passing() => warning!(
             JOIN_WAITING,
             "Cannot reach the device that created the --join ticket; still trying. Check that it is \
-             online; {STAY}"
+             online"
         ),
-        CommandError::AlreadyInGroup => Warning::new(
-            Code::JOIN_FAILED,
-            "The --join ticket is for another group. To switch groups, run: syncctl leave --yes; \
-                then: syncctl join TICKET. To stay, start the daemon without --join",
-        ),
+        CommandError::AlreadyInGroup => warning!(JOIN_FAILED, "The --join ticket is for another group")
+            .instead([
+                here("To switch groups, run", "leave --yes"),
+                here("then", "join TICKET"),
+                advice("To stay, start the daemon without --join"),
+            ]),
         error => warning!(
             JOIN_FAILED,
-            "Cannot use the --join ticket. {}. To join, {NEW_TICKET}; {STAY}",
+            "Cannot use the --join ticket. {}",
             error_text(&ControlError::from(error.clone()))
         ),
     }
@@ -62,11 +60,7 @@ fn refused(error: &CommandError) -> Warning {
 pub(super) fn requests(requests: &[JoinRequest]) -> impl Iterator<Item = Warning> {
     requests.iter().map(|JoinRequest { device, name, .. }| {
         let id = device.short().label();
-        warning!(
-            JOIN_REQUESTED,
-            "Device {name} ({id}) wants to join; approve it with the six digits on its screen: syncctl \
-             approve {id} DIGITS"
-        )
+        warning!(JOIN_REQUESTED, "Device {name} ({id}) wants to join").fill("DEVICE", &id)
     })
 }
 
@@ -92,7 +86,7 @@ mod tests {
         let over = of(CommandError::Refused(RefuseReason::Expired));
         assert_eq!(over.code, "JOIN_FAILED");
         assert!(
-            over.message.contains("the invite has expired") && over.message.contains("syncctl join TICKET")
+            over.text().contains("the invite has expired") && over.text().contains("syncctl join TICKET")
         );
         assert_eq!(of(CommandError::Unreachable).code, "JOIN_WAITING");
         assert_eq!(warnings(&Status::default()).count(), 0);
@@ -108,10 +102,9 @@ mod tests {
         let warning = requests(&pending).next().unwrap();
         assert_eq!(warning.code, "JOIN_REQUESTED");
         assert!(
-            warning.message.ends_with("syncctl approve 1a1a1a1a DIGITS")
-                && !warning.message.contains("012345"),
+            warning.text().ends_with("syncctl approve 1a1a1a1a DIGITS") && !warning.text().contains("012345"),
             "{}",
-            warning.message
+            warning.text()
         );
     }
 }

@@ -3,7 +3,7 @@
 use p2p_sync_core::engine::MassReport;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_proto::findings::Code;
-use p2p_sync_proto::words::{counted, escape, typed_device, undo_command};
+use p2p_sync_proto::words::{counted, escape, typed_device, undo_id};
 
 use crate::sync::api::{StatusSnapshot, Warning, warning};
 
@@ -22,12 +22,12 @@ pub(crate) fn warnings(snapshot: &StatusSnapshot, reports: &[MassReport]) -> Vec
 fn reverted(snapshot: &StatusSnapshot, report: &MassReport) -> Option<Warning> {
     let files = counted(report.reverts.filter(|_| !report.is_unexpected)?, "file", "files");
     let (named, typed) = names(snapshot, report.device);
-    let undo = undo_command(&typed, report.listed.map(|(id, _)| id));
-    Some(warning!(
+    let undo = undo_id(&typed, report.listed.map(|(id, _)| id));
+    let warning = warning!(
         FILES_REVERTED,
-        "{named} returned {files} to earlier contents, as copying a backup over them does. To undo that: {undo}. \
-         To accept it: syncctl confirm-deletes {typed}"
-    ))
+        "{named} returned {files} to earlier contents, as copying a backup over them does"
+    );
+    Some(warning.fill("CHANGE", &undo).fill("DEVICE", &typed))
 }
 
 /// Returns the name of a device for reading, and the one for typing.
@@ -50,25 +50,14 @@ fn warning(snapshot: &StatusSnapshot, device: DeviceId, counts: (u64, u64), list
         (0, _) => rewrites,
         _ => format!("{deletions} and {rewrites}"),
     };
-    let (code, state, accept) = match listed {
-        Some(_) => (Code::MASS_CHANGE_APPLIED, "were applied", "accept the changes"),
-        None if counts.0 + counts.1 == 1 => (
-            Code::MASS_CHANGES,
-            "awaits confirmation",
-            "apply the change everywhere",
-        ),
-        None => (
-            Code::MASS_CHANGES,
-            "await confirmation",
-            "apply the changes everywhere",
-        ),
+    let (code, state) = match listed {
+        Some(_) => (Code::MASS_CHANGE_APPLIED, "were applied"),
+        None if counts.0 + counts.1 == 1 => (Code::MASS_CHANGES, "awaits confirmation"),
+        None => (Code::MASS_CHANGES, "await confirmation"),
     };
-    let undo = undo_command(&typed, listed);
-    let message = format!(
-        "{changes} from {named} {state}. To restore the files: {undo}. To {accept}: \
-         syncctl confirm-deletes {typed}"
-    );
-    Warning::new(code, message)
+    Warning::new(code, format!("{changes} from {named} {state}"))
+        .fill("CHANGE", &undo_id(&typed, listed))
+        .fill("DEVICE", &typed)
 }
 
 #[cfg(test)]
@@ -83,7 +72,7 @@ mod tests {
     fn the_warning_has_a_command_that_is_safe_to_paste() {
         let mut snapshot = StatusSnapshot::starting("atlas".into(), "/srv".into(), SystemTime::UNIX_EPOCH);
         let [me, other] = [1, 2].map(|seed| DeviceId::new([seed; 32]));
-        let text = |snapshot: &StatusSnapshot| warning(snapshot, other, (300, 0), None).message;
+        let text = |snapshot: &StatusSnapshot| warning(snapshot, other, (300, 0), None).text();
         // A name that a shell would take apart is not typed.
         assert!(
             text(&snapshot).contains("confirm-deletes 02020202"),
@@ -107,7 +96,7 @@ mod tests {
         assert!(
             spaced.starts_with("300 deletions from my laptop") && spaced.contains("confirm-deletes 02020202")
         );
-        let own = warning(&snapshot, me, (300, 0), Some(7)).message;
+        let own = warning(&snapshot, me, (300, 0), Some(7)).text();
         assert!(
             own.starts_with("300 deletions from 01010101") && own.contains("undo 0101010101010101@7"),
             "{own}"

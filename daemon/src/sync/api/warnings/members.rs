@@ -4,6 +4,7 @@ use p2p_sync_core::access::Role;
 use p2p_sync_core::engine::Status as Engine;
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_folder::free_space::Size;
+use p2p_sync_proto::action::{here, see};
 use p2p_sync_proto::findings::Code;
 
 use crate::sync::api::{StatusSnapshot, Warning, warning};
@@ -13,17 +14,16 @@ const MAX_OVER_QUOTA: usize = 10;
 
 /// Returns the warning about changes that this device's role forbids.
 pub(crate) fn rejected_by_role(engine: &Engine) -> Option<Warning> {
-    (engine.rejected > 0).then(|| {
-        let what = match engine.rejected {
-            1 => "1 change was".to_owned(),
-            more => format!("{more} changes were"),
-        };
-        let why = match engine.role {
-            Some(Role::Viewer) => "this device is a viewer",
-            _ => "this device has no write access there; see: syncctl member list",
-        };
-        let message = format!("{what} not published: {why}");
-        Warning::new(Code::CHANGES_REJECTED, message)
+    (engine.rejected > 0).then(|| match engine.role {
+        Some(Role::Viewer) => warning!(
+            CHANGES_REJECTED,
+            "Changes made here are not sent, because this device is a viewer"
+        ),
+        _ => warning!(
+            CHANGES_REJECTED,
+            "Some changes made here are not sent, because this device has no write access there"
+        )
+        .and(see("member list")),
     })
 }
 
@@ -31,16 +31,14 @@ pub(crate) fn rejected_by_role(engine: &Engine) -> Option<Warning> {
 pub(super) fn warnings(engine: &Engine) -> Vec<Warning> {
     let mut list = Vec::new();
     if engine.recovery_unread {
-        let message =
-            "Recovery phrase not backed up. You need it if every owner device is lost: syncctl recovery show";
+        let message = "Recovery phrase not backed up. You need it if every owner device is lost";
         list.push(Warning::new(Code::RECOVERY_UNREAD, message.to_owned()));
     }
     list.extend(engine.forked.iter().map(|device| forked(*device, engine)));
     let members = engine.peers.iter().filter_map(|peer| peer.role);
     let owners = members.clone().filter(|role| *role == Role::Owner).count();
     if engine.role == Some(Role::Owner) && owners == 1 && members.count() > 1 {
-        let message = "This device is the group's only owner; add another in case it is lost: syncctl \
-            member role DEVICE owner";
+        let message = "This device is the only owner. Make another device an owner, in case this one is lost";
         list.push(Warning::new(Code::LONE_OWNER, message.to_owned()));
     }
     list
@@ -51,17 +49,21 @@ fn forked(device: DeviceId, engine: &Engine) -> Warning {
     let known = engine.peers.iter().find(|peer| peer.device == device);
     let name = known.map_or("", |peer| peer.name.as_str());
     let id = device.short().to_hex();
-    let message = if engine.device == Some(device) {
-        "Another machine has this device's key, or its state was restored from a backup. If it was cloned, \
-         leave the group on one machine and join again: syncctl leave --force"
-            .to_owned()
-    } else {
-        format!(
-            "Two machines have the key of \"{name}\", or its state was restored from a backup. Changes from \
-             both are accepted. If you suspect a stolen key: syncctl member remove {id}"
+    if engine.device == Some(device) {
+        let rejoin = here(
+            "If it was cloned, leave the group on one machine and join again",
+            "leave --force",
+        );
+        return warning!(
+            DEVICE_FORKED,
+            "Another machine has this device's key, or its state was restored from a backup"
         )
-    };
-    Warning::new(Code::DEVICE_FORKED, message)
+        .instead([rejoin]);
+    }
+    warning!(
+        DEVICE_FORKED,
+        "Two machines have the key of \"{name}\", or its state was restored from a backup. Changes from both are accepted"
+    ).fill("DEVICE", &id)
 }
 
 /// Returns what a person should know of members whose events take more than the quota.
@@ -84,10 +86,11 @@ pub(super) fn over_quota(snapshot: &StatusSnapshot) -> Vec<Warning> {
             warning!(
                 LEDGER_QUOTA,
                 "Events from {whose} use {} of the ledger, more than {} (ledger.author_quota). They are \
-                 still accepted; to review them: syncctl log --device {id}",
+                 still accepted",
                 Size(bytes),
                 Size(quota)
             )
+            .fill("DEVICE", &id)
         })
         .collect()
 }
@@ -140,16 +143,19 @@ mod tests {
     }
 
     #[test]
-    fn changes_that_were_not_published_are_counted_with_the_reason() {
+    fn changes_that_were_not_published_are_reported_with_the_reason() {
         let mut viewer = engine(&[Role::Viewer, Role::Owner]);
         viewer.rejected = 3;
         let text = rejected_by_role(&viewer).unwrap().message;
-        assert_eq!(text, "3 changes were not published: this device is a viewer");
+        assert_eq!(
+            text,
+            "Changes made here are not sent, because this device is a viewer"
+        );
         let mut editor = engine(&[Role::Editor, Role::Owner]);
         editor.rejected = 1;
         let text = rejected_by_role(&editor).unwrap().message;
         assert!(
-            text.starts_with("1 change was not published: this device has no write access there"),
+            text.ends_with("because this device has no write access there"),
             "{text}"
         );
     }
@@ -169,7 +175,7 @@ mod tests {
             snapshot.author_quota = quota;
             let warnings = over_quota(&snapshot).into_iter();
             warnings
-                .map(|warning| (warning.code, warning.message))
+                .map(|warning| (warning.code, warning.text()))
                 .collect::<Vec<_>>()
         };
         assert!(texts(0).is_empty(), "0 is no quota");

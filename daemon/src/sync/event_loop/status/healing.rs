@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use p2p_sync_core::engine::{HiddenEdit, LostChanges, RevivedDir, StateView, Status, SyncEngine};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::clock;
-use p2p_sync_proto::findings::Code;
+use p2p_sync_proto::action::{advice, here};
+
 use p2p_sync_proto::words::{counted, escape};
 
 use crate::sync::api::{Warning, warning};
@@ -18,59 +19,49 @@ const MAX_REVIVED: usize = 5;
 impl EventLoop {
     pub(super) fn healing_warnings(&self, status: &Status) -> Vec<Warning> {
         let mut list = Vec::new();
-        let mut warn = |code, message| list.push(Warning::new(code, message));
+
         if self.engine.is_rebuilding() {
-            let alone = if status.role.is_some() {
-                "start the daemon once with --rebind"
-            } else {
-                "start a new group with: syncctl leave --yes"
+            let alone = match status.role {
+                Some(_) => advice("If they are gone for good, start the daemon once with --rebind"),
+                None => here("If they are gone for good, start a new group with", "leave --yes"),
             };
-            warn(
-                Code::DATABASE_REBUILDING,
-                format!(
-                    "The database was damaged or lost. Sync resumes when other members have supplied the ledger: bring them \
-                 online, or run: syncctl peers connect ADDRESS. If they are gone for good, {alone}"
-                ),
+            let warning = warning!(
+                DATABASE_REBUILDING,
+                "The database was damaged or lost. Sync resumes when other members have supplied the ledger: bring them online"
             );
+            list.push(warning.and(alone));
         } else if let Some((path, at)) = &self.services.damaged_copy
             && at.elapsed().unwrap_or_default() < REPORT_FOR
             && path.exists()
         {
-            warn(
-                Code::DATABASE_REBUILT,
-                format!(
-                    "The database was damaged or lost and has been rebuilt. Check the disk, then delete {}*",
-                    path.display()
-                ),
-            );
+            list.push(warning!(
+                DATABASE_REBUILT,
+                "The database was damaged or lost and has been rebuilt. Check the disk, then delete {}*",
+                path.display()
+            ));
         }
         if let Some(lost) = LostChanges::of(&self.engine)
             && let at = UNIX_EPOCH + Duration::from_millis(lost.wall_ms)
             && at.elapsed().unwrap_or_default() < REPORT_FOR
         {
-            warn(
-                Code::CHANGES_LOST,
-                format!(
-                    "This device lost its unsent changes to {} ({}{}). Check whether it also deleted files that you still need: syncctl log",
-                    counted(lost.files, "file", "files"),
-                    escape(lost.example.as_bytes()),
-                    if lost.files > 1 { ", \u{2026}" } else { "" }
-                ),
-            );
+            list.push(warning!(
+                CHANGES_LOST,
+                "This device lost its unsent changes to {} ({}{}). It may also have deleted files that you still need",
+                counted(lost.files, "file", "files"),
+                escape(lost.example.as_bytes()),
+                if lost.files > 1 { ", \u{2026}" } else { "" }
+            ));
         }
         if let Some(offline) = self.engine.voter_recovery() {
-            let next = if offline.is_empty() {
-                "It votes again within two minutes".to_owned()
-            } else {
-                format!(
-                    "It votes again after syncing with {}. To skip the wait, an owner can run: syncctl voters set DEVICE --force",
+            let lost = "This device lost its record of granted locks. It grants locks again";
+            list.push(match offline.is_empty() {
+                true => warning!(VOTER_RECOVERING, "{lost} within two minutes").instead([]),
+                false => warning!(
+                    VOTER_RECOVERING,
+                    "{lost} after syncing with {}",
                     offline.join(", ")
-                )
-            };
-            warn(
-                Code::VOTER_RECOVERING,
-                format!("This lock voter lost its record of granted locks. {next}"),
-            );
+                ),
+            });
         }
         list.extend(held(&self.engine));
         list.extend(left_over(&self.engine));
@@ -87,19 +78,22 @@ impl EventLoop {
 fn held(engine: &SyncEngine) -> Option<Warning> {
     let paths = engine.held_entries();
     let next = match paths.iter().all(|path| engine.may_write(path)) {
-        true => "To share them all: syncctl quarantine accept .",
-        false => {
-            "This device's role or mode forbids sharing them: change it, or copy them out. To revert them: syncctl quarantine drop ."
-        }
+        true => here("To share them all", "quarantine accept ."),
+        false => here(
+            "This device's role or mode forbids sharing them: change it, or copy them out. To revert them",
+            "quarantine drop .",
+        ),
     };
     let example = escape(paths.last()?.as_bytes());
     let entries = counted(paths.len() as u64, "entry", "entries");
     let more = if paths.len() > 1 { ", \u{2026}" } else { "" };
-    Some(warning!(
-        QUARANTINE_HELD,
-        "A removed device changed {entries} here that the group has not accepted ({example}{more}). To review them: \
-         syncctl quarantine list. {next}"
-    ))
+    Some(
+        warning!(
+            QUARANTINE_HELD,
+            "A removed device changed {entries} here that the group has not accepted ({example}{more})"
+        )
+        .and(next),
+    )
 }
 
 fn left_over(engine: &SyncEngine) -> Option<Warning> {
@@ -113,7 +107,7 @@ fn left_over(engine: &SyncEngine) -> Option<Warning> {
     let more = if paths.len() > 1 { ", \u{2026}" } else { "" };
     Some(warning!(
         LEFTOVERS,
-        "{files} only in this folder ({example}{more}). To share again: syncctl leftovers keep. To remove: syncctl leftovers discard"
+        "{files} only in this folder ({example}{more})"
     ))
 }
 
@@ -131,11 +125,10 @@ fn revived(engine: &SyncEngine, view: &dyn StateView) -> Vec<Warning> {
     let warnings = named.into_iter().map(|(path, dir)| {
         warning!(
             DIRECTORY_CONFLICT,
-            "{} was deleted on one device and changed on another, so only the changed files are left in it. To restore the \
-             others: syncctl undo {}",
-            escape(path.as_bytes()),
-            &dir.deletion.to_hex()[..12]
+            "{} was deleted on one device and changed on another, so only the changed files are left in it",
+            escape(path.as_bytes())
         )
+        .fill("EVENT", &dir.deletion.to_hex()[..12])
     });
     warnings.collect()
 }
@@ -145,7 +138,7 @@ fn waiting_deletions(engine: &SyncEngine, status: &Status) -> Option<Warning> {
     (count > status.deletions_held).then(|| {
         warning!(
             DELETIONS_WAITING,
-            "{} while the daemon was stopped. That is published when a member connects",
+            "{} while p2p-sync was stopped. That is published when a member connects",
             counted(count, "entry was deleted", "entries were deleted")
         )
     })

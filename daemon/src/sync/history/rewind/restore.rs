@@ -15,6 +15,7 @@ use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::{Installer, RestoreJob, RestoreOutcome};
 use p2p_sync_folder::vfs::is_dir_fingerprint;
+use p2p_sync_proto::action::see;
 use tokio::sync::mpsc;
 
 use super::apply::{BATCH_PATHS, Replacing, next_batch};
@@ -158,8 +159,8 @@ impl Rewinder {
                         .is_some_and(|row| row.dots.is_empty() && row.entry.node == node && !node.is_dir())
             });
             if is_unpublished.await? {
-                let why = "That version is already in this folder, but not published; see: syncctl leftovers";
-                return Err(ControlError::NoVersion(why.to_owned()));
+                let why = "That version is already in this folder, but not published";
+                return Err(ControlError::NoVersion(why.to_owned()).suggest(see("leftovers")));
             }
             total = self.restore_entry(path, entry, true).await?;
         }

@@ -7,6 +7,7 @@ use p2p_sync_core::engine::rewind::{Plan, Reversal, Timeline};
 use p2p_sync_core::engine::{StateView as _, Unsettled};
 use p2p_sync_core::ids::{DeviceId, EventId, ShortId};
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::action::here;
 
 use super::bursts::{Burst, Log};
 use crate::sync::api::ControlError;
@@ -20,17 +21,23 @@ pub(super) fn check_recorded(command: &RewindCommand, unsettled: &Unsettled) -> 
         return Ok(());
     }
     let is_requested = |path: &&RelPath| command.request.path.iter().all(|top| path.is_within(top));
-    let why = if let Some(path) = unsettled.missing.iter().find(is_requested) {
-        format!("The deletion of {path} is held; to get the files back: syncctl undo held")
+    let (why, action) = if let Some(path) = unsettled.missing.iter().find(is_requested) {
+        (
+            format!("The deletion of {path} is held"),
+            here("to get the files back", "undo held"),
+        )
     } else if let Some(path) = unsettled.paused.iter().find(is_requested) {
-        format!(
-            "The folder is paused, so the latest change of {path} is not recorded yet. Resume it first, name an earlier \
-             event, or get files back with: syncctl restore --before TIME PATH"
+        (
+            format!("The folder is paused, so the latest change of {path} is not recorded yet"),
+            here(
+                "Resume it first, name an earlier event, or get files back with",
+                "restore --before TIME PATH",
+            ),
         )
     } else {
         return Ok(());
     };
-    Err(ControlError::NoVersion(why))
+    Err(ControlError::NoVersion(why).suggest(action))
 }
 
 /// Returns what a command changes, and its result so far. `missing` has the held deletions.
@@ -143,12 +150,11 @@ fn nothing_to_undo(view: &StoreView, path: Option<&RelPath>) -> ControlError {
             .ok()?;
         Some((event.header.hlc, event.id.to_hex(), burst.changes.summary()))
     });
-    let hint = others.max().map(|(_, id, summary)| {
-        format!(". Another one has ({summary}); to take that back: syncctl undo {id:.12}")
-    });
     let place = path.map(|path| format!(" in {path}")).unwrap_or_default();
-    ControlError::NoVersion(format!(
-        "That device has not changed any files{place} since its first scan{}",
-        hint.unwrap_or_default()
-    ))
+    let none = format!("That device has not changed any files{place} since its first scan");
+    match others.max() {
+        Some((_, id, summary)) => ControlError::NoVersion(format!("{none}. Another one has ({summary})"))
+            .suggest(here("to take that back", "undo EVENT").fill("EVENT", &id[..12])),
+        None => ControlError::NoVersion(none),
+    }
 }

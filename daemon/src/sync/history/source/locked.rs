@@ -12,7 +12,7 @@ use p2p_sync_proto::words::escape;
 use super::Source;
 use crate::sync::api::{ControlError, WITHHELD_REASON};
 
-pub(crate) const WITHHELD: &str = "it is withheld; move it away first, or run: syncctl ignore release PATH";
+pub(crate) const WITHHELD: &str = "it is withheld as possibly private; first move it away, or release it";
 
 impl Source {
     /// Fails if a write of `node` is refused. For a merge, the engine checks everything but required locks.

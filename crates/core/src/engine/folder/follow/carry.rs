@@ -171,7 +171,7 @@ impl Followers {
             })
             .or_else(|| {
                 let is_held = deps.mass.is_rewrite_pending(path, cx.store());
-                is_held.then(|| "its change awaits confirmation; see syncctl status".to_owned())
+                is_held.then(|| "its change awaits confirmation".to_owned())
             })
         {
             let why = if carry.is_outdated {

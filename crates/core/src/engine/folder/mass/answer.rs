@@ -10,6 +10,7 @@ use crate::access::Role;
 use crate::engine::context::{Context, Store};
 use crate::engine::folder::run_state::RunState;
 use crate::engine::global::GlobalState;
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, CommandId};
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::ids::{DeviceId, ShortId};
@@ -23,8 +24,9 @@ impl MassChanges {
         global: &GlobalState,
     ) -> Result<(), CommandError> {
         let first = self.held.pending_of(device, global).next();
-        first.map(drop).ok_or(CommandError::Invalid(
+        first.map(drop).ok_or(CommandError::Blocked(
             "No changes from that device await confirmation here",
+            NextStep::AnswerThere,
         ))
     }
 
@@ -47,8 +49,7 @@ impl MassChanges {
             }
         }
         losses.rebuild(dir_moves, global, store);
-        let unknown =
-            CommandError::Invalid("No such change of that device is listed here; see syncctl status");
+        let unknown = CommandError::Blocked("No such change of that device is listed here", NextStep::Status);
         Some(losses).filter(|it| !it.trackers.is_empty()).ok_or(unknown)
     }
 

@@ -9,6 +9,7 @@ use crate::engine::folder::unaccepted::UnacceptedFiles;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
 use crate::engine::io::CommandError;
+use crate::engine::io::NextStep;
 use crate::rel_path::RelPath;
 
 /// The number of earlier rejected versions that an accepted entry names; the valid ones must still fit its base.
@@ -68,8 +69,9 @@ impl<'a> Decisions<'a> {
             }
         }
         if self.folder.state.phase != Phase::Running || self.folder.state.is_suspended() {
-            Err(CommandError::Invalid(
-                "Cannot decide while sync is paused or starting; see syncctl status",
+            Err(CommandError::Blocked(
+                "Cannot decide while sync is paused or starting",
+                NextStep::Status,
             ))
         } else if accept && !paths.iter().all(|path| self.global.replica.may_write(path)) {
             Err(CommandError::NotAllowed)

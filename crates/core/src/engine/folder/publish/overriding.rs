@@ -12,6 +12,7 @@ use crate::engine::folder::run_state::Phase;
 use crate::engine::folder::work::Work;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, OverrideOutcome, OverrideReport};
 use crate::ids::{ContentHash, Dot};
 use crate::ledger::{Item, MAX_DOTS, Put, PutFlags};
@@ -39,9 +40,9 @@ impl Folder {
         if !global.replica.may_write(target) {
             OverrideOutcome::Skipped("this device has no write access to it")
         } else if self.unpublished.awaits_join_choice(path) || self.unpublished.guard().covers(path) {
-            OverrideOutcome::Skipped("it awaits confirmation; see syncctl status")
+            OverrideOutcome::Skipped("it awaits confirmation")
         } else if content.is_some_and(|content| self.scrub.has_finding(path, content)) {
-            OverrideOutcome::Skipped("it may be damaged; see syncctl scrub")
+            OverrideOutcome::Skipped("it may be damaged")
         } else if content.is_some_and(|content| purged.contains(&content)) {
             OverrideOutcome::Skipped("its content was purged; delete or edit it")
         } else if is_changing {
@@ -54,7 +55,7 @@ impl Folder {
         } else if store.is_live(target)
             && global.lacks_lock(target, &store.path_state(target).unwrap_or_default())
         {
-            OverrideOutcome::Skipped("it requires a lock; run syncctl lock")
+            OverrideOutcome::Skipped("it requires a lock")
         } else if is_copy || have.is_none() {
             OverrideOutcome::Deleted
         } else if want.is_some() {
@@ -132,13 +133,15 @@ impl Folder {
         }
         self.state.check_may_answer(false, global)?;
         if self.state.is_suspended() {
-            return Err(CommandError::Invalid(
-                "Cannot override while sync is paused or stopping; run syncctl resume",
+            return Err(CommandError::Blocked(
+                "Cannot override while sync is paused or stopping",
+                NextStep::Resume,
             ));
         }
         if self.state.phase != Phase::Running || self.join.is_releasing() {
-            return Err(CommandError::Invalid(
-                "Cannot override until the folder has been scanned; see syncctl status",
+            return Err(CommandError::Blocked(
+                "Cannot override until the folder has been scanned",
+                NextStep::Status,
             ));
         }
         Ok(())

@@ -11,6 +11,7 @@ use crate::engine::folder::run_state::RunState;
 use crate::engine::folder::unsent::is_in_ignored_repository;
 use crate::engine::global::GlobalState;
 use crate::engine::global::draft::Draft;
+use crate::engine::io::NextStep;
 use crate::engine::io::{CommandError, WithdrawalReport};
 use crate::fold::{PathState, Version};
 use crate::ids::{ContentHash, Dot, ShortId};
@@ -25,8 +26,9 @@ pub(in crate::engine) fn check(state: &RunState, global: &GlobalState) -> Result
     state.check_may_answer(false, global)?;
     global.replica.mode.check_sends()?;
     if !state.takes_changes() || state.is_joining() || state.halted || state.stopping {
-        return Err(CommandError::Invalid(
-            "Cannot withdraw files while the folder is starting or stopped; see syncctl status",
+        return Err(CommandError::Blocked(
+            "Cannot withdraw files while the folder is starting or stopped",
+            NextStep::Status,
         ));
     }
     Ok(())

@@ -69,7 +69,7 @@ impl Renames {
             let is_dir = store.installed(from).is_some_and(|row| row.entry.node.is_dir());
             let slash = if is_dir { "/" } else { "" };
             return held(format!(
-                "it requires a lock; run syncctl lock {from}{slash}, or move it back"
+                "it requires a lock; first lock {from}{slash}, or move it back"
             ));
         }
         let overlaps = |a: &RelPath| [from, to].iter().any(|b| a.is_within(b) || b.is_below(a));

@@ -4,6 +4,7 @@ use super::{Phase, RunState};
 use crate::access::Role;
 use crate::engine::global::GlobalState;
 use crate::engine::io::CommandError;
+use crate::engine::io::NextStep;
 use crate::engine::io::scrub::ScrubError;
 use crate::engine::replica::Replica;
 use crate::engine::replica::group::Group;
@@ -48,8 +49,9 @@ impl RunState {
             return Err(CommandError::CatchingUp);
         }
         if self.halted {
-            return Err(CommandError::Invalid(
-                "Sync is stopped until this device is upgraded; see: syncctl status",
+            return Err(CommandError::Blocked(
+                "Sync is stopped until this device is upgraded",
+                NextStep::Status,
             ));
         }
         if global.replica.own_events_missing() > 0 {
@@ -111,8 +113,9 @@ impl RunState {
 
     pub(in crate::engine) const fn check_may_restore(&self) -> Result<(), CommandError> {
         if self.is_suspended() {
-            return Err(CommandError::Invalid(
-                "Cannot restore while sync is paused or stopping; run syncctl resume",
+            return Err(CommandError::Blocked(
+                "Cannot restore while sync is paused or stopping",
+                NextStep::Resume,
             ));
         }
         Ok(())

@@ -12,11 +12,12 @@ use crate::time::{BootInstant, Now};
 
 /// The maximum number of stuck paths in `status`.
 pub(in crate::engine) const MAX_STUCK: usize = 100;
-pub(super) const NO_SOURCE: &str = "no connected device has its content";
+/// The reason for a path whose content cannot be downloaded now.
+pub const NO_SOURCE: &str = "no connected device has its content";
 pub(in crate::engine::folder) const JOIN_HELD: &str =
-    "it differs from the group's version; choose with: syncctl join --keep-both or --prefer-group";
+    "it differs from the group's version; choose which to keep";
 pub(in crate::engine::folder) const DELETION_HELD: &str =
-    "it is missing, and its deletion awaits confirmation: syncctl confirm-deletes";
+    "it is missing, and its deletion awaits confirmation";
 
 impl Work {
     /// Returns stuck paths with their reasons, at most [`MAX_STUCK`].

@@ -6,6 +6,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::folder::run_state::Phase;
 use crate::engine::global::GlobalState;
+use crate::engine::io::NextStep;
 use crate::engine::io::locks::is_document_note;
 use crate::engine::io::{CommandError, CommandId, LockReply, LockReport, LookNo, Output};
 use crate::engine::timers;
@@ -84,8 +85,9 @@ impl Holding {
     ) -> Result<(), CommandError> {
         folder.state.may_hold(global)?;
         if folder.state.paused {
-            return Err(CommandError::Invalid(
-                "Cannot publish the changes made under the lock while sync is paused; run: syncctl resume",
+            return Err(CommandError::Blocked(
+                "Cannot publish the changes made under the lock while sync is paused",
+                NextStep::Resume,
             ));
         }
         let locks = self.reports(cx.now, global, cx.store());
