@@ -134,6 +134,7 @@ impl EventLoop {
         let mut warnings = self.warnings(&engine, connections.into_iter().chain(vault));
         warnings.extend(upgrades::warnings(&releases, &engine, &self.services));
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
+        let unreadable = self.scan_problems.0.iter().take(MAX_UNREADABLE);
         let failure_actions = missing::actions(self.services.monitor.health.lock().failure);
         let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),
@@ -147,13 +148,7 @@ impl EventLoop {
             warnings,
             left_out: view.map_or_else(Vec::new, |view| self.ignore.left_out(&self.engine, view)),
             unread,
-            unreadable: self
-                .scan_problems
-                .0
-                .iter()
-                .take(MAX_UNREADABLE)
-                .cloned()
-                .collect(),
+            unreadable: unreadable.cloned().collect(),
             unreadable_count: self.scan_problems.0.len() as u64,
             bytes_in: self.transfers.stats.bytes_in(),
             bytes_out: self.transfers.stats.bytes_out(),
