@@ -151,8 +151,13 @@ fn members_are_found_by_name_or_id_and_invalid_requests_change_nothing() -> Resu
         listed[0].role() == v1::Role::Editor && listed[0].scopes == [b"docs"],
         "{listed:?}"
     );
-    let by_id = removal(&[&ben.id[..8]], None);
+    let by_id = v1::RemoveMemberRequest {
+        reason: "sold".into(),
+        ..removal(&[&ben.id[..8]], None)
+    };
     ensure!(names(&api.ok(members.remove_member(by_id))?.removed) == ["ben"]);
+    let listed = api.ok(members.list_members(v1::ListMembersRequest {}))?.members;
+    ensure!(listed.iter().any(|it| it.removal_reason == "sold"), "{listed:?}");
     Ok(())
 }
 

@@ -231,3 +231,17 @@ where
     let done = tokio::spawn(work).await;
     done.unwrap_or_else(|_| Err(ControlError::Stopping.into()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_says_if_the_role_covers_other_paths() {
+        for (role, has_others) in [(Role::Editor, true), (Role::Viewer, false)] {
+            let (path, role) = (RelPath::parse("a").unwrap(), Some(role));
+            let text = ControlError::MayNotWrite { path, role }.to_string();
+            assert_eq!(text.ends_with(", for other paths only"), has_others, "{text}");
+        }
+    }
+}
