@@ -41,6 +41,7 @@ use std::collections::BTreeSet;
 
 pub use api::recovery::{OwnLogNotes, Rebuilder};
 pub use api::rewinding::Unsettled;
+pub use folder::explain::{DAMAGED, MASS_HELD};
 pub use folder::follow::hidden::HiddenEdit;
 pub use folder::leftovers::LEFTOVER;
 pub use folder::local_only::LOCAL_ONLY;

@@ -13,7 +13,7 @@ mod dir_inodes;
 pub(super) mod drafts;
 mod events;
 mod exclusions;
-mod explain;
+pub(super) mod explain;
 pub(super) mod follow;
 mod ignoring;
 pub(super) mod join_progress;

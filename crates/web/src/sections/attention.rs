@@ -42,7 +42,7 @@ pub(crate) fn finding(
     finding: &v1::Finding,
     failure: FailureKind,
 ) -> Markup {
-    let failure = Some(failure).filter(|_| finding.code == Code::FOLDER_FAILED);
+    let failure = (finding.code == Code::FOLDER_FAILED).then_some(failure);
     let remedy = match failure {
         Some(FailureKind::Restored) => Some((MOVE, "Finish restore")),
         Some(FailureKind::Gone | FailureKind::Replaced) => Some((MOVE, "Locate folder")),

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use p2p_sync_core::engine::{
-    Cause, JoinCounts, LEFTOVER, LOCAL_ONLY, NO_SOURCE, QUARANTINE_HELD, RECEIVE_ONLY_LOCAL,
-    SEND_ONLY_DIFFERS,
+    Cause, DAMAGED, JoinCounts, LEFTOVER, LOCAL_ONLY, MASS_HELD, NO_SOURCE, QUARANTINE_HELD,
+    RECEIVE_ONLY_LOCAL, SEND_ONLY_DIFFERS,
 };
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_proto::action::{self, advice, here};
+use p2p_sync_proto::action::{self, advice, here, see};
 use p2p_sync_proto::v1;
 
 use super::device::named;
@@ -163,6 +163,8 @@ fn with_actions(mut response: v1::WhyResponse) -> v1::WhyResponse {
             here("choose with", "quarantine accept PATH"),
             here("or", "quarantine drop PATH"),
         ],
+        MASS_HELD => vec![here("choose with", "confirm-deletes")],
+        reason if reason.starts_with(DAMAGED) => vec![see("scrub")],
         _ => Vec::new(),
     };
     response.hint = action::text("", &response.actions, None);
@@ -213,6 +215,23 @@ mod tests {
             why(answer(Cause::InSync, None), &snapshot).failure,
             "Sync stopped"
         );
+    }
+
+    #[test]
+    fn a_path_that_waits_for_the_user_names_a_command() {
+        for (reason, command) in [
+            (MASS_HELD.to_owned(), "confirm-deletes"),
+            (format!("{DAMAGED}: full"), "scrub"),
+        ] {
+            let response = with_actions(v1::WhyResponse {
+                reason,
+                ..Default::default()
+            });
+            assert!(
+                response.hint.ends_with(&format!("syncctl {command}")),
+                "{response:?}"
+            );
+        }
     }
 
     #[test]

@@ -9,12 +9,12 @@ use crate::rel_path::RelPath;
 use crate::time::Now;
 
 /// Why a path keeps its entry that is among the mass changes of a device.
-const MASS_HELD: &str = "it is part of a mass deletion or rewrite that awaits confirmation";
+pub const MASS_HELD: &str = "it is part of a mass deletion or rewrite that awaits confirmation";
 /// Why a deletion that a start has found is not published yet.
 const AWAITS_MEMBER: &str =
     "it was deleted before the daemon started, which is published when a member connects";
 /// Why a damaged file is not in sync.
-const DAMAGED: &str = "damaged on this device and not repaired yet";
+pub const DAMAGED: &str = "damaged on this device and not repaired yet";
 
 impl Folder {
     pub(in crate::engine) fn cause_of(
