@@ -212,7 +212,7 @@ pub struct World {
     patterns: BTreeMap<usize, ignoring::Patterns>,
     /// Empty unless the plan has the group's ignore file.
     group_files: BTreeMap<usize, group_file::GroupFile>,
-    /// Whether a user has ended the group's rule for keys.
+    /// Whether a user has ended the group's rule for keys, or released one.
     may_publish_keys: bool,
     own_saves: own_saves::OwnSaves,
     /// The contents of the old versions that purges have erased.

@@ -1,6 +1,6 @@
 //! The group's ignore file: users edit it, and each daemon stores its versions and compiles them into its rules.
 //!
-//! The file begins with a rule for keys. **Until a user ends that rule, no key enters the group's ledger**, not even from a device
+//! The file begins with a rule for keys. **Until a user ends that rule or releases a key, no key enters the group's ledger**, not even from a device
 //! that had it before it joined. `withholding` checks the other rules, and the time after.
 
 use std::collections::BTreeMap;

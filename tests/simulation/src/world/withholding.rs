@@ -198,6 +198,10 @@ impl World {
         self.consent(device, |path| {
             paths.iter().any(|top| path == top || path.is_below(top))
         });
+        let is_key = |path: &RelPath| {
+            path.as_bytes().ends_with(b".key") && paths.iter().any(|top| path.is_within(top))
+        };
+        self.may_publish_keys |= self.devices[device].disk.tree().keys().any(is_key);
         self.give(device, Input::ReleaseWithheld(paths.iter().cloned().collect()));
         self.drain(device)
     }
