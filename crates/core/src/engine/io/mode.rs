@@ -21,7 +21,7 @@ pub enum FolderMode {
     /// Publishes local changes and installs those of other devices.
     #[default]
     SendReceive,
-    /// Publishes local changes and installs none; see [`SyncEngine::override_group`](crate::engine::SyncEngine::override_group).
+    /// Publishes local changes and installs none; see [`FolderCommand::Override`](super::FolderCommand::Override).
     SendOnly,
     /// Installs the changes of other devices and publishes none. Local edits are reverted, and kept as old versions.
     ReceiveOnly,
