@@ -377,8 +377,12 @@ impl TestGroup {
     fn drain(&mut self, index: usize) {
         self.changed.insert(index);
         while let Some(output) = self.devices[index].engine.poll_output() {
+            let shown: &dyn std::fmt::Debug = match &output {
+                Output::Install(jobs, _) => &("Install", jobs),
+                output => output,
+            };
             self.trace
-                .line(format_args!("{} {index} > {output:?}", self.clock.get()));
+                .line(format_args!("{} {index} > {shown:?}", self.clock.get()));
             self.take(index, output);
         }
         self.deliver_summaries(index);

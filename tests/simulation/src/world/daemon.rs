@@ -206,8 +206,13 @@ impl World {
                 self.set_alarm(device);
                 return Ok(());
             };
+            let shown: &dyn std::fmt::Debug = match &output {
+                // The context has compiled patterns, whose caches name the thread that used them first.
+                Output::Install(jobs, _) => &("Install", jobs),
+                output => output,
+            };
             self.trace
-                .line(format_args!("{:>8} {device} > {output:?}", self.time_ms));
+                .line(format_args!("{:>8} {device} > {shown:?}", self.time_ms));
             self.trace_items(device, &output);
             let moment = Moment {
                 device: &self.devices[device],
