@@ -202,7 +202,7 @@ impl World {
         }
     }
 
-    /// Returns what the device or these peers have at this moment; a file that is being edited is gone for whoever asks too late.
+    /// Reads a content from the disk of the device or of one of these peers; `None` if no reachable disk has it now.
     pub(super) fn obtain(&self, device: usize, content: &ContentHash, from: &[DeviceId]) -> Option<Vec<u8>> {
         if let Some(own) = self.devices[device].disk.bytes_of(content) {
             return Some(own);
