@@ -57,7 +57,7 @@ pub(crate) fn or_null<S: Serializer>(text: &str, to: S) -> Result<S::Ok, S::Erro
 
 /// Prepares a message for display. Paths in it are already escaped, so backslashes are kept.
 pub(crate) fn prose(message: &str) -> String {
-    when::localize(&escape_line(message.as_bytes()))
+    escape_line(message.as_bytes())
 }
 
 /// Quotes a path as one argument of a suggested command. A leading dash would be read as an option.

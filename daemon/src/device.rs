@@ -19,6 +19,7 @@ mod plan;
 mod program;
 mod rebinding;
 mod recovery;
+mod refusals;
 mod registry;
 mod reload;
 mod rpc;

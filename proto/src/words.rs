@@ -6,6 +6,15 @@ use std::fmt::Write as _;
 use crate::v1;
 use crate::v1::{DeviceProgress, FolderState, Holds, Progress};
 
+/// Returns a time for a message: local, and with its zone, since a client may have another.
+#[must_use]
+pub fn zoned_time(time: prost_types::Timestamp) -> String {
+    let time = jiff::Timestamp::from_second(time.seconds).unwrap_or_default();
+    time.to_zoned_datetime(jiff::tz::TimeZone::system())
+        .strftime("%Y-%m-%d %H:%M %Z")
+        .to_string()
+}
+
 /// Devices that are named where only their number matters.
 const NAMED: usize = 3;
 

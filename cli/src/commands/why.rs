@@ -288,7 +288,7 @@ fn actions(answer: &v1::WhyResponse) -> Vec<v1::Action> {
 fn render(answer: &v1::WhyResponse, typed: &[u8]) -> String {
     let suggest = |actions: Vec<v1::Action>| {
         let filled = Vec::from_iter(actions.into_iter().map(|it| it.fill("PATH", typed)));
-        p2p_sync_proto::words::escape_line(program::with_actions("", &filled).as_bytes())
+        prose(&program::with_actions("", &filled))
     };
     let (cause, next) = (cause_text(answer), actions(answer));
     let mut text = format!("{}: {cause}\n", escape(&answer.path));

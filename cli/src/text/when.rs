@@ -11,21 +11,6 @@ pub(crate) fn local(time: prost_types::Timestamp) -> String {
     shown(time, zone())
 }
 
-/// Rewrites the RFC 3339 times in a daemon message like [`local`]; the daemon may be in another time zone.
-/// Only times after "since" or "until" are changed, because a file can be named after a time.
-pub(crate) fn localize(message: &str) -> String {
-    let mut previous = "";
-    let words = message.split(' ').map(|word| {
-        let is_time = matches!(std::mem::replace(&mut previous, word), "since" | "until");
-        let time = word.trim_end_matches([',', ';', ':', '.', ')']);
-        match time.parse::<prost_types::Timestamp>() {
-            Ok(at) if is_time && time.ends_with('Z') => local(at) + &word[time.len()..],
-            _ => word.to_owned(),
-        }
-    });
-    words.collect::<Vec<_>>().join(" ")
-}
-
 /// Returns a time to the second, with its zone.
 pub(crate) fn exact(time: prost_types::Timestamp) -> String {
     let at = Timestamp::from_second(time.seconds).unwrap_or_default();
@@ -58,14 +43,6 @@ fn shown(time: prost_types::Timestamp, zone: TimeZone) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn times_in_messages_are_localized_but_file_names_are_not() {
-        assert_eq!(
-            localize("2026-11-22T17:00:00Z is locked since 2026-11-22T17:00:00Z: até"),
-            "2026-11-22T17:00:00Z is locked since 2026-11-22 17:00: até"
-        );
-    }
 
     #[test]
     fn times_are_those_of_the_wall_and_read_back() {

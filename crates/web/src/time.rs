@@ -19,19 +19,6 @@ pub(crate) fn recent(time: prost_types::Timestamp) -> String {
     }
 }
 
-/// Rewrites the RFC 3339 times that follow "since" in a daemon's message like [`recent`].
-pub(crate) fn localize(message: &str) -> String {
-    let mut parts = message.split(" since ");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| {
-        let (time, rest) = part.split_at(part.find('Z').map_or(0, |at| at + 1));
-        format!(
-            "{text} since {}{rest}",
-            time.parse().map_or_else(|_| time.to_owned(), recent)
-        )
-    })
-}
-
 /// Returns when a version was saved. Its event's time is that of the scan, which may be long after an edit on a stopped or paused device.
 pub(crate) fn modified(version: &p2p_sync_proto::v1::PathVersion) -> String {
     match version.mtime_ns {

@@ -178,22 +178,17 @@ pub(crate) fn notice(text: &str) -> Markup {
     html! {
         div class={ "notice " (mood.class()) } role=(role) {
             (icon(mood.icon()))
-            div { @for line in text.lines() { p { (message(line)) } } }
+            div { @for line in text.lines() { p { (line) } } }
         }
     }
 }
 
-/// Returns a sentence of the daemon, with local times.
-pub(crate) fn message(text: &str) -> Markup {
-    html! { (crate::time::localize(text)) }
-}
-
 /// Returns actions that follow a sentence, with their commands set as code. The views show what a reference would.
-pub(crate) fn actions<'a>(actions: impl IntoIterator<Item = &'a Action>) -> Markup {
+pub(crate) fn actions<'a>(actions: impl IntoIterator<Item = &'a Action>, folder: Option<&str>) -> Markup {
     html! {
         @for action in actions.into_iter().filter(|it| !it.is_reference) {
             (action.separator()) (action.text)
-            @if let Some(command) = action.command(None) { ": " code { (command) } }
+            @if let Some(command) = action.command(folder) { ": " code { (command) } }
         }
     }
 }
@@ -219,8 +214,8 @@ fn anchor(title: &str) -> String {
 
 /// A section that cannot be loaded says why, so that the others stay usable in a failed folder.
 pub(crate) fn section(title: &str, manual: &str, content: Result<Markup, Status>) -> Markup {
-    let content = content
-        .unwrap_or_else(|status| html! { p.faint { (message(&escape(error_text(&status).as_bytes()))) } });
+    let content =
+        content.unwrap_or_else(|status| html! { p.faint { (escape(error_text(&status).as_bytes())) } });
     html! {
         section id=(anchor(title)) { div.heading { h2 { (title) } a href=(manual) aria-label={ "Help: " (title) } { "Help" } } (content) }
     }
@@ -236,9 +231,8 @@ mod tests {
     fn commands_are_code_and_everything_is_escaped() {
         let why = action::here("Run <b>", "why PATH").fill("PATH", "<a>");
         assert_eq!(
-            actions(&[why, action::see("peers")]).0,
-            ". Run &lt;b&gt;: <code>syncctl why '&lt;a&gt;'</code>"
+            actions(&[why, action::see("peers")], Some("work")).0,
+            ". Run &lt;b&gt;: <code>syncctl --folder work why '&lt;a&gt;'</code>"
         );
-        assert_eq!(message("<a>: syncctl why").0, "&lt;a&gt;: syncctl why");
     }
 }

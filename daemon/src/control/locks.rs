@@ -16,6 +16,7 @@ use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::action::{here, suggest};
 use p2p_sync_proto::v1::lock_service_server::LockService;
 use p2p_sync_proto::words::escape;
+use p2p_sync_proto::words::zoned_time;
 use p2p_sync_proto::{reason, v1};
 use tonic::{Response, Status};
 
@@ -249,7 +250,7 @@ impl LockClient {
                 refused(reason::LOCKED, format!("{what} is already locked by this device"))
             }
             ControlError::Command(CommandError::Locked(lock)) => {
-                let since = prost_types::Timestamp::from(time(lock.since_ms / 1_000 * 1_000));
+                let since = zoned_time(time(lock.since_ms).into());
                 let (what, holder) = (listed(&lock.resources), name(lock.holder));
                 let note = if lock.note.is_empty() {
                     String::new()

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::refusals::{copy_by_hand, copy_refusal, other_group_refusal};
 use p2p_sync_core::engine::FolderMode;
 use p2p_sync_core::ids::{DeviceId, GroupId};
 use p2p_sync_daemon_web::IfMissing;
 use p2p_sync_proto::socket_path::real_path;
-use p2p_sync_proto::words::shell_word;
 use tokio::sync::MutexGuard;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
@@ -203,12 +203,7 @@ impl Device {
         let is_own = |state: &Path| states::belongs_to(state, &path);
         let (own, of_group) = earlier_states(&settings, &removed, &path, addition.group);
         if let Some(other) = others.iter().find(|other| is_own(other.state_dir())) {
-            let (name, quoted) = (&other.name, shell_word(&path));
-            return refused(format!(
-                "{} is the folder {name} or a copy of it. If it was moved, run: syncctl folder move {name} {quoted}\n\
-                 To sync a copy separately, first delete its .p2p-sync directory",
-                path.display()
-            ));
+            return Err(copy_refusal(&path, &other.name));
         }
         if own.is_none() {
             check_not_replaced(&path, &folders)?;
@@ -228,13 +223,7 @@ impl Device {
             let parent = own
                 .filter(|own| states::is_read_only(own))
                 .map(|own| own.join(states::READ_ONLY));
-            return refused(format!(
-                "{} was synced with another group. To resume that, run: syncctl folder add {}\n\
-                 To sync it with this group, first delete {}/.p2p-sync, which holds its old versions",
-                path.display(),
-                shell_word(&path),
-                parent.as_ref().unwrap_or(&path).display()
-            ));
+            return Err(other_group_refusal(&path, parent.as_ref().unwrap_or(&path)));
         }
         let continued = missing
             .filter(|_| matches!(addition.if_missing, IfMissing::Download | IfMissing::Compare))
@@ -530,16 +519,8 @@ fn unrecognized(plan: &Plan, path: &Path) -> FolderError {
 }
 
 fn rename(plan: &Plan, to: &Path) -> Result<(), FolderError> {
-    std::fs::rename(plan.path(), to).or_else(|error| match error.kind() {
-        ErrorKind::CrossesDevices | ErrorKind::ResourceBusy => {
-            let (from, to) = (shell_word(plan.path()), shell_word(to));
-            refused(format!(
-                "Cannot move {0} to another file system. Copy it, then repeat this command and delete the original:\n  \
-                 syncctl --folder {0} pause\n  cp -aT {from} {to}\n  syncctl folder move {0} {to}\n  \
-                 syncctl --folder {0} resume",
-                plan.name
-            ))
-        }
-        _ => Err(plan::unreachable(to, error)),
+    std::fs::rename(plan.path(), to).map_err(|error| match error.kind() {
+        ErrorKind::CrossesDevices | ErrorKind::ResourceBusy => copy_by_hand(plan, to),
+        _ => plan::unreachable(to, error),
     })
 }

@@ -3,6 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
+use p2p_sync_proto::action::Action;
+use p2p_sync_proto::v1::Explanation;
+
 use crate::daemon::DaemonError;
 use crate::sync::api::ControlError;
 
@@ -19,7 +22,7 @@ pub enum FolderError {
         known: Vec<String>,
     },
     /// The daemon has no folder.
-    #[error("The daemon syncs no folder; add one with: syncctl folder add PATH")]
+    #[error("The daemon syncs no folder")]
     NoFolders,
     /// A call named no folder, and there is no default.
     #[error("The daemon syncs several folders: {}", .0.join(", "))]
@@ -30,6 +33,9 @@ pub enum FolderError {
     /// A name, path or device is not usable; the text has the reason and the remedy.
     #[error("{0}")]
     Refused(String),
+    /// Like [`Self::Refused`], with the remedies as actions.
+    #[error("{}", .0.text(None))]
+    Explained(Explanation),
     /// A directory may be a copy of a folder, but lacks its identity.
     #[error(
         "{} is not recognized as {label}. If it is a copy, confirm that under Locate folder in the web UI, or restore it \
@@ -58,4 +64,11 @@ pub enum FolderError {
     /// The folder refused a command.
     #[error(transparent)]
     Command(#[from] ControlError),
+}
+
+impl FolderError {
+    pub(super) fn explained(sentence: String, actions: impl IntoIterator<Item = Action>) -> Self {
+        let actions = actions.into_iter().collect();
+        Self::Explained(Explanation { sentence, actions })
+    }
 }

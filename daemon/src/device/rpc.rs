@@ -12,6 +12,7 @@ use p2p_sync_daemon_web::IfMissing;
 use p2p_sync_folder::{error_chain, stignore};
 use p2p_sync_item_messages::role_to_proto;
 use p2p_sync_platform::ext::{OsStrExt as _, OsStringExt as _};
+use p2p_sync_proto::action::{on_device, suggest};
 use p2p_sync_proto::v1::eject_service_server::EjectService;
 use p2p_sync_proto::v1::folder_service_server::FolderService;
 use p2p_sync_proto::{reason, v1};
@@ -31,7 +32,17 @@ pub(super) struct FolderRpcs {
 pub(super) fn status_of(error: &FolderError) -> Status {
     let (code, reason) = match error {
         FolderError::Command(error) => return from_error(error),
-        FolderError::Unknown { .. } | FolderError::NoFolders => (Code::NotFound, reason::NO_SUCH_FOLDER),
+        FolderError::Explained(it) => {
+            return suggest(
+                refused(reason::FOLDER_REFUSED, it.sentence.clone()),
+                it.actions.clone(),
+            );
+        }
+        FolderError::NoFolders => {
+            let status = with_reason(Code::NotFound, reason::NO_SUCH_FOLDER, error.to_string());
+            return suggest(status, [on_device("add one with", "folder add PATH")]);
+        }
+        FolderError::Unknown { .. } => (Code::NotFound, reason::NO_SUCH_FOLDER),
         FolderError::Ambiguous(_) => (Code::InvalidArgument, reason::FOLDER_AMBIGUOUS),
         FolderError::Starting(_) => (Code::Unavailable, reason::STOPPING),
         FolderError::Unrecognized { .. } => {

@@ -15,7 +15,7 @@ use p2p_sync_core::engine::{FolderState, PeerStatus};
 use p2p_sync_core::ids::DeviceId;
 use p2p_sync_core::ticket::Ticket;
 use p2p_sync_folder::clock;
-use p2p_sync_proto::action::on_device;
+use p2p_sync_proto::action::{here, on_device};
 use p2p_sync_proto::words::escape;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -85,9 +85,10 @@ impl Device {
             return Err(FolderError::Refused(why));
         }
         found.pop().ok_or_else(|| {
-            FolderError::Refused(format!(
-                "No member of this device's folders is named {text}; invite a new device with: syncctl invite create"
-            ))
+            FolderError::explained(
+                format!("No member of this device's folders is named {text}"),
+                [here("invite a new device with", "invite create")],
+            )
         })
     }
 
@@ -119,11 +120,15 @@ impl Device {
             Some(kept) => (kept, Duration::ZERO),
             None => (role, VALID_FOR),
         };
-        let ticket_instead = format!("send it a ticket instead: syncctl --folder {name} invite create");
+        let ticket_instead = |why: &str, text| {
+            let invite = on_device(text, "--folder NAME invite create").fill("NAME", name);
+            FolderError::explained(refuse(why).to_string(), [invite])
+        };
         if opener.is_none() && !may_wait {
-            return Err(refuse(&format!(
-                "it is offline; try again later, or {ticket_instead}"
-            )));
+            return Err(ticket_instead(
+                "it is offline",
+                "try again later, or send it a ticket instead",
+            ));
         }
         let terms = InviteTerms::single_use(if member.is_some() { Role::Viewer } else { role }, valid_for);
         let ticket = timeout(PATIENCE, folder.ask(async |it| it.create_invite(terms).await))
@@ -147,9 +152,10 @@ impl Device {
             .send_offer(peer.device, &offer_of(folder, ticket, role))
             .await;
         sent.map_err(|_| {
-            refuse(&format!(
-                "it did not take the offer, and may run an older release; {ticket_instead}"
-            ))
+            ticket_instead(
+                "it did not take the offer, and may run an older release",
+                "send it a ticket instead",
+            )
         })?;
         // If this fails, the offer is listed as an invite without a recipient.
         let _unrecorded = self.record_offer(record);
@@ -192,9 +198,10 @@ impl Device {
             .into_iter()
             .find(|offer| offer.name.eq_ignore_ascii_case(name));
         found.ok_or_else(|| {
-            FolderError::Refused(format!(
-                "There is no offer named {name}; see: syncctl folder list"
-            ))
+            FolderError::explained(
+                format!("There is no offer named {name}"),
+                [on_device("see", "folder list")],
+            )
         })
     }
 

@@ -22,6 +22,8 @@ pub(crate) struct Visitor {
     pub(crate) base: String,
     /// Identifies the current folder in forms.
     pub(crate) folder: Option<String>,
+    /// Selects the current folder in a command, which may be pasted into a shell in another folder.
+    pub(crate) name: Option<String>,
     /// As of this request.
     pub(crate) device: std::sync::Arc<folders::DeviceInfo>,
 }
@@ -31,6 +33,7 @@ impl Visitor {
     pub(crate) fn in_folder(&self, base: String, folder: &v1::Folder) -> Self {
         Self {
             base,
+            name: Some(folder.name.clone()),
             folder: Some(folder_hash(Path::new(OsStr::from_bytes(&folder.path)))),
             ..self.clone()
         }
@@ -40,6 +43,7 @@ impl Visitor {
         Self {
             base: String::new(),
             folder: None,
+            name: None,
             ..self.clone()
         }
     }

@@ -5,6 +5,7 @@ use axum::http::header::{CONTENT_TYPE, LOCATION};
 use axum::http::{HeaderValue, Response, StatusCode};
 use maud::Markup;
 use p2p_sync_proto::action;
+use p2p_sync_proto::v1::ActionPlace;
 use p2p_sync_proto::v1::Explanation;
 use tonic::Code;
 
@@ -29,10 +30,34 @@ impl Refusal {
     }
 }
 
-/// Returns the text of an error, without its references to commands that only show more.
+/// The commands that errors suggest, and the controls that do the same here.
+const CONTROLS: [(&[&str], &str); 5] = [
+    (
+        &["folder", "move"],
+        "To give the folder another location, open it and choose Locate folder",
+    ),
+    (&["folder", "add"], "To sync the directory, choose Add a folder"),
+    (&["invite", "create"], "To send an invite, choose Add a device"),
+    (&["ignore", "release"], "To publish it, share it under Activity"),
+    (&["resume"], "Choose Resume"),
+];
+
+/// Returns the text of an error. It names controls in place of commands, and leaves out those that only show more.
 pub(crate) fn error_text(status: &tonic::Status) -> String {
     let Explanation { sentence, actions } = Explanation::of(status);
-    action::text(&sentence, actions.iter().filter(|it| !it.is_reference), None)
+    let for_page = |it: action::Action| {
+        let words = match &it.arguments[..] {
+            [flag, _, rest @ ..] if flag == "--folder" => rest,
+            all => all,
+        };
+        let is_it = |command: &[&str]| words.iter().take(command.len()).eq(command);
+        let control = CONTROLS
+            .iter()
+            .find(|(command, _)| it.place() != ActionPlace::OtherDevice && is_it(command));
+        control.map_or(it, |(_, text)| action::advice(*text))
+    };
+    let shown = Vec::from_iter(actions.into_iter().filter(|it| !it.is_reference).map(for_page));
+    action::text(&sentence, &shown, None)
 }
 
 impl From<tonic::Status> for Refusal {
@@ -134,5 +159,21 @@ mod tests {
         ] {
             assert_eq!(local_path(next), "/");
         }
+    }
+
+    #[test]
+    fn an_error_names_a_control_unless_its_command_is_for_another_device() {
+        let text = |it| {
+            error_text(&action::suggest(
+                tonic::Status::aborted("No"),
+                [it, action::see("peers")],
+            ))
+        };
+        let invite = action::on_device("or", "--folder NAME invite create");
+        assert_eq!(text(invite), "No. To send an invite, choose Add a device");
+        assert_eq!(
+            text(action::elsewhere("run there", "resume")),
+            "No; run there: syncctl resume"
+        );
     }
 }

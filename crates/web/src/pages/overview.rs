@@ -314,7 +314,7 @@ fn stuck(visitor: &Visitor, folder: &v1::FolderStatus) -> Markup {
     let row = |stuck: &v1::StuckPath| {
         let link = |to: &str| link(to, "path", &stuck.path);
         let content = html! {
-            a href=(link(&visitor.at("/file"))) { strong { (escape(&stuck.path)) } } ": " (ui::message(&escape(stuck.reason.as_bytes())))
+            a href=(link(&visitor.at("/file"))) { strong { (escape(&stuck.path)) } } ": " (escape(stuck.reason.as_bytes()))
         };
         let ignore = html! {
             @if stuck.has_no_source { (visitor.form(&link(IGNORE_PATH), &html! { button.quiet { "Ignore on this device" } })) }

@@ -72,7 +72,7 @@ pub(crate) fn finding(
     };
     let content = html! {
         @if let Some(title) = title { strong { (title) } }
-        p.text { (ui::message(&escape_line(text.as_bytes()))) (ui::actions(actions)) }
+        p.text { (escape_line(text.as_bytes())) (ui::actions(actions, visitor.name.as_deref())) }
     };
     ui::row(&ui::tile(mood, mood.icon()), &content, &button)
 }

@@ -384,7 +384,7 @@ impl Standing {
             @if let Some(error) = self.health.last_error.as_ref().filter(|_| self.way.is_none() && !self.details.paused) {
                 details {
                     summary id={ "details-" (self.device.id) } { "Why it is not connected" }
-                    p { "If it is switched on, check its network and firewall. " (ui::message(&escape(error.message.as_bytes()))) }
+                    p { "If it is switched on, check its network and firewall. " (escape(error.message.as_bytes())) }
                 }
             }
         }

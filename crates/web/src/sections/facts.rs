@@ -11,7 +11,7 @@ use super::backlog;
 use crate::auth::Visitor;
 use crate::paths::{CURRENT_LOCKS, IGNORE_RULES, OLD_VERSIONS, OPEN_QUESTIONS};
 use crate::state::{List, Now};
-use crate::{time, ui};
+use crate::time;
 
 /// Items of a list that are named; the rest is counted.
 const MAX_NAMED: usize = 5;
@@ -79,7 +79,7 @@ pub(crate) fn of_folder(visitor: &Visitor, list: &List, listed: &v1::Folder, now
         @if folder.conflicts > 0 {
             dt { "Conflicts" } dd { a href=(visitor.at(OPEN_QUESTIONS)) { (counted(folder.conflicts, "conflict copy", "conflict copies")) } }
         }
-        @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (ui::message(&escape(now.progress.local_only_parts().sentence.as_bytes()))) } }
+        @if !now.progress.local_only.is_empty() { dt { "Only here" } dd { (escape(now.progress.local_only_parts().sentence.as_bytes())) } }
         @if let bytes @ 1.. = now.bytes_to_download() { dt { "To download" } dd { (size(bytes)) } }
         @if let Some(unsent) = unsent(now) { dt { "Not sent yet" } dd { (unsent) } }
         @if let Some(free) = now.overview.free_bytes { dt { "Free on disk" } dd { (size(free)) } }

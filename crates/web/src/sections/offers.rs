@@ -49,7 +49,7 @@ pub(crate) fn row(list: &List, visitor: &Visitor, offer: &v1::Offer) -> Markup {
     let content = html! {
         strong { (escape(label(list, offer).as_bytes())) }
         p.text { (terms(list, offer)) }
-        @if let Some(why) = failure { p.error { "Could not join: " (ui::message(&escape(why.as_bytes()))) } }
+        @if let Some(why) = failure { p.error { "Could not join: " (escape(why.as_bytes())) } }
     };
     let actions = html! {
         (visitor.form(&address(DECLINE, offer), &html! { button.quiet { "Decline" } }))

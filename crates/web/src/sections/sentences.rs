@@ -9,7 +9,7 @@ use super::locks;
 use crate::auth::Visitor;
 use crate::http::link;
 use crate::state::changes::{Change, Origin, RecentChange, Withdrawn};
-use crate::{time, ui};
+use crate::time;
 
 impl RecentChange {
     pub(crate) fn markup(&self, visitor: &Visitor) -> Markup {
@@ -44,7 +44,7 @@ impl Sentence<'_> {
         html! {
             (before)
             @if !path.is_empty() { a href=(link(&visitor.at("/file"), "path", path)) { (escape(path)) } }
-            (ui::message(after))
+            (after)
         }
     }
 

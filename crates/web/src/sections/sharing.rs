@@ -103,16 +103,7 @@ pub(crate) async fn offer_one(
         device: form.text("device"),
         role: role_of(form),
     };
-    let (shared, is_queued) = folders.service().offer(request).await.map_err(|error| {
-        let [name, label] = [&folder.name, &list.label(folder)].map(|it| format!("Cannot share {it} "));
-        let why = error
-            .message()
-            .split(" a ticket instead: ")
-            .next()
-            .unwrap_or_default();
-        let remedy = if why == error.message() { "" } else { " an invite." };
-        Status::new(error.code(), why.replacen(&name, &label, 1) + remedy)
-    })?;
+    let (shared, is_queued) = folders.service().offer(request).await?;
     withdraw(
         folders,
         list,

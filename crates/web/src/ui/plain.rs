@@ -6,7 +6,6 @@ use maud::{DOCTYPE, Markup, html};
 
 use super::icon;
 use crate::http::{Refusal, page_of};
-use crate::ui;
 
 pub(crate) fn brand(device: Option<&str>) -> Markup {
     html! {
@@ -49,7 +48,7 @@ pub(crate) fn refusal(refusal: &Refusal) -> Response<Body> {
         status => status.canonical_reason().unwrap_or("Error"),
     };
     let content = html! {
-        p { (ui::message(&refusal.why)) }
+        p { (refusal.why) }
         p { a href="/" { "Go to the first page" } }
     };
     let mut response = plain(title, &content);

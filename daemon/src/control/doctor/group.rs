@@ -8,6 +8,7 @@ use p2p_sync_proto::action::advice;
 use p2p_sync_proto::findings::{Code, of_warning};
 use p2p_sync_proto::v1::Severity;
 use p2p_sync_proto::v1::{self, Finding, PeerState, RelayState};
+use p2p_sync_proto::words::zoned_time;
 use p2p_sync_proto::words::{counted, device_text, listed, span};
 
 use super::Check;
@@ -140,7 +141,7 @@ fn with_absence(peer: &v1::Peer, report: &Report) -> String {
         return format!("{name} is connected only in other folders");
     }
     match peer.health.as_ref().and_then(|health| health.last_seen) {
-        Some(time) => format!("{name} has been offline since {time}"),
+        Some(time) => format!("{name} has been offline since {}", zoned_time(time)),
         None => format!("{name} is offline"),
     }
 }

@@ -12,6 +12,7 @@ use p2p_sync_core::ids::{DeviceId, ShortId};
 use p2p_sync_core::time::BootInstant;
 use p2p_sync_folder::{clock, word_file};
 use p2p_sync_proto::findings::Code;
+use p2p_sync_proto::words::zoned_time;
 use p2p_sync_proto::words::{escape, listed};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -434,7 +435,7 @@ fn warnings(report: &Report, status: &Status) -> Vec<Warning> {
             continue;
         };
         let state = match device.last_seen {
-            Some(at) => format!("has been offline since {}", prost_types::Timestamp::from(at)),
+            Some(at) => format!("has been offline since {}", zoned_time(at.into())),
             None => "has not connected for a long time".to_owned(),
         };
         list.push(warning!(DEVICE_ABSENT, "{name} {state}").fill("DEVICE", &id));

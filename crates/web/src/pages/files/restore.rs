@@ -44,7 +44,7 @@ pub(super) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Re
             section.narrow {
                 h2 { "A large change is waiting for your decision" }
                 p { "Restoring by date does not undo it. Restore those files under Activity." }
-                @for parts in held.iter().map(|it| it.parts()) { p { (ui::message(&escape(parts.sentence.as_bytes()))) (ui::actions(&parts.actions)) } }
+                @for parts in held.iter().map(|it| it.parts()) { p { (escape(parts.sentence.as_bytes())) (ui::actions(&parts.actions, visitor.name.as_deref())) } }
                 a.button href=(visitor.at(OPEN_QUESTIONS)) { "Review" }
             }
         }

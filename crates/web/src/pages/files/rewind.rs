@@ -215,7 +215,7 @@ fn changes(visitor: &Visitor, options: &Options, plan: &v1::RewindResponse) -> M
                 };
                 @let is_left_out = options.left_out.contains(&entry.path);
                 li {
-                    (ui::badge(mood, label)) span { (ui::message(&entry.text())) }
+                    (ui::badge(mood, label)) span { (entry.text()) }
                     @if is_left_out || (entry.action() != RewindAction::Skip && (!entry.is_directory || entry.action() == RewindAction::Move)) {
                         label.check.nowrap {
                             input type="checkbox" name="leave" value=(encoded(&entry.path)) checked[is_left_out]

@@ -114,7 +114,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
                 section {
                     h2 { "Status" }
                     @if let Some(state) = &state {
-                        p { (ui::badge(state.mood, state.label)) @if copies.is_none() || state.mood != Mood::Idle { " " span.faint { (ui::message(&state.detail)) } } }
+                        p { (ui::badge(state.mood, state.label)) @if copies.is_none() || state.mood != Mood::Idle { " " span.faint { (state.detail) } } }
                         @if state.conflict.is_some() { p { a href=(visitor.at(OPEN_QUESTIONS)) { "Resolve the conflict" } } }
                     }
                     @if let Some(copies) = copies { (copies) }
@@ -236,7 +236,7 @@ fn row(
         p { (what) ", " (who) }
         @if let Some(text) = lineage::explanation(history, index, mark) { p { (text) } }
         @if !is_lost { (locations.sentence(&version.content)) }
-        @if let Some(merge) = &version.merge { p { (ui::message(&merge.summary())) } }
+        @if let Some(merge) = &version.merge { p { (merge.summary()) } }
     };
     if is_lost || locations.is_gone(&version.content) {
         return ui::row(&ui::tile(Mood::Idle, symbol), &content, &html! {});

@@ -63,7 +63,7 @@ pub(super) fn row(visitor: &Visitor, wanted: &WantedLock) -> Markup {
     };
     let content = html! {
         div.title { strong { (escape(&wanted.path.path)) } (ui::badge(mood, "Not locked yet")) }
-        p { (ui::message(&state)) }
+        p { (state) }
     };
     let button = html! { button.quiet { (verb) } };
     let button = visitor.form(&link(CANCEL, "path", &wanted.path.path), &button);

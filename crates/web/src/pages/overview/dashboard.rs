@@ -190,7 +190,7 @@ impl Row<'_> {
             @if let Some(now) = now {
                 (offers::withdrawn(list, self.folder, now))
                 @if let Some(own) = &now.downloads() { (devices::amount(now.download_verb(), own)) }
-                @if let Some(error) = last_error(now) { p.error { "Not synced: " (ui::message(&error)) } }
+                @if let Some(error) = last_error(now) { p.error { "Not synced: " (error) } }
             }
         };
         let menu = html! {

@@ -47,7 +47,7 @@ pub(super) async fn section(site: &Site, visitor: &Visitor, entered: &Query) -> 
         p.faint { "Matching files stop syncing, and are not deleted. Rules use .gitignore syntax. " (NOT_WITHDRAWN) }
         (recorded::notice(site, visitor).await)
         @for warning in site.status().warnings.iter().filter(|it| it.code == Code::BAD_PATTERN) {
-            p.notice.look { span { (ui::message(&escape_line(warning.message.as_bytes()))) } }
+            p.notice.look { span { (escape_line(warning.message.as_bytes())) } }
         }
         @if !own.is_empty() {
             table {
