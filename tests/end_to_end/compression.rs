@@ -47,3 +47,36 @@ fn text_takes_a_fraction_of_its_size_on_the_wire() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn an_edit_under_a_temporary_name_is_sent_as_a_delta() -> Result<()> {
+    let group = Group::of(2)?;
+    let mut bytes = vec![0; 8 << 20];
+    blake3::Hasher::new().finalize_xof().fill(&mut bytes);
+    let save = |name: &str, bytes: &[u8]| -> Result<u64> {
+        let outside = group[0].folder().with_file_name("incoming");
+        std::fs::write(&outside, bytes)?;
+        std::fs::rename(outside, group[0].path(name))?;
+        settle_as_left(&group, 0)?;
+        Ok(group[1].status()?.0["bytes_in"].as_u64().unwrap_or_default())
+    };
+    let mut before = save("disk.img", &bytes)?;
+    ensure!(before >= bytes.len() as u64, "{before}");
+    for (number, name) in ["disk.img.tmp", ".disk.img.Xk3a9Z", "tmpq8w7e"]
+        .into_iter()
+        .enumerate()
+    {
+        bytes[number * (3 << 20)] ^= 1;
+        // The other device has the whole file before its rename.
+        let received = save(name, &bytes)?;
+        ensure!(
+            std::fs::read(group[1].path(name))? == bytes,
+            "{name} was not synced"
+        );
+        let wire = received - std::mem::replace(&mut before, received);
+        ensure!(wire < 256 << 10, "{wire} bytes for {name}");
+        std::fs::rename(group[0].path(name), group[0].path("disk.img"))?;
+        settle_as_left(&group, 0)?;
+    }
+    Ok(())
+}

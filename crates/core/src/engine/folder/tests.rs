@@ -314,6 +314,51 @@ fn a_file_is_similar_to_the_last_one_before_it_whose_name_differs_in_digits() {
 }
 
 #[test]
+fn a_temporary_file_is_similar_to_the_file_in_its_name_or_else_to_one_of_its_size() {
+    let crowd = (0..2_000).map(|n| (format!("d/a/{n}"), 9));
+    let files = [
+        ("d/db", 20),
+        ("d/db.img", 30),
+        ("d/film", 9),
+        ("d/small", 0),
+        ("db.img", 40),
+    ];
+    let row = |(name, chunks): (String, u64)| {
+        let (content, size) = (ContentHash::of(name.as_bytes()), chunks * CHUNK_SIZE);
+        let entry = Entry {
+            node: Node::File { content, size },
+            ..file("")
+        };
+        (
+            rel(&name),
+            Installed {
+                entry,
+                fingerprint: Fingerprint::default(),
+                dots: Vec::new(),
+                copy_of: None,
+            },
+        )
+    };
+    let rows = Rows(
+        crowd
+            .chain(files.map(|(name, chunks)| (name.to_owned(), chunks)))
+            .map(row)
+            .collect(),
+    );
+    let (pending, view) = (&Pending::new(), &rows);
+    for (name, chunks, expected) in [
+        ("d/.db.img.x7Yz", 9, Some("d/db.img")),
+        ("d/~db", 9, Some("d/db")),
+        ("d/small.tmp", 10, Some("d/film")),
+        ("d/tmpq", 21, Some("d/db")),
+        ("d/tmpq", 40, None),
+    ] {
+        let found = similar(&rel(name), chunks * CHUNK_SIZE, Store { pending, view });
+        assert_eq!(found, expected.map(|it| ContentHash::of(it.as_bytes())), "{name}");
+    }
+}
+
+#[test]
 fn leaving_the_group_keeps_the_time_zone() {
     let mut layers = Layers::new();
     layers.folder.utc_offset = 60;
