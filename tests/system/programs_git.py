@@ -187,6 +187,19 @@ def a_commit_brings_its_deleted_repository_back(group: Group) -> None:
     expect([case.name for case in cases if group.paths(case.name)[0].exists()], [], "repositories after a plain deletion")
 
 
+def a_deletion_that_arrives_in_parts_restores_no_objects(group: Group) -> None:
+    repository = group.paths("parts")[0]
+    shell(group, repository, "init; commit")
+    group.settle()
+    shell(group, repository, "rm -rf .git/objects/*")
+    # The warning follows several checks.
+    group.wait_for_status(1, "GIT_UNCHECKED")
+    expect([pack for copy in group.paths("parts") for pack in copy.rglob("*.pack")], [], "restored objects")
+    shell(group, repository, DELETE)
+    group.settle()
+    expect([copy for copy in group.paths("parts") if copy.exists()], [], "repositories after the deletion")
+
+
 def a_commit_under_a_lock_is_rescued(group: Group) -> None:
     holder = group.devices[0]
     cases = [Case("both", "commit", "commit", 1), Case("ahead", "true", "commit", 1)]
@@ -331,6 +344,7 @@ TESTS = [
     work_on_disconnected_devices_keeps_every_commit,
     a_commit_under_a_lock_is_rescued,
     a_commit_brings_its_deleted_repository_back,
+    a_deletion_that_arrives_in_parts_restores_no_objects,
     a_dropped_commit_is_not_staged_again,
     work_just_before_a_start_keeps_every_commit,
     work_during_a_pause_survives_a_rename_with_gc_or_deletion,

@@ -310,6 +310,14 @@ impl Check<'_> {
             return Ok(());
         }
         if !self.store.is_complete(&roots, self.repository.current(INDEX))? {
+            let now_ms = clock::now().wall_ms;
+            if self
+                .git
+                .source
+                .read(|view| Ok(self.dir.may_be_half_deleted(view, now_ms)))?
+            {
+                return Err(CheckError::Changing);
+            }
             // Waits until the installer has moved the removed files to the old versions.
             self.git.change_repository(Vec::new())?;
             let mut boundaries = Vec::new();

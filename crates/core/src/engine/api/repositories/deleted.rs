@@ -20,6 +20,8 @@ use crate::tree::Entry;
 const ONE_DELETION_MS: u64 = 60_000;
 /// A restore is due while one of these is missing. They are written last, so an interrupted restore is resumed.
 const WRITTEN_LAST: [&str; 2] = ["config", "HEAD"];
+/// Entries that `git init` creates and no git command removes.
+const PERMANENT: [&str; 3] = ["config", "objects/info", "objects/pack"];
 /// The number of versions of a file that are tried; the newest may have existed only on the device that deleted it.
 const MAX_VERSIONS: usize = 16;
 
@@ -33,6 +35,15 @@ struct Deletion {
 }
 
 impl GitDir {
+    /// Returns whether the git directory has just lost an entry that git never removes. A deletion can arrive in several events,
+    /// and objects that were restored between them would outlast it.
+    #[must_use]
+    pub fn may_be_half_deleted(&self, view: &dyn StateView, wall_ms: u64) -> bool {
+        let paths = PERMANENT.into_iter().filter_map(|name| self.file(name));
+        let mut winners = paths.filter_map(|path| view.path_state(&path)?.winner().cloned());
+        winners.any(|it| it.entry.is_none() && it.hlc.wall_ms().abs_diff(wall_ms) <= ONE_DELETION_MS)
+    }
+
     /// Returns the paths to restore, in order, each with its entries from the newest back. `paths` lists every path that the
     /// directory ever had, in byte order; it is not read unless the directory was deleted.
     pub fn files_to_restore(
