@@ -60,5 +60,8 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/p2psync
 /// The size of the chunks that `TreeService.ReadChunk` returns.
 pub const CHUNK_SIZE: u64 = 1 << 20;
 
+/// The most chunks in one call of `TreeService.ReadChunks`. Together they may have [`CHUNK_SIZE`] bytes.
+pub const MAX_CHUNKS_PER_CALL: usize = 64;
+
 /// The request metadata that selects a folder by its name.
 pub const FOLDER_METADATA: &str = "p2p-sync-folder";

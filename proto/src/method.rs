@@ -76,6 +76,7 @@ mod tests {
         "PruneVersions",
         "PurgeFile",
         "ReadChunk",
+        "ReadChunks",
         "ReadVersion",
         "RefuseJoin",
         "ReleaseLock",

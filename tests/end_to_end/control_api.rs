@@ -16,13 +16,13 @@ use tonic::{Code, Response, Status};
 use crate::conflicts::{ask_users, change_apart};
 
 /// A connection to the socket of a device.
-struct Api {
+pub(crate) struct Api {
     runtime: Runtime,
-    channel: Channel,
+    pub(crate) channel: Channel,
 }
 
 impl Api {
-    fn of(device: &Device) -> Result<Self> {
+    pub(crate) fn of(device: &Device) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -32,7 +32,7 @@ impl Api {
         Ok(Self { runtime, channel })
     }
 
-    fn ok<T>(&self, call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T> {
+    pub(crate) fn ok<T>(&self, call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T> {
         Ok(self.runtime.block_on(call)?.into_inner())
     }
 

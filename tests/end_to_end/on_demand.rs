@@ -1,12 +1,17 @@
-//! `syncctl cat`, the refusals of `syncctl mount`, and opt-in selective sync. `tests/system/suite-mount` tests real mounts.
+//! `syncctl cat`, the calls and refusals of `syncctl mount`, and opt-in selective sync.
+//! `tests/system/suite-mount` tests real mounts.
 
 use std::fs;
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
+use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::tree_service_client::TreeServiceClient;
+use p2p_sync_proto::v1::version_service_client::VersionServiceClient;
 use p2p_sync_tests::harness::{Device, Group, PATIENCE, Random, wait_until};
 
+use crate::control_api::Api;
 use crate::settle_as_left;
 
 const MIB: usize = 1 << 20;
@@ -152,6 +157,103 @@ fn cat_prints_past_versions_also_of_deleted_and_renamed_files() -> Result<()> {
         ensure_fails(device, &["cat", "added", "--at", time.trim()], 1, "did not exist")?;
     }
     Ok(())
+}
+
+fn entry_with_marks(api: &Api, path: &str) -> Result<v1::GetEntryResponse> {
+    api.ok(
+        TreeServiceClient::new(api.channel.clone()).get_entry(v1::GetEntryRequest {
+            path: path.into(),
+            with_purge_mark: true,
+            ..Default::default()
+        }),
+    )
+}
+
+#[test]
+fn one_call_reads_local_and_remote_files_and_leaves_out_missing_ones() -> Result<()> {
+    let (_nas, laptop) = joined_with_nothing(&[("here/a", "local"), ("there", "remote")])?;
+    laptop.ctl_ok(["include", "here"])?;
+    wait_for_files(&laptop, &["here/a"])?;
+    let api = Api::of(&laptop)?;
+    let mut chunks = Vec::new();
+    for path in ["there", "there", "here/a"] {
+        let v1::TreeEntry { content, size, .. } = entry_with_marks(&api, path)?.entry.context("No entry")?;
+        chunks.push(v1::ReadChunkRequest {
+            content,
+            size,
+            index: 0,
+        });
+    }
+    chunks[1].content[0] ^= 1;
+    let mut tree = TreeServiceClient::new(api.channel.clone());
+    let data = api.ok(tree.read_chunks(v1::ReadChunksRequest { chunks }))?.data;
+    ensure!(data == ["remote", "", "local"].map(str::as_bytes), "{data:?}");
+    Ok(())
+}
+
+#[test]
+fn the_tree_mark_stays_only_while_no_entry_changes() -> Result<()> {
+    let mut nas = Device::started("nas")?;
+    let mut marks = Vec::new();
+    for (text, restarts) in [("a", true), ("bb", true), ("ccc", false)] {
+        if restarts {
+            nas.stop()?;
+        }
+        nas.write("note", text)?;
+        if restarts {
+            nas.start()?;
+        }
+        wait_for_cat(&nas, &["note"], text)?;
+        let (api, mut last) = (Api::of(&nas)?, 0);
+        let mark = wait_until("a mark that stays", PATIENCE, || {
+            let mark = entry_with_marks(&api, "")?.tree_mark;
+            let stays = std::mem::replace(&mut last, mark) == mark && mark != 0;
+            Ok(stays.then_some(mark).ok_or(mark.to_string()))
+        })?;
+        ensure!(!marks.contains(&mark), "{text} has an earlier mark");
+        marks.push(mark);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_purge_waits_for_the_leases_and_none_is_granted_while_it_is_in_progress() -> Result<()> {
+    let group = Group::of(2)?;
+    for text in ["secret", "changed"] {
+        group[0].write("password", text)?;
+        settle_as_left(&group, 0)?;
+    }
+    // A paused member stays connected, and does not carry out the purge.
+    group[1].ctl_ok(["pause"])?;
+    let api = Api::of(&group[0])?;
+    let mut versions = VersionServiceClient::new(api.channel.clone());
+    let (asked, before) = (Instant::now(), entry_with_marks(&api, "")?);
+    let lease = Duration::from_millis(before.purge_lease_ms.into());
+    api.ok(versions.purge_file(v1::PurgeFileRequest {
+        path: "password".into(),
+        dry_run: false,
+    }))?;
+    // A pause between these calls would hide a purge that did not wait.
+    while api.ok(versions.list_purges(v1::ListPurgesRequest {}))?.purges[0].state() != v1::PurgeState::Erased
+    {
+        ensure!(asked.elapsed() < PATIENCE, "The purge was not carried out");
+    }
+    ensure!(
+        !lease.is_zero() && asked.elapsed() >= lease,
+        "{:?}, {lease:?}",
+        asked.elapsed()
+    );
+    let during = entry_with_marks(&api, "")?;
+    ensure!(
+        during.purge_mark != before.purge_mark && during.purge_lease_ms == 0,
+        "{during:?}"
+    );
+    group[1].ctl_ok(["resume"])?;
+    wait_until("a lease on a new mark", PATIENCE, || {
+        let after = entry_with_marks(&api, "")?;
+        let is_done = after.purge_lease_ms > 0 && after.purge_mark != during.purge_mark;
+        Ok(is_done.then_some(()).ok_or(format!("{after:?}")))
+    })
 }
 
 #[test]

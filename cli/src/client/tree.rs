@@ -3,11 +3,12 @@
 //! Calls have no time limit, because a chunk may take long on a slow link and the daemon gives up on a silent member. They fail
 //! if the daemon itself stops responding.
 
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use p2p_sync_mount::{Tree, TreeError};
+use p2p_sync_mount::{Marks, Tree, TreeError};
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::tree_service_client::TreeServiceClient;
 use tonic::{Response, Status};
@@ -148,12 +149,17 @@ impl Tree for DaemonTree {
         Ok(self.get_entry(request).await?.entry.unwrap_or_default())
     }
 
-    async fn purge_mark(&self) -> Result<u64, Failure> {
+    async fn marks(&self) -> Result<Marks, Failure> {
         let request = v1::GetEntryRequest {
             with_purge_mark: true,
             ..Default::default()
         };
-        Ok(self.get_entry(request).await?.purge_mark)
+        let response = self.get_entry(request).await?;
+        Ok(Marks {
+            purge: response.purge_mark,
+            lease: Duration::from_millis(response.purge_lease_ms.into()),
+            tree: NonZero::new(response.tree_mark),
+        })
     }
 
     async fn list(&self, path: Vec<u8>, before: Option<SystemTime>) -> Result<Vec<v1::TreeEntry>, Failure> {
@@ -171,6 +177,13 @@ impl Tree for DaemonTree {
             client.read_chunk(request).await
         };
         Ok(self.call(request, call).await?.data)
+    }
+
+    async fn chunks(&self, chunks: Vec<v1::ReadChunkRequest>) -> Result<Vec<Vec<u8>>, Failure> {
+        let call = |mut client: TreeClient, request: v1::ReadChunksRequest| async move {
+            client.read_chunks(request).await
+        };
+        Ok(self.call(v1::ReadChunksRequest { chunks }, call).await?.data)
     }
 }
 

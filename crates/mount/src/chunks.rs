@@ -10,8 +10,10 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::{Tree, TreeError as _, lock};
 
-/// Chunks in the cache, including those being fetched: at most 64 MiB.
-const MAX_CACHED: usize = 64;
+/// The bytes in the cache, including those being fetched.
+const MAX_CACHED_BYTES: u64 = 64 << 20;
+/// The chunks in the cache, which is searched linearly.
+const MAX_CACHED: usize = 512;
 /// Chunks that are fetched ahead of one sequential reader.
 const MAX_AHEAD: u64 = 16;
 /// The same for all readers together, so that no chunk leaves the cache before it is read.
@@ -21,20 +23,55 @@ const MAX_CALLS: usize = 24;
 /// How long a failure is remembered: the kernel repeats a failed read.
 const KEEP_FAILURE: Duration = Duration::from_millis(500);
 
-/// A chunk, or why and when it failed; `None` while it is being fetched.
-type Slot<T> = watch::Receiver<Option<Result<Arc<Vec<u8>>, (<T as Tree>::Error, Instant)>>>;
+/// A chunk, or why and when it failed.
+type Outcome<T> = Result<Arc<Vec<u8>>, (<T as Tree>::Error, Instant)>;
+/// `None` while the chunk is being fetched. It is closed without an outcome if reading ahead did not find the chunk.
+type Slot<T> = watch::Receiver<Option<Outcome<T>>>;
 
 /// A chunk, and the part of it that was asked for.
 type Piece = (Arc<Vec<u8>>, Range<usize>);
+
+struct Slots<T: Tree> {
+    /// Most recently used last.
+    chunks: VecDeque<(v1::ReadChunkRequest, Slot<T>)>,
+    bytes: u64,
+}
+
+impl<T: Tree> Slots<T> {
+    /// Removes a chunk's slot, and returns it unless the chunk must be fetched again.
+    fn take(&mut self, request: &v1::ReadChunkRequest) -> Option<Slot<T>> {
+        let at = self.chunks.iter().rposition(|(known, _)| known == request)?;
+        let (_, slot) = self.chunks.remove(at)?;
+        self.bytes -= length(request);
+        let is_closed = slot.has_changed().is_err();
+        let is_usable = match &*slot.borrow() {
+            None => !is_closed,
+            Some(Ok(_)) => true,
+            Some(Err((_, at))) => at.elapsed() <= KEEP_FAILURE,
+        };
+        is_usable.then_some(slot)
+    }
+
+    fn push(&mut self, request: v1::ReadChunkRequest, slot: Slot<T>) {
+        self.bytes += length(&request);
+        self.chunks.push_back((request, slot));
+        while (self.chunks.len() > MAX_CACHED || self.bytes > MAX_CACHED_BYTES)
+            && let Some((oldest, _)) = self.chunks.pop_front()
+        {
+            self.bytes -= length(&oldest);
+        }
+    }
+}
+
+fn length(chunk: &v1::ReadChunkRequest) -> u64 {
+    CHUNK_SIZE.min(chunk.size - chunk.index * CHUNK_SIZE)
+}
 
 /// The chunks of all open files.
 #[expect(missing_debug_implementations, reason = "it holds file content")]
 pub struct Chunks<T: Tree> {
     pub(crate) tree: T,
-    /// Most recently used last.
-    slots: Mutex<VecDeque<(v1::ReadChunkRequest, Slot<T>)>>,
-    /// The purge mark under which the slots were filled.
-    purge_mark: Mutex<Option<u64>>,
+    slots: Mutex<Slots<T>>,
     calls: Semaphore,
     /// Each sequential reader holds a clone.
     sequential: Arc<()>,
@@ -44,21 +81,19 @@ impl<T: Tree> Chunks<T> {
     pub fn new(tree: T) -> Arc<Self> {
         Arc::new(Self {
             tree,
-            slots: Mutex::default(),
-            purge_mark: Mutex::default(),
+            slots: Mutex::new(Slots {
+                chunks: VecDeque::new(),
+                bytes: 0,
+            }),
             calls: Semaphore::new(MAX_CALLS),
             sequential: Arc::default(),
         })
     }
 
-    /// Empties the cache if a purge has made progress since the last call. Returns the purge mark.
-    pub(crate) async fn drop_purged(&self) -> Result<u64, T::Error> {
-        let mark = self.tree.purge_mark().await?;
-        let mut known = lock(&self.purge_mark);
-        if known.replace(mark) != Some(mark) {
-            lock(&self.slots).clear();
-        }
-        Ok(mark)
+    pub(crate) fn clear(&self) {
+        let mut slots = lock(&self.slots);
+        slots.chunks.clear();
+        slots.bytes = 0;
     }
 
     /// Opens one version of a file. Nothing at or after the offset `end` is read.
@@ -75,18 +110,66 @@ impl<T: Tree> Chunks<T> {
     /// Returns a chunk's slot, and starts fetching it if necessary.
     fn slot(self: &Arc<Self>, request: v1::ReadChunkRequest) -> Slot<T> {
         let mut slots = lock(&self.slots);
-        let at = slots.iter().rposition(|(known, _)| *known == request);
-        let is_usable =
-            |slot: &Slot<T>| !matches!(&*slot.borrow(), Some(Err((_, at))) if at.elapsed() > KEEP_FAILURE);
-        let known = at.and_then(|at| slots.remove(at)).map(|(_, slot)| slot);
-        let slot = known
-            .filter(is_usable)
+        let slot = slots
+            .take(&request)
             .unwrap_or_else(|| self.fetch(request.clone()));
-        if slots.len() == MAX_CACHED {
-            slots.pop_front();
-        }
-        slots.push_back((request, slot.clone()));
+        slots.push(request, slot.clone());
         slot
+    }
+
+    /// Starts fetching those of these files that are not cached, in one call. Each must have one chunk.
+    pub(crate) fn read_ahead<'a>(self: &Arc<Self>, files: impl Iterator<Item = &'a v1::TreeEntry>) {
+        let (mut requests, mut senders) = (Vec::new(), Vec::new());
+        let mut slots = lock(&self.slots);
+        for file in files {
+            let request = v1::ReadChunkRequest {
+                content: file.content.clone(),
+                size: file.size,
+                index: 0,
+            };
+            let slot = slots.take(&request).unwrap_or_else(|| {
+                let (sender, slot) = watch::channel(None);
+                requests.push(request.clone());
+                senders.push(sender);
+                slot
+            });
+            slots.push(request, slot);
+        }
+        if !requests.is_empty() {
+            tokio::spawn(Arc::clone(self).fetch_many(requests, senders));
+        }
+    }
+
+    async fn fetch_many(
+        self: Arc<Self>,
+        requests: Vec<v1::ReadChunkRequest>,
+        senders: Vec<watch::Sender<Option<Outcome<T>>>>,
+    ) {
+        let fetch = async {
+            let _permit = self.calls.acquire().await;
+            self.tree.chunks(requests).await
+        };
+        let unwanted = async {
+            for sender in &senders {
+                sender.closed().await;
+            }
+        };
+        let result = tokio::select! {
+            result = fetch => result,
+            () = unwanted => return,
+        };
+        match result {
+            Ok(chunks) => {
+                for (sender, bytes) in senders.iter().zip(chunks).filter(|(_, bytes)| !bytes.is_empty()) {
+                    sender.send_replace(Some(Ok(Arc::new(bytes))));
+                }
+            }
+            Err(failure) => {
+                for sender in senders {
+                    sender.send_replace(Some(Err((failure.clone(), Instant::now()))));
+                }
+            }
+        }
     }
 
     /// The fetch is cancelled when neither the cache nor a reader has its slot.
@@ -107,6 +190,10 @@ impl<T: Tree> Chunks<T> {
         });
         slot
     }
+}
+
+async fn outcome<T: Tree>(mut slot: Slot<T>) -> Option<Outcome<T>> {
+    slot.wait_for(Option::is_some).await.ok()?.clone()
 }
 
 /// Recognises sequential reading.
@@ -152,16 +239,15 @@ impl<T: Tree> OpenFile<T> {
             return Ok(None);
         }
         let index = range.start / CHUNK_SIZE;
-        let mut slot = self.slot(index);
+        let slot = self.slot(index);
         let ahead = lock(&self.position).advance(index, &self.chunks.sequential);
         for next in index + 1..(index + 1 + ahead).min(self.end.div_ceil(CHUNK_SIZE)) {
             self.slot(next);
         }
-        let outcome = slot
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|outcome| outcome.clone());
+        let outcome = match outcome::<T>(slot).await {
+            None => outcome::<T>(self.slot(index)).await,
+            known => known,
+        };
         let bytes = outcome
             .ok_or_else(T::Error::interrupted)?
             .map_err(|(failure, _)| failure)?;

@@ -7,9 +7,12 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::SystemTime;
 
-use p2p_sync_proto::v1;
+use jiff::tz::TimeZone;
+use p2p_sync_proto::{v1, when};
 
 pub(super) const ROOT: u64 = 1;
+pub(super) const CURRENT: &[u8] = b"current";
+pub(super) const AT: &[u8] = b"at";
 
 /// What an inode shows.
 #[derive(Debug, Clone)]
@@ -20,6 +23,22 @@ pub(super) enum InodeTarget {
     Times,
     /// A path of the group's tree, before a time or now.
     Tree(Vec<u8>, Option<SystemTime>),
+}
+
+impl InodeTarget {
+    /// Returns the target of a name in this directory; `None` if it cannot have that name.
+    pub(super) fn child(&self, name: &[u8]) -> Option<Self> {
+        match self {
+            Self::Root if name == CURRENT => Some(Self::Tree(Vec::new(), None)),
+            Self::Root => (name == AT).then_some(Self::Times),
+            Self::Times => {
+                let time = when::read(str::from_utf8(name).ok()?, &TimeZone::system())?;
+                Some(Self::Tree(Vec::new(), Some(time)))
+            }
+            Self::Tree(dir, before) if dir.is_empty() => Some(Self::Tree(name.to_vec(), *before)),
+            Self::Tree(dir, before) => Some(Self::Tree([&dir[..], name].join(&b'/'), *before)),
+        }
+    }
 }
 
 #[derive(Debug, Clone)]

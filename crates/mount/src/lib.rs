@@ -3,11 +3,15 @@
 mod chunks;
 mod filesystem;
 mod inodes;
+mod listings;
 mod mount;
+mod siblings;
+mod view;
 
 use std::fmt::Display;
+use std::num::NonZero;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use p2p_sync_proto::v1;
 
@@ -25,6 +29,7 @@ pub trait Tree: Send + Sync + 'static {
         follow_renames: bool,
     ) -> impl Future<Output = Result<v1::TreeEntry, Self::Error>> + Send;
 
+    /// Returns the entries of a directory, sorted by name.
     fn list(
         &self,
         path: Vec<u8>,
@@ -37,8 +42,24 @@ pub trait Tree: Send + Sync + 'static {
         request: v1::ReadChunkRequest,
     ) -> impl Future<Output = Result<Vec<u8>, Self::Error>> + Send;
 
-    /// Returns a number that changes whenever cached content may have been purged.
-    fn purge_mark(&self) -> impl Future<Output = Result<u64, Self::Error>> + Send;
+    /// Like [`Self::chunk`], for up to [`p2p_sync_proto::MAX_CHUNKS_PER_CALL`] small chunks. One that was not found is empty.
+    fn chunks(
+        &self,
+        requests: Vec<v1::ReadChunkRequest>,
+    ) -> impl Future<Output = Result<Vec<Vec<u8>>, Self::Error>> + Send;
+
+    fn marks(&self) -> impl Future<Output = Result<Marks, Self::Error>> + Send;
+}
+
+/// The facts that decide whether cached contents and listings are still valid.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Marks {
+    /// Changes whenever cached content may have been purged.
+    pub purge: u64,
+    /// No purge is carried out for this long after the marks were requested.
+    pub lease: Duration,
+    /// No entry has changed between two answers with the same mark. `None` while entries may be changing.
+    pub tree: Option<NonZero<u64>>,
 }
 
 /// The error of a read.

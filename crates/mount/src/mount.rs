@@ -1,26 +1,29 @@
 //! Mounts and unmounts the view.
 //!
-//! `fuser` reads the kernel's requests on a thread of its own. Those that need the daemon become tasks on the caller's
+//! `fuser` reads the kernel's requests on a thread of its own. Those that must wait for the daemon become tasks on the caller's
 //! runtime, so a slow read delays no other request.
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
 
 use fuser::{Config, MountOption};
 use tokio::sync::mpsc;
 
-use crate::filesystem::View;
-use crate::{Chunks, Tree};
+use crate::Tree;
+use crate::filesystem::Requests;
+use crate::view::View;
 
 /// A mounted view of a tree.
 #[expect(missing_debug_implementations, reason = "it holds file content")]
-pub struct Mount<T: Tree>(fuser::Session<View<T>>);
+pub struct Mount<T: Tree>(fuser::Session<Requests<T>>);
 
 impl<T: Tree> Mount<T> {
     /// Mounts on `dir`, from within a tokio runtime. Each failed read is described to `warnings`, unless that is full.
     pub fn new(tree: T, dir: &Path, warnings: mpsc::Sender<String>) -> io::Result<Self> {
-        let view = View::new(Chunks::new(tree), warnings);
-        let fuse = fuser::Session::new(view.clone(), dir, &config())?;
+        let view = Arc::new(View::new(tree, warnings, Instant::now));
+        let fuse = fuser::Session::new(Requests::new(Arc::clone(&view)), dir, &config())?;
         tokio::spawn(view.follow_purges(fuse.notifier()));
         Ok(Self(fuse))
     }

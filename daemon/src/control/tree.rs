@@ -1,11 +1,12 @@
 //! The RPCs that read the group's files on demand.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::SystemTime;
 
 use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::tree::Node;
-use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::tree_service_server::TreeService;
+use p2p_sync_proto::{CHUNK_SIZE, MAX_CHUNKS_PER_CALL, v1};
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
@@ -17,7 +18,11 @@ use p2p_sync_daemon_transfer::ChunkId;
 /// The permission bits of a directory that has no version of its own.
 const IMPLIED_MODE: u32 = 0o755;
 
-pub(super) struct TreeRpcs(pub(super) LoopClient);
+pub(super) struct TreeRpcs {
+    client: LoopClient,
+    /// Makes the tree marks of each run distinct, since batch numbers start again.
+    run: RandomState,
+}
 
 #[tonic::async_trait]
 impl TreeService for TreeRpcs {
@@ -30,23 +35,25 @@ impl TreeService for TreeRpcs {
         let entry = match convert::rel_path(request.path)? {
             None => implied_dir(Vec::new()),
             Some(path) => to_proto(
-                self.0
+                self.client
                     .history()?
                     .tree
                     .entry(path, before, follows_renames)
                     .await?,
             ),
         };
-        let purge_mark = if request.with_purge_mark {
-            self.0.handle.purge_mark().await?
-        } else {
-            0
-        };
-        Ok(Response::new(v1::GetEntryResponse {
+        let mut response = v1::GetEntryResponse {
             entry: Some(entry),
-            group_id: self.group_id(),
-            purge_mark,
-        }))
+            ..Default::default()
+        };
+        if request.with_purge_mark {
+            let marks = self.client.handle.marks().await?;
+            response.purge_mark = marks.purge;
+            response.purge_lease_ms = marks.lease.subsec_millis();
+            response.tree_mark = marks.batch.map_or(0, |batch| self.run.hash_one(batch));
+        }
+        response.group_id = self.group_id();
+        Ok(Response::new(response))
     }
 
     async fn list_directory(
@@ -55,7 +62,7 @@ impl TreeService for TreeRpcs {
     ) -> Result<Response<v1::ListDirectoryResponse>, Status> {
         let request = request.into_inner();
         let (dir, before) = (convert::rel_path(request.path)?, time(request.before)?);
-        let children = self.0.history()?.tree.children(dir, before).await?;
+        let children = self.client.history()?.tree.children(dir, before).await?;
         let entries = children.into_iter().map(to_proto).collect();
         Ok(Response::new(v1::ListDirectoryResponse {
             entries,
@@ -67,23 +74,51 @@ impl TreeService for TreeRpcs {
         &self,
         request: Request<v1::ReadChunkRequest>,
     ) -> Result<Response<v1::ReadChunkResponse>, Status> {
-        let v1::ReadChunkRequest { content, size, index } = request.into_inner();
-        let content =
-            <[u8; 32]>::try_from(content).map_err(|_| bad_argument("A content hash has 32 bytes"))?;
-        let chunk = ChunkId::new(ContentHash::new(content), size, index).ok_or_else(|| {
-            let text = format!("A content of {size} bytes has no chunk {index}");
-            bad_argument(text)
-        })?;
-        let data = self.0.history()?.tree.read_chunk(chunk).await?;
+        let chunk = chunk_id(request.into_inner())?;
+        let data = self.client.history()?.tree.read_chunk(chunk).await?;
         Ok(Response::new(v1::ReadChunkResponse { data }))
+    }
+
+    async fn read_chunks(
+        &self,
+        request: Request<v1::ReadChunksRequest>,
+    ) -> Result<Response<v1::ReadChunksResponse>, Status> {
+        let chunks = chunk_ids(request.into_inner().chunks)?;
+        let found = self.client.history()?.tree.read_chunks(chunks).await?;
+        let data = found.into_iter().map(Option::unwrap_or_default).collect();
+        Ok(Response::new(v1::ReadChunksResponse { data }))
     }
 }
 
 impl TreeRpcs {
+    pub(super) fn new(client: LoopClient) -> Self {
+        let run = RandomState::new();
+        Self { client, run }
+    }
+
     fn group_id(&self) -> String {
-        let group = self.0.status().engine.group;
+        let group = self.client.status().engine.group;
         group.map(|group| group.to_hex()).unwrap_or_default()
     }
+}
+
+fn chunk_id(v1::ReadChunkRequest { content, size, index }: v1::ReadChunkRequest) -> Result<ChunkId, Status> {
+    let content = <[u8; 32]>::try_from(content).map_err(|_| bad_argument("A content hash has 32 bytes"))?;
+    ChunkId::new(ContentHash::new(content), size, index)
+        .ok_or_else(|| bad_argument(format!("A content of {size} bytes has no chunk {index}")))
+}
+
+fn chunk_ids(requests: Vec<v1::ReadChunkRequest>) -> Result<Vec<ChunkId>, Status> {
+    let chunks = requests
+        .into_iter()
+        .map(chunk_id)
+        .collect::<Result<Vec<_>, _>>()?;
+    let bytes: u64 = chunks.iter().map(|chunk| chunk.payload_len() as u64).sum();
+    if chunks.len() > MAX_CHUNKS_PER_CALL || bytes > CHUNK_SIZE {
+        let text = format!("One call reads at most {MAX_CHUNKS_PER_CALL} chunks and {CHUNK_SIZE} bytes");
+        return Err(bad_argument(text));
+    }
+    Ok(chunks)
 }
 
 fn time(before: Option<prost_types::Timestamp>) -> Result<Option<SystemTime>, Status> {
@@ -116,4 +151,23 @@ fn to_proto(Listed { path, entry }: Listed) -> v1::TreeEntry {
         }
     }
     message
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_call_reads_a_bounded_number_of_chunks_and_bytes() {
+        let is_accepted = |count, size| {
+            let chunk = v1::ReadChunkRequest {
+                content: vec![0; 32],
+                size,
+                index: 0,
+            };
+            chunk_ids(vec![chunk; count]).is_ok()
+        };
+        assert!(is_accepted(64, 16 << 10) && is_accepted(1, 5 << 20));
+        assert!(!is_accepted(65, 1) && !is_accepted(64, (16 << 10) + 1) && !is_accepted(1, 0));
+    }
 }

@@ -18,6 +18,7 @@ mod failed;
 mod fenced;
 mod history;
 mod listening;
+mod marks;
 mod merging;
 mod modes;
 mod monitor;

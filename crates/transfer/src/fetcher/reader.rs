@@ -7,6 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::future::join_all;
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, chunk_count, hash_chunk};
 use p2p_sync_core::ids::{ContentHash, DeviceId};
@@ -50,6 +51,11 @@ impl ChunkId {
     /// Returns the content's size if this chunk is all of it.
     pub fn whole_size(self) -> Option<u64> {
         (self.size <= CHUNK_SIZE).then_some(self.size)
+    }
+
+    /// Returns the length of the chunk in bytes.
+    pub fn payload_len(self) -> usize {
+        self.data_request().payload_len()
     }
 
     const fn request(self, want: Want) -> Request {
@@ -122,13 +128,39 @@ impl ChunkId {
 
 impl ChunkReader {
     /// Returns a verified chunk; `None` if neither this device nor any of `members` provides it.
-    pub async fn read(&self, chunk: ChunkId, mut members: Vec<DeviceId>) -> Option<Vec<u8>> {
+    pub async fn read(&self, chunk: ChunkId, members: Vec<DeviceId>) -> Option<Vec<u8>> {
         let _permit = self.reads.acquire().await.ok()?;
         let local = self.local.clone();
         let read = tokio::task::spawn_blocking(move || local.read_local(&chunk.data_request()));
         if let Some(bytes) = read.await.ok()? {
             return Some(bytes);
         }
+        self.download(chunk, members).await
+    }
+
+    /// Like [`Self::read`] for several small chunks. One thread reads the local ones, and the others are requested together.
+    pub async fn read_many(
+        &self,
+        chunks: Vec<ChunkId>,
+        members: &[DeviceId],
+    ) -> Option<Vec<Option<Vec<u8>>>> {
+        let permit = self.reads.acquire().await.ok()?;
+        let local = self.local.clone();
+        let read = move |chunk: ChunkId| (chunk, chunk.read_from(&local));
+        let found = tokio::task::spawn_blocking(move || Vec::from_iter(chunks.into_iter().map(read)));
+        let found = found.await.ok()?;
+        drop(permit);
+        let complete = found.into_iter().map(|(chunk, bytes)| async move {
+            if bytes.is_some() {
+                return bytes;
+            }
+            let _permit = self.reads.acquire().await.ok()?;
+            self.download(chunk, members.to_vec()).await
+        });
+        Some(join_all(complete).await)
+    }
+
+    async fn download(&self, chunk: ChunkId, mut members: Vec<DeviceId>) -> Option<Vec<u8>> {
         let known = self.known(chunk);
         let source = *lock(&known.source);
         members.sort_by_cached_key(|device| (Some(*device) != source, self.stalled_at(*device)));

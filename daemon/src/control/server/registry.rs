@@ -63,7 +63,7 @@ pub(super) fn services(rpcs: &Rpcs, samba: SambaRpcs) -> (Routes, Vec<&'static s
         scrub_service_server::ScrubServiceServer => ScrubRpcs(rpcs.client.clone()),
         selection_service_server::SelectionServiceServer => SelectionRpcs(rpcs.client.clone()),
         transfer_service_server::TransferServiceServer => rpcs.clone(),
-        tree_service_server::TreeServiceServer => TreeRpcs(rpcs.client.clone()),
+        tree_service_server::TreeServiceServer => TreeRpcs::new(rpcs.client.clone()),
         undo_service_server::UndoServiceServer => rpcs.undo.clone(),
         vault_service_server::VaultServiceServer => rpcs.vaults.clone(),
         version_service_server::VersionServiceServer => rpcs.clone(),

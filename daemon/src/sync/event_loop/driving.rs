@@ -18,6 +18,7 @@ pub(super) struct Callers {
     next_command: u64,
     /// Granted locks whose requesters have gone, until they are released.
     pub(super) abandoned_locks: Vec<Resource>,
+    pub(super) leases: super::marks::Leases,
 }
 
 impl Callers {
@@ -144,7 +145,7 @@ impl EventLoop {
             Output::Scrub(job) => self.services.scrubber.start(job),
             Output::Damage(damage) => scrubbing::log_damage(&damage),
             Output::Scrubbed(report) => scrubbing::log_report(&report),
-            Output::Purge(job) => self.services.versions.start_purge(job),
+            Output::Purge(job) => self.start_purge(job),
         }
         Ok(())
     }

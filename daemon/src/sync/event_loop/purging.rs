@@ -1,7 +1,5 @@
 //! Passes purges between the control service, the engine and the old versions.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-
 use p2p_sync_core::engine::purging::{PurgeJob, PurgeOutcome, PurgePreview, PurgeReport};
 use p2p_sync_core::engine::{Command, Input};
 use p2p_sync_core::ids::EventId;
@@ -43,15 +41,6 @@ impl LoopHandle {
 
     pub(crate) fn finish_purge(&self, job: PurgeJob, outcome: PurgeOutcome) {
         self.post(move |this| this.input(Input::Purged(job, outcome)));
-    }
-
-    /// Returns a number that changes whenever a purge is ordered, or carried out on any device.
-    pub(crate) async fn purge_mark(&self) -> Result<u64, ControlError> {
-        let mut hasher = DefaultHasher::new();
-        for purge in self.purges().await? {
-            (purge.id.as_bytes(), purge.stage as u8, purge.confirmed.len()).hash(&mut hasher);
-        }
-        Ok(hasher.finish())
     }
 }
 

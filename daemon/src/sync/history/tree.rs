@@ -76,6 +76,15 @@ impl Tree {
         });
         cached.await
     }
+
+    /// Reads small chunks ahead; `None` for each that is not found.
+    pub(crate) async fn read_chunks(
+        &self,
+        chunks: Vec<ChunkId>,
+    ) -> Result<Vec<Option<Vec<u8>>>, ControlError> {
+        let (reader, members) = self.source.handle.chunk_sources().await?;
+        (reader.read_many(chunks, &members).await).ok_or(ControlError::NotAtHand)
+    }
 }
 
 /// Returns what is at a path now, or was there at a moment.
