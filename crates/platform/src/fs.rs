@@ -3,6 +3,9 @@
 //! The flag types, [`RawStat`] and [`Errno`](crate::Errno) are `rustix`'s on Linux, because released signatures of
 //! `p2p_sync_folder` contain them.
 
+mod write_behind;
+
+pub use self::write_behind::WriteBehind;
 pub use crate::sys::attributes::{
     Access, access, copy_access_lists, copy_attributes, copy_labels, set_group, set_owner,
 };

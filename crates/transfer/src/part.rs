@@ -2,20 +2,17 @@
 
 use std::fs::File;
 use std::io;
-use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use p2p_sync_core::content::{CHUNK_SIZE, Manifest, chunk_len, hash_chunk};
 use p2p_sync_platform::ext::FileExt;
-use p2p_sync_platform::fs::{evict, next_data, punch_hole};
+use p2p_sync_platform::fs::{WriteBehind, next_data, punch_hole};
 
 use super::ContentIndex;
 use super::disk::{CHUNK, DiskError, Folder, Promise, TempKind, chunks_of, is_zero, read_chunk, zeros};
 use super::local_copy::LocalCopy;
 
-/// Chunks that are handed to the disk together.
-const WRITE_BEHIND: u64 = 16;
 /// A file counts as dense if this many random chunks all have data.
 const HOLE_SAMPLES: usize = 128;
 
@@ -117,6 +114,7 @@ pub(super) struct Part {
     promise: OnceLock<Promise>,
     /// The kernel lets one thread write to a file at a time, and has the others spin meanwhile. Here they sleep.
     writing: Mutex<()>,
+    behind: WriteBehind,
     /// Set when the bitmap in the store is no longer wanted, so that a late save does not bring it back.
     closed: Mutex<bool>,
 }
@@ -156,6 +154,7 @@ impl Part {
             file,
             fresh: false,
             writing: Mutex::default(),
+            behind: WriteBehind::default(),
             promise: OnceLock::new(),
             closed: Mutex::new(false),
         };
@@ -180,6 +179,7 @@ impl Part {
             file,
             fresh: true,
             writing: Mutex::default(),
+            behind: WriteBehind::default(),
             promise: OnceLock::new(),
             closed: Mutex::new(false),
         })
@@ -364,7 +364,7 @@ impl Part {
             let written = self.file.write_all_at(bytes, offset);
             drop(turn);
             written.map_err(|e| self.fail("write", e))?;
-            self.write_behind(index);
+            self.behind.wrote(&self.file, bytes.len());
             return Ok(());
         }
         if self.fresh {
@@ -376,15 +376,6 @@ impl Part {
         self.file
             .write_all_at(zeros(bytes.len().min(CHUNK)), offset)
             .map_err(|e| self.fail("write", e))
-    }
-
-    /// Has the disk begin with the chunks up to this one while further ones arrive, or the install would wait for all of them.
-    /// This advice starts that without waiting, and leaves an error of the disk for the installer's sync to find.
-    fn write_behind(&self, index: u64) {
-        if (index + 1).is_multiple_of(WRITE_BEHIND) {
-            let (from, len) = ((index + 1 - WRITE_BEHIND) * CHUNK_SIZE, WRITE_BEHIND * CHUNK_SIZE);
-            let _ = evict(&self.file, from, NonZeroU64::new(len));
-        }
     }
 
     fn fail(&self, act: &'static str, source: io::Error) -> DiskError {
