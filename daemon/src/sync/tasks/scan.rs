@@ -11,6 +11,7 @@
 //! Changes go out in batches over a bounded channel, so that a scan waits for the engine and not the other way round.
 
 mod again;
+mod copiers;
 mod first;
 mod full;
 mod outlet;
@@ -35,6 +36,7 @@ use tokio::sync::mpsc;
 use tracing::{debug, error, trace};
 
 use self::again::Again;
+use self::copiers::Copiers;
 use self::full::BETWEEN;
 use self::outlet::Outlet;
 use self::problems::Problems;
@@ -69,7 +71,7 @@ pub(crate) enum ScanCommand {
     /// Scan these paths, and everything below new ones. All of the folder, if the group's ignore patterns are among them.
     Hint(Vec<RelPath>),
     /// Nothing; answered by [`ScanEvent::Rested`] once all that was hinted at or asked for before was looked at, and nothing
-    /// is to be looked at again. Of several only the newest is answered.
+    /// is to be looked at again or copied. Of several only the newest is answered.
     Rest(u64),
     /// Retry postponed files soon and check the root, because a user is waiting.
     Hasten,
@@ -100,7 +102,7 @@ pub(crate) enum ScanEvent {
     Rules(Arc<Rules>, Instant),
     /// The file of ignore patterns cannot be read, so the rules that hold stay; `None`: it can be read again.
     RulesFailed(Option<String>),
-    /// A full scan is over that began after this one was asked for.
+    /// A full scan is over that began after this one was asked for, and its saves are copied.
     Finished(ScanNo),
     /// These paths were scanned, and none of them is to be scanned again.
     Looked(LookNo),
@@ -146,11 +148,13 @@ pub(crate) fn spawn(
     worker.first = first;
     worker.stamp = Some(stamp.clone());
     worker.committed = Some(Arc::new(committed));
-    worker.saving = Some(saving);
     worker.watcher = Some(watcher);
     worker.unwatched = unwatched;
     let scanner = scanner.with_restore_check(move || stamp.detect_restore());
-    let (commands, worker) = worker::start("scan", |_| Scanning(worker, scanner))?;
+    let (commands, worker) = worker::start("scan", |waker| {
+        worker.saving = Some(Arc::new((saving, Copiers::new(waker))));
+        Scanning(worker, scanner)
+    })?;
     Ok(ScanTask {
         commands,
         stop,
@@ -189,7 +193,7 @@ struct ScanWorker {
     stop: Arc<AtomicBool>,
     watcher: Option<Arc<FileWatcher>>,
     committed: Option<Arc<Committed>>,
-    saving: Option<Saving>,
+    saving: Option<Arc<(Saving, Copiers)>>,
     again: Again,
     /// Paths that a crash may have left incomplete, until they are scanned.
     first: Vec<RelPath>,
@@ -199,6 +203,8 @@ struct ScanWorker {
     rest: Option<u64>,
     /// The newest full scan that was asked for.
     asked: ScanNo,
+    /// The full scans that are over but not reported, each with the number of [`Copiers`] that must end first.
+    finished: Vec<(ScanNo, u64)>,
     /// Paths scanned since the current full scan began; `None` without one.
     between: Option<Vec<RelPath>>,
     /// The time between two checks for hints during a full scan.
@@ -256,6 +262,7 @@ impl ScanWorker {
             looks: Vec::new(),
             rest: None,
             asked: ScanNo::default(),
+            finished: Vec::new(),
             between: None,
             between_every: BETWEEN,
             failed: false,
@@ -314,7 +321,12 @@ impl ScanWorker {
 
     /// Reports the requests that are complete.
     fn report_looked(&mut self, scanner: &Scanner) {
-        if self.failed {
+        let ended = self.copiers().map_or(0, Copiers::ended);
+        for (no, _) in self.finished.extract_if(.., |(_, copiers)| *copiers <= ended) {
+            let _ = self.events.blocking_send(ScanEvent::Finished(no));
+        }
+        // What a look found gone is believed only once the full scan is reported.
+        if self.failed || !self.finished.is_empty() {
             return;
         }
         let again = &self.again;
@@ -327,10 +339,15 @@ impl ScanWorker {
             let _ = self.events.blocking_send(ScanEvent::Looked(no));
         }
         if again.next().is_none()
+            && ended == self.copiers().map_or(0, Copiers::started)
             && let Some(no) = self.rest.take()
         {
             let _ = self.events.blocking_send(ScanEvent::Rested(no));
         }
+    }
+
+    fn copiers(&self) -> Option<&Copiers> {
+        self.saving.as_deref().map(|(_, copiers)| copiers)
     }
 
     /// Reports a missing folder; once it is back, all of it is scanned.
@@ -367,6 +384,7 @@ impl ScanWorker {
             let _ = self.events.blocking_send(ScanEvent::BeingDeleted);
         }
         self.failed = true;
+        self.finished.clear();
         self.full_at = Instant::now() + FAILED_SCAN_INTERVAL;
         let _ = self.events.blocking_send(ScanEvent::Failed(kind, text));
     }

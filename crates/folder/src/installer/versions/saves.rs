@@ -17,6 +17,7 @@
 mod bundle;
 mod copy;
 mod eviction;
+mod large;
 mod order;
 mod store;
 mod table;
@@ -62,7 +63,7 @@ pub struct Saves {
     is_frozen: AtomicBool,
     /// Never locked during disk access.
     table: Mutex<Table>,
-    /// Locked before `table`, for every write to the directory and to add or remove a save.
+    /// Locked before `table`, to add or remove a save or a file of the directory. A large copy is filled and synced without it.
     store: Mutex<Store>,
 }
 
@@ -154,10 +155,10 @@ impl Saves {
         let changes: Vec<_> = changes
             .filter(|it| self.budget > 0 && !it.path.is_own())
             .collect();
-        let (mut due, store) = (Vec::new(), lock(&self.store));
+        let (mut due, mut store) = (Vec::new(), lock(&self.store));
         for change in &changes {
             if let Some(after) = change.after.as_ref().filter(|it| it.entry.node.size() > 0) {
-                due.extend(self.record_one(change, after, files, is_unfinished));
+                due.extend(self.record_one(&mut store, change, after, files, is_unfinished));
             }
         }
         let (now_ms, mut table) = (self.now_ms(), self.table());
@@ -181,12 +182,16 @@ impl Saves {
 
     fn record_one(
         &self,
+        store: &mut Store,
         change: &LocalChange,
         after: &Observed,
         files: &dyn SavedFiles,
         is_unfinished: &dyn Fn(&RelPath) -> bool,
     ) -> Option<ContentHash> {
         let (path, content) = (&change.path, after.entry.node.content()?);
+        if let Some(running) = store.running.get_mut(&content) {
+            running.other_source = Some(path.clone());
+        }
         let before = files.content_at(path);
         let is_edit = before.is_some_and(|before| before != content);
         let known = self.table().get(&content).filter(|it| !it.is_obsolete()).cloned();
@@ -307,7 +312,7 @@ impl Saves {
     pub(super) fn replaced(&self, path: Option<&RelPath>) -> Vec<KeptFile> {
         let saves = self
             .table()
-            .select(|_, save| save.form.is_stored() && path.is_none_or(|path| *path == save.path));
+            .select(|_, save| save.form.is_complete() && path.is_none_or(|path| *path == save.path));
         let file = |(content, save): (ContentHash, Save)| {
             Some(KeptFile {
                 place: place(&content)?,

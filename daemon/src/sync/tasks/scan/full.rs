@@ -51,8 +51,8 @@ impl ScanWorker {
                 self.set_problems(report.problems, &between);
                 self.paths(scanner, unlisted, Below::Changed, FoundBy::Look);
             }
-            let _ = self.events.blocking_send(ScanEvent::Finished(asked));
-            // Not before: what they found gone is only now believed to be.
+            let copiers = self.copiers().map_or(0, super::Copiers::started);
+            self.finished.push((asked, copiers));
             self.report_looked(scanner);
         }
     }

@@ -11,7 +11,7 @@ use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::ignore_rules::{IgnoreError, RuleSource, Rules};
 use tokio::sync::mpsc;
 
-use super::{Committed, Saving, ScanEvent, ScanReport, ScanWorker, Scanner, send};
+use super::{Committed, Copiers, Saving, ScanEvent, ScanReport, ScanWorker, Scanner, send};
 use crate::watcher::FileWatcher;
 
 pub(super) struct Outlet<'s> {
@@ -19,7 +19,7 @@ pub(super) struct Outlet<'s> {
     events: mpsc::Sender<ScanEvent>,
     watcher: Option<Arc<FileWatcher>>,
     committed: Option<Arc<Committed>>,
-    saving: Option<Saving>,
+    saving: Option<Arc<(Saving, Copiers)>>,
     stop: Arc<AtomicBool>,
     rules: Arc<Rules>,
     source: RuleSource,
@@ -70,9 +70,15 @@ impl<'s> Outlet<'s> {
         }
         let publish = |changes| send(&self.events, changes);
         let is_unfinished = |path: &RelPath| self.watcher.as_ref().is_some_and(|it| it.is_unfinished(path));
-        match &self.saving {
+        match self.saving.as_deref() {
             _ if changes.is_empty() => {}
-            Some(saving) => saving.keep(changes, &self.rules, &is_unfinished, &self.stop, publish),
+            Some((saving, copiers)) => saving.keep(
+                changes,
+                &self.rules,
+                &is_unfinished,
+                (copiers, &self.stop),
+                publish,
+            ),
             None => publish(changes),
         }
     }

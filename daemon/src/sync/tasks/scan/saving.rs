@@ -10,10 +10,11 @@ use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
 use tokio::sync::watch;
 
+use super::copiers::Copiers;
 use crate::sync::adapters::SharedStore;
 use crate::sync::api::StatusSnapshot;
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Saving {
     pub(crate) saves: Arc<Saves>,
     pub(crate) store: Arc<SharedStore>,
@@ -22,31 +23,33 @@ pub(crate) struct Saving {
 
 impl Saving {
     /// Copies the saves among the changes, and passes the changes to `publish`. If a member is connected, its download need not
-    /// wait for the copies.
+    /// wait for the copies, and later saves need not wait for the large ones.
     pub(super) fn keep(
         &self,
         changes: Vec<LocalChange>,
         rules: &Rules,
         is_unfinished: &dyn Fn(&RelPath) -> bool,
-        stop: &AtomicBool,
+        (copiers, stop): (&Copiers, &Arc<AtomicBool>),
         publish: impl FnOnce(Vec<LocalChange>),
     ) {
         // The scanner may not have the newest rules yet.
         let synced = changes.iter().filter(|it| !rules.is_ignored(&it.path, false));
         let due = self.saves.record(synced, &*self.store, is_unfinished);
-        let copy = || self.saves.copy(&due, &|| stop.load(Ordering::Relaxed));
-        let status = Arc::clone(&self.status.borrow());
-        if status
-            .engine
-            .peers
-            .iter()
-            .any(|peer| peer.connected && Some(peer.device) != status.engine.device)
-        {
-            publish(changes);
-            copy();
-        } else {
-            copy();
-            publish(changes);
+        let (saves, stop) = (Arc::clone(&self.saves), Arc::clone(stop));
+        let copy = move |contents: &[_]| saves.copy(contents, &|| stop.load(Ordering::Relaxed));
+        if !self.has_connected_member() {
+            copy(&due);
+            return publish(changes);
         }
+        let ((small, large), copy_there) = (self.saves.split_by_size(&due), copy.clone());
+        let is_split = !large.is_empty() && copiers.start(move || copy_there(&large)).is_ok();
+        publish(changes);
+        copy(if is_split { &small } else { &due });
+    }
+
+    fn has_connected_member(&self) -> bool {
+        let status = Arc::clone(&self.status.borrow());
+        let mut peers = status.engine.peers.iter();
+        peers.any(|peer| peer.connected && Some(peer.device) != status.engine.device)
     }
 }

@@ -8,6 +8,8 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_platform::fs::OFlags;
 
 use super::bundle;
+use super::copy::new_name;
+use super::large::Running;
 use super::table::{Form, Save, recipe_name, stored_forms};
 use super::{DIR, Saves};
 use crate::free_space::size_of;
@@ -36,6 +38,8 @@ pub(super) struct Store {
     chunk_bytes: u64,
     /// The removed copies whose bytes are still in their bundles.
     pub(super) thinned: BTreeMap<u64, BTreeSet<ContentHash>>,
+    /// The large copies in progress.
+    pub(super) running: BTreeMap<ContentHash, Running>,
 }
 
 /// Exclusive access to the directory.
@@ -43,7 +47,7 @@ pub(super) struct Writer<'a> {
     pub(super) saves: &'a Saves,
     pub(super) dir: Handle,
     pub(super) store: MutexGuard<'a, Store>,
-    /// The allocated bytes of the copies that are not durable yet.
+    /// The allocated bytes of the small copies that are not durable yet.
     pub(super) staged_bytes: u64,
     /// The sum of their lengths.
     pub(super) staged_size: u64,
@@ -76,6 +80,18 @@ impl Saves {
         Ok(writer)
     }
 
+    /// Cancels the large copies, and makes the next writer count the chunks again. After a failed `fsync`, the new ones must not
+    /// be used.
+    pub(super) fn reset(&self, store: &mut Store) {
+        for content in store.running.keys() {
+            self.table().update(content, |save| save.form = Form::Missing);
+        }
+        *store = Store {
+            thinned: std::mem::take(&mut store.thinned),
+            ..Store::default()
+        };
+    }
+
     /// Makes the changed records durable, and removes the copies that are no longer needed.
     pub fn flush(&self) {
         let is_due = !self.table().changed.is_empty();
@@ -88,7 +104,7 @@ impl Saves {
 impl Writer<'_> {
     /// Counts the references to chunks, and removes what a crash has left.
     fn recount(&mut self) -> io::Result<()> {
-        self.reset();
+        self.saves.reset(&mut self.store);
         for name in self.dir.names()? {
             if name.ends_with(NEW.as_bytes()) {
                 self.dir.remove(name)?;
@@ -118,15 +134,10 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Makes the next writer count the chunks again. After a failed `fsync`, the new ones must not be used.
-    pub(super) fn reset(&mut self) {
-        *self.store = Store {
-            thinned: std::mem::take(&mut self.store.thinned),
-            ..Store::default()
-        };
-    }
-
     fn chunks_of(&self, content: &ContentHash) -> io::Result<Vec<ContentHash>> {
+        if let Some(running) = self.store.running.get(content) {
+            return Ok(running.chunks.clone());
+        }
         let Some(file) = if_present(self.dir.open_file(recipe_name(content)))? else {
             return Ok(Vec::new());
         };
@@ -140,9 +151,12 @@ impl Writer<'_> {
     /// Adds a reference to a chunk, and returns whether the chunk is stored.
     pub(super) fn retain_chunk(&mut self, chunk: ContentHash) -> bool {
         self.store.unused.remove(&chunk);
-        let (references, disk) = self.store.chunks.entry(chunk).or_default();
-        *references += 1;
-        *disk > 0
+        self.store.chunks.entry(chunk).or_default().0 += 1;
+        self.has_chunk(&chunk)
+    }
+
+    pub(super) fn has_chunk(&self, chunk: &ContentHash) -> bool {
+        self.store.chunks.get(chunk).is_some_and(|(_, disk)| *disk > 0)
     }
 
     pub(super) fn set_chunk_size(&mut self, chunk: ContentHash, disk: u64) {
@@ -171,11 +185,14 @@ impl Writer<'_> {
 
     pub(super) fn remove_all_unused(&mut self) -> io::Result<()> {
         self.thin_bundles()?;
+        for running in self.store.running.values_mut() {
+            running.may_leave_chunks = false;
+        }
         let unused = self.store.unused.clone();
         unused.into_iter().try_for_each(|chunk| self.remove_unused(chunk))
     }
 
-    /// Returns the allocated bytes of all durable copies.
+    /// Returns the allocated bytes of all durable and all large copies.
     pub(super) fn used(&self) -> u64 {
         self.saves.table().bytes() + self.store.chunk_bytes
     }
@@ -199,13 +216,14 @@ impl Writer<'_> {
         Ok(bytes + released.into_iter().filter_map(freed).sum::<u64>())
     }
 
-    /// Removes a copy, but not its record. The bytes of a bundled one stay until [`Self::thin_bundles`].
+    /// Removes or cancels a copy, but not its record. The bytes of a bundled one stay until [`Self::thin_bundles`].
     pub(super) fn remove_copy(&mut self, content: &ContentHash, form: Form) -> io::Result<()> {
-        let Some(name) = form.name(content) else {
+        if !form.is_stored() {
             return Ok(());
-        };
+        }
+        let name = form.name(content).unwrap_or_else(|| new_name(content));
         let chunks = match form {
-            Form::Packed(_) => self.chunks_of(content)?,
+            Form::Packed(_) | Form::Copying { .. } => self.chunks_of(content)?,
             _ => Vec::new(),
         };
         match form {
@@ -218,6 +236,7 @@ impl Writer<'_> {
             ),
             _ => drop(if_present(self.dir.remove(name))?),
         }
+        self.store.running.remove(content);
         self.saves
             .table()
             .update(content, |save| save.form = Form::Missing);
@@ -242,6 +261,11 @@ impl Writer<'_> {
 
     /// Returns how much of the disk's reserve would be used with `bytes` more.
     pub(super) fn disk_excess(&self, bytes: u64) -> u64 {
+        let unwritten = |content| {
+            let reserved = self.saves.table().get(content).map_or(0, |save| save.form.disk());
+            reserved.saturating_sub(self.dir.allocated_at(new_name(content).as_bytes()))
+        };
+        let bytes = bytes.saturating_add(self.store.running.keys().map(unwritten).sum());
         let reserve = self.saves.reserve.get();
         let disk = self.dir.kernel().and_then(size_of);
         disk.map_or(0, |(total, free)| {

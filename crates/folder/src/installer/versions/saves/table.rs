@@ -30,6 +30,12 @@ pub(super) enum Form {
     Outdated,
     /// It did not fit, or had to give way.
     Missing,
+    /// A large copy in progress, with the bytes that are reserved for it. It counts and gives way as if it were complete.
+    /// After a failed attempt, the save stays [unkept](Table::unkept) meanwhile.
+    Copying {
+        bytes: u64,
+        is_retry: bool,
+    },
     Plain(u64),
     Packed(u64),
     /// It counts as much as a plain copy, since it may come to be the only one in its blocks.
@@ -37,13 +43,18 @@ pub(super) enum Form {
 }
 
 impl Form {
+    /// Returns whether a copy takes disk space, though it may be in progress.
     pub(super) const fn is_stored(self) -> bool {
+        self.is_complete() || matches!(self, Self::Copying { .. })
+    }
+
+    pub(super) const fn is_complete(self) -> bool {
         matches!(self, Self::Plain(_) | Self::Packed(_) | Self::Bundled(_))
     }
 
     pub(super) const fn disk(self) -> u64 {
         match self {
-            Self::Plain(bytes) | Self::Packed(bytes) => bytes,
+            Self::Copying { bytes, .. } | Self::Plain(bytes) | Self::Packed(bytes) => bytes,
             Self::Bundled(span) => (span.len as u64).next_multiple_of(BLOCK),
             Self::Due { .. } | Self::Outdated | Self::Missing => 0,
         }
@@ -54,7 +65,7 @@ impl Form {
             Self::Plain(_) => Some(content.to_hex()),
             Self::Packed(_) => Some(recipe_name(content)),
             Self::Bundled(span) => Some(bundle::name(span.bundle)),
-            Self::Due { .. } | Self::Outdated | Self::Missing => None,
+            Self::Due { .. } | Self::Outdated | Self::Missing | Self::Copying { .. } => None,
         }
     }
 }
@@ -97,7 +108,7 @@ impl Save {
     /// Returns whether neither a copy nor a record is needed any more.
     pub(super) const fn is_obsolete(&self) -> bool {
         match (self.reach, self.form) {
-            (Reach::Ignored, form) if !form.is_stored() => true,
+            (Reach::Ignored, form) if !form.is_complete() => true,
             (_, form) => self.is_held && matches!(form, Form::Missing),
         }
     }
@@ -180,7 +191,8 @@ pub(super) struct Table {
     pub(super) order: Order,
     /// The saves that are neither stored nor held.
     unkept: BTreeSet<(RelPath, ContentHash)>,
-    outdated: BTreeSet<(RelPath, ContentHash)>,
+    /// The saves that are due or outdated.
+    uncopied: BTreeSet<(RelPath, ContentHash)>,
     /// The allocated bytes of the plain copies and the recipes.
     bytes: u64,
     /// The saves whose last record is out of date.
@@ -239,15 +251,16 @@ impl Table {
             self.order.set(content, &old, false, &self.saves);
             let key = (old.path, content);
             self.unkept.remove(&key);
-            self.outdated.remove(&key);
+            self.uncopied.remove(&key);
         }
         let Some(save) = save else { return };
         self.bytes += save.form.disk();
         self.order.set(content, &save, true, &self.saves);
-        if save.form == Form::Missing && !save.is_obsolete() {
+        let is_missing = matches!(save.form, Form::Missing | Form::Copying { is_retry: true, .. });
+        if is_missing && !save.is_held && !save.is_obsolete() {
             self.unkept.insert((save.path.clone(), content));
-        } else if save.form == Form::Outdated {
-            self.outdated.insert((save.path.clone(), content));
+        } else if matches!(save.form, Form::Due { .. } | Form::Outdated) {
+            self.uncopied.insert((save.path.clone(), content));
         }
         self.saves.insert(content, save);
     }
@@ -284,20 +297,24 @@ impl Table {
         self.update(&content, |save| (save.is_held, save.form) = (true, Form::Missing));
     }
 
-    /// Notes that a path has another content now. Its saves without a copy are forgotten: the status has named them until now.
+    /// Notes that a path has another content now. Its saves whose copy failed are forgotten: the status has named them until now.
     pub(super) fn note_replaced(&mut self, path: &RelPath, now: Option<ContentHash>, now_ms: u64) {
         let stored = self.order.unheld_at(path, false).filter(|it| Some(*it) != now);
         for content in stored.collect::<Vec<_>>() {
             self.update(&content, |save| save.gone_ms = Some(now_ms));
         }
         let first = (path.clone(), ContentHash::new([0; 32]));
-        let replaced = [&self.unkept, &self.outdated]
+        let replaced = [&self.unkept, &self.uncopied]
             .into_iter()
             .flat_map(|saves| saves.range(first.clone()..).take_while(|(at, _)| at == path))
             .map(|(_, content)| *content)
             .filter(|it| Some(*it) != now && self.saves[it].gone_ms.is_none());
         for content in replaced.collect::<Vec<_>>() {
-            self.forget(content);
+            match self.saves[&content].form {
+                // A database can still be copied from its snapshot.
+                Form::Due { .. } => self.update(&content, |save| save.gone_ms = Some(now_ms)),
+                _ => self.forget(content),
+            }
         }
     }
 }

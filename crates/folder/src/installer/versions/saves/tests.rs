@@ -1,3 +1,5 @@
+mod large;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read as _;

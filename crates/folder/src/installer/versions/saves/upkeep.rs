@@ -95,8 +95,13 @@ impl Saves {
     /// # Errors
     /// If the directory cannot be read.
     pub fn usage(&self) -> io::Result<(Purged, u64)> {
-        let bytes = self.writer()?.used();
-        let files = self.table().order.len() as u64;
+        let writer = self.writer()?;
+        let bytes = writer.used();
+        let files = self
+            .table()
+            .order
+            .len()
+            .saturating_sub(writer.store.running.len()) as u64;
         Ok((Purged { files, bytes }, self.budget))
     }
 
