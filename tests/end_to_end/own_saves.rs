@@ -317,6 +317,33 @@ fn a_copy_that_a_power_cut_interrupts_is_made_again() -> Result<()> {
 }
 
 #[test]
+fn wait_returns_only_after_a_large_save_is_copied() -> Result<()> {
+    let group = Group::of(2)?;
+    // The member is connected, so the copy is made beside the scanner.
+    group[1].ctl_ok(["pause"])?;
+    let device = &group[0];
+    fill_file(&device.path("../video"), 64 << 20, 1)?;
+    let hash = blake3::hash(&fs::read(device.path("../video"))?).to_hex();
+    fs::rename(device.path("../video"), device.path("video"))?;
+    scanned(device)?;
+    ensure!(device.path(SAVES).join(hash.as_str()).exists());
+    Ok(())
+}
+
+#[test]
+fn a_member_is_asked_again_when_its_download_ends() -> Result<()> {
+    let group = Group::of(2)?;
+    group[1].ctl_ok(["limit", "--down", "500kB/s"])?;
+    // It takes long enough for the member to report that it lacks only this file.
+    save(&group[0], "video", 4 << 20, 1)?;
+    wait_until("the save to be recorded as held", PATIENCE, || {
+        let index = fs::read(group[0].path(SAVES).join("index"))?;
+        let is_held = index.windows(3).any(|flags| flags == b"1 h");
+        Ok(is_held.then_some(()).ok_or_else(String::new))
+    })
+}
+
+#[test]
 fn small_changes_of_a_large_file_take_little_space() -> Result<()> {
     const SIZE: u64 = 16 << 20;
     let device = configured("host", "")?;

@@ -36,8 +36,9 @@ pub(crate) struct SaveChecks {
     is_running: bool,
     /// The paths that a member may yet download.
     deferred: Vec<RelPath>,
-    /// The members that had finished downloading at the last check, and the last write to the store.
-    asked_at: (Vec<DeviceId>, BatchNo),
+    /// The members that had reported their state at the last check, each with the number of paths that it lacked, and the last
+    /// write to the store.
+    asked_at: (Vec<(DeviceId, usize)>, BatchNo),
 }
 
 impl SaveChecks {
@@ -135,8 +136,12 @@ impl SaveChecks {
             self.pending.extend(self.saves.unheld_paths());
         }
         self.connected = connected;
-        let finished = members.filter(|peer| peer.in_sync || engine.paths_lacked_by(&peer.device).is_some());
-        let now = (finished.map(|peer| peer.device).collect::<Vec<_>>(), written);
+        // A member names the few paths that it lacks while it is still downloading them.
+        let reported = members.filter_map(|peer| match peer.in_sync {
+            true => Some((peer.device, 0)),
+            false => Some((peer.device, engine.paths_lacked_by(&peer.device)?.len())),
+        });
+        let now = (reported.collect::<Vec<_>>(), written);
         if self.is_running {
             return Vec::new();
         }
