@@ -119,7 +119,8 @@ impl GlobalState {
         }
     }
 
-    /// Returns whether a file is as it was before a lock removed its write bits, because its user restored them.
+    /// Returns whether a file is as it was before a lock removed its write bits, because its user restored them, or this device
+    /// did when the file became ignored.
     pub(in crate::engine) fn has_bits_back(
         &self,
         path: &RelPath,
@@ -127,7 +128,11 @@ impl GlobalState {
         found: &Entry,
         store: Store<'_>,
     ) -> bool {
-        let removed = self.removed_bits(path, have, store);
+        let removed = match published_mode(path, have, store) {
+            // The version of an ignored file was rejected or replaced, and the record of its write bits went with it.
+            None if have.is_set_aside() && have.entry.mode & WRITE_BITS == 0 => found.mode & WRITE_BITS,
+            _ => self.removed_bits(path, have, store),
+        };
         let before = Entry {
             mode: have.entry.mode | removed,
             ..have.entry.clone()
@@ -151,13 +156,17 @@ impl GlobalState {
 
     /// Returns the write bits that a lock removed from the installed entry at a path.
     pub(in crate::engine) fn removed_bits(&self, path: &RelPath, have: &Installed, store: Store<'_>) -> u32 {
-        let versions = have.dots.iter();
-        let mut versions = versions.filter_map(|dot| store.version(path, *dot)?.entry);
-        let known = versions.next().map_or(0, |entry| entry.mode);
+        let known = published_mode(path, have, store).unwrap_or(0);
         if have.entry.mode == known & !WRITE_BITS {
             known & WRITE_BITS
         } else {
             0
         }
     }
+}
+
+/// Returns the mode of the version that is installed at a path, if the store still has that version.
+fn published_mode(path: &RelPath, have: &Installed, store: Store<'_>) -> Option<u32> {
+    let mut dots = have.dots.iter();
+    dots.find_map(|dot| Some(store.version(path, *dot)?.entry?.mode))
 }
