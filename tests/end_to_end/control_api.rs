@@ -42,7 +42,7 @@ impl Api {
         Ok(())
     }
 
-    fn next<T>(&self, stream: &mut tonic::Streaming<T>) -> Result<T> {
+    pub(crate) fn next<T>(&self, stream: &mut tonic::Streaming<T>) -> Result<T> {
         self.runtime
             .block_on(stream.message())?
             .context("The stream has ended")

@@ -186,8 +186,14 @@ fn one_call_reads_local_and_remote_files_and_leaves_out_missing_ones() -> Result
     }
     chunks[1].content[0] ^= 1;
     let mut tree = TreeServiceClient::new(api.channel.clone());
-    let data = api.ok(tree.read_chunks(v1::ReadChunksRequest { chunks }))?.data;
-    ensure!(data == ["remote", "", "local"].map(str::as_bytes), "{data:?}");
+    let mut stream = api.ok(tree.read_chunks(v1::ReadChunksRequest { chunks }))?;
+    // The local file does not wait for the others.
+    for (position, data) in [(2, "local".into()), (0, "remote".into())] {
+        let chunk = api.next(&mut stream)?;
+        ensure!(chunk == v1::ReadChunksResponse { position, data }, "{chunk:?}");
+    }
+    let end = api.next(&mut stream).err().context("A third chunk")?;
+    ensure!(end.to_string() == "The stream has ended", "{end}");
     Ok(())
 }
 

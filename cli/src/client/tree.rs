@@ -179,11 +179,16 @@ impl Tree for DaemonTree {
         Ok(self.call(request, call).await?.data)
     }
 
-    async fn chunks(&self, chunks: Vec<v1::ReadChunkRequest>) -> Result<Vec<Vec<u8>>, Failure> {
+    async fn chunks(&self, chunks: Vec<v1::ReadChunkRequest>, found: impl Fn(usize, Vec<u8>) + Send + Sync) {
+        let found = &found;
         let call = |mut client: TreeClient, request: v1::ReadChunksRequest| async move {
-            client.read_chunks(request).await
+            let mut stream = client.read_chunks(request).await?.into_inner();
+            while let Some(chunk) = stream.message().await? {
+                found(chunk.position as usize, chunk.data);
+            }
+            Ok(Response::new(()))
         };
-        Ok(self.call(v1::ReadChunksRequest { chunks }, call).await?.data)
+        let _reported_by_single_reads = self.call(v1::ReadChunksRequest { chunks }, call).await;
     }
 }
 

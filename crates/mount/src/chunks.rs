@@ -147,28 +147,21 @@ impl<T: Tree> Chunks<T> {
     ) {
         let fetch = async {
             let _permit = self.calls.acquire().await;
-            self.tree.chunks(requests).await
+            let found = |at: usize, bytes| {
+                if let Some(sender) = senders.get(at) {
+                    sender.send_replace(Some(Ok(Arc::new(bytes))));
+                }
+            };
+            self.tree.chunks(requests, found).await;
         };
         let unwanted = async {
             for sender in &senders {
                 sender.closed().await;
             }
         };
-        let result = tokio::select! {
-            result = fetch => result,
-            () = unwanted => return,
-        };
-        match result {
-            Ok(chunks) => {
-                for (sender, bytes) in senders.iter().zip(chunks).filter(|(_, bytes)| !bytes.is_empty()) {
-                    sender.send_replace(Some(Ok(Arc::new(bytes))));
-                }
-            }
-            Err(failure) => {
-                for sender in senders {
-                    sender.send_replace(Some(Err((failure.clone(), Instant::now()))));
-                }
-            }
+        tokio::select! {
+            () = fetch => {}
+            () = unwanted => {}
         }
     }
 

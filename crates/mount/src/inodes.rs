@@ -15,7 +15,7 @@ pub(super) const CURRENT: &[u8] = b"current";
 pub(super) const AT: &[u8] = b"at";
 
 /// What an inode shows.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum InodeTarget {
     /// The mount point.
     Root,

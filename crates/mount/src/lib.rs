@@ -42,11 +42,13 @@ pub trait Tree: Send + Sync + 'static {
         request: v1::ReadChunkRequest,
     ) -> impl Future<Output = Result<Vec<u8>, Self::Error>> + Send;
 
-    /// Like [`Self::chunk`], for up to [`p2p_sync_proto::MAX_CHUNKS_PER_CALL`] small chunks. One that was not found is empty.
+    /// Like [`Self::chunk`], for up to [`p2p_sync_proto::MAX_CHUNKS_PER_CALL`] small chunks. `found` gets each with its position,
+    /// as soon as it is there. Those that fail are left out.
     fn chunks(
         &self,
         requests: Vec<v1::ReadChunkRequest>,
-    ) -> impl Future<Output = Result<Vec<Vec<u8>>, Self::Error>> + Send;
+        found: impl Fn(usize, Vec<u8>) + Send + Sync,
+    ) -> impl Future<Output = ()> + Send;
 
     fn marks(&self) -> impl Future<Output = Result<Marks, Self::Error>> + Send;
 }

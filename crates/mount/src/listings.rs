@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use p2p_sync_proto::v1;
 
+use crate::inodes::InodeTarget;
 use crate::siblings::Siblings;
 
 /// The listings that are kept, which are searched linearly.
@@ -18,6 +19,8 @@ const MAX_BYTES: usize = 16 << 20;
 pub(super) struct Listing {
     /// The directory's inode.
     pub(super) dir: u64,
+    /// What that inode showed then.
+    pub(super) place: InodeTarget,
     /// Sorted by name.
     pub(super) entries: Vec<v1::TreeEntry>,
     /// When it was requested.
@@ -78,6 +81,7 @@ mod tests {
     fn listing(dir: u64, bytes: usize) -> Arc<Listing> {
         Arc::new(Listing {
             dir,
+            place: InodeTarget::Root,
             entries: vec![crate::inodes::directory(&vec![0; bytes])],
             asked: Instant::now(),
             tree_mark: None,

@@ -109,6 +109,13 @@ impl<T: Tree> View<T> {
 
     /// Returns how much longer a listing's entries may be cached; `None` if they may be outdated.
     async fn remaining_ttl(&self, listing: &Listing) -> Result<Option<Duration>, T::Error> {
+        // A name such as `at/today` keeps its inode when it comes to mean another time.
+        if !self
+            .inode(listing.dir)
+            .is_ok_and(|dir| dir.place == listing.place)
+        {
+            return Ok(None);
+        }
         let confirmed = || {
             let (marks, asked) = *lock(&self.marks);
             (marks.tree.is_some() && marks.tree == listing.tree_mark).then_some(asked)
@@ -163,16 +170,18 @@ impl<T: Tree> View<T> {
     /// Lists a directory, and returns its handle.
     pub(super) async fn open_directory(&self, dir: u64) -> Result<u64, Errno> {
         let (tree_mark, asked) = (lock(&self.marks).0.tree, (self.clock)());
-        let entries = match self.inode(dir)?.place {
+        let place = self.inode(dir)?.place;
+        let entries = match &place {
             InodeTarget::Root => vec![directory(AT), directory(CURRENT)],
             InodeTarget::Times => Vec::new(),
             InodeTarget::Tree(path, before) => {
-                let entries = self.chunks.tree.list(path.clone(), before).await;
-                entries.map_err(|failure| self.errno(&path, &failure))?
+                let entries = self.chunks.tree.list(path.clone(), *before).await;
+                entries.map_err(|failure| self.errno(path, &failure))?
             }
         };
         let listing = Arc::new(Listing {
             dir,
+            place,
             entries,
             asked,
             tree_mark,

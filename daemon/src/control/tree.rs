@@ -7,6 +7,8 @@ use p2p_sync_core::ids::ContentHash;
 use p2p_sync_core::tree::Node;
 use p2p_sync_proto::v1::tree_service_server::TreeService;
 use p2p_sync_proto::{CHUNK_SIZE, MAX_CHUNKS_PER_CALL, v1};
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::client::LoopClient;
@@ -26,6 +28,8 @@ pub(super) struct TreeRpcs {
 
 #[tonic::async_trait]
 impl TreeService for TreeRpcs {
+    type ReadChunksStream = super::history::Reply<v1::ReadChunksResponse>;
+
     async fn get_entry(
         &self,
         request: Request<v1::GetEntryRequest>,
@@ -82,11 +86,11 @@ impl TreeService for TreeRpcs {
     async fn read_chunks(
         &self,
         request: Request<v1::ReadChunksRequest>,
-    ) -> Result<Response<v1::ReadChunksResponse>, Status> {
+    ) -> Result<Response<Self::ReadChunksStream>, Status> {
         let chunks = chunk_ids(request.into_inner().chunks)?;
         let found = self.client.history()?.tree.read_chunks(chunks).await?;
-        let data = found.into_iter().map(Option::unwrap_or_default).collect();
-        Ok(Response::new(v1::ReadChunksResponse { data }))
+        let message = |(position, data)| Ok(v1::ReadChunksResponse { position, data });
+        Ok(Response::new(Box::pin(ReceiverStream::new(found).map(message))))
     }
 }
 

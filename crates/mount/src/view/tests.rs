@@ -25,6 +25,8 @@ fn advance(time: Duration) {
 struct Folder {
     files: BTreeMap<Vec<u8>, Vec<u8>>,
     unavailable: BTreeSet<Vec<u8>>,
+    /// The content at which reading ahead stops for ever.
+    stalled: Vec<u8>,
     marks: Marks,
     calls: usize,
 }
@@ -89,13 +91,22 @@ impl Tree for Fake {
         call(self, |it| it.chunk(request).ok_or("unavailable"))
     }
 
-    async fn chunks(&self, requests: Vec<v1::ReadChunkRequest>) -> Result<Vec<Vec<u8>>, Self::Error> {
-        call(self, |it| {
-            Ok(requests
-                .into_iter()
-                .map(|request| it.chunk(request).unwrap_or_default())
-                .collect())
-        })
+    async fn chunks(
+        &self,
+        requests: Vec<v1::ReadChunkRequest>,
+        found: impl Fn(usize, Vec<u8>) + Send + Sync,
+    ) {
+        let chunks: Vec<_> = call(self, |it| requests.into_iter().map(|one| it.chunk(one)).collect());
+        for (at, bytes) in chunks
+            .into_iter()
+            .enumerate()
+            .filter_map(|(at, it)| Some((at, it?)))
+        {
+            if lock(self).stalled == bytes {
+                std::future::pending::<()>().await;
+            }
+            found(at, bytes);
+        }
     }
 
     async fn marks(&self) -> Result<Marks, Self::Error> {
@@ -183,6 +194,25 @@ async fn a_file_that_reading_ahead_misses_fails_alone_and_with_its_reason() {
         }
     }
     assert_eq!(lab.warnings.try_recv().unwrap(), "Cannot read 002: unavailable");
+}
+
+#[tokio::test]
+async fn a_read_does_not_wait_for_the_later_files_of_its_call() {
+    let lab = Lab::new().await;
+    lock(&lab.fake).stalled = name(5);
+    for number in 0..5 {
+        let read = tokio::time::timeout(TTL * 60, lab.read(number)).await;
+        assert_eq!(read, Ok(Ok(name(number))));
+    }
+}
+
+#[tokio::test]
+async fn a_listing_ends_when_its_directory_means_another_time() {
+    let lab = Lab::new().await;
+    let tomorrow = InodeTarget::Tree(Vec::new(), Some(SystemTime::now()));
+    lock(&lab.view.inodes).look_up(ROOT, tomorrow, directory(CURRENT));
+    lock(&lab.fake).files.remove(&name(0));
+    assert_eq!(lab.read(0).await, Err(Errno::ENOENT));
 }
 
 #[tokio::test]

@@ -139,25 +139,23 @@ impl ChunkReader {
     }
 
     /// Like [`Self::read`] for several small chunks. One thread reads the local ones, and the others are requested together.
-    pub async fn read_many(
-        &self,
-        chunks: Vec<ChunkId>,
-        members: &[DeviceId],
-    ) -> Option<Vec<Option<Vec<u8>>>> {
-        let permit = self.reads.acquire().await.ok()?;
-        let local = self.local.clone();
+    /// `found` gets each with its position, as soon as it is there.
+    pub async fn read_many(&self, chunks: Vec<ChunkId>, members: &[DeviceId], found: impl Fn(u32, Vec<u8>)) {
+        let (permit, local) = (self.reads.acquire().await, self.local.clone());
         let read = move |chunk: ChunkId| (chunk, chunk.read_from(&local));
-        let found = tokio::task::spawn_blocking(move || Vec::from_iter(chunks.into_iter().map(read)));
-        let found = found.await.ok()?;
+        let read = tokio::task::spawn_blocking(move || Vec::from_iter(chunks.into_iter().map(read))).await;
         drop(permit);
-        let complete = found.into_iter().map(|(chunk, bytes)| async move {
-            if bytes.is_some() {
-                return bytes;
+        let found = &found;
+        let complete = |(at, (chunk, mut bytes)): (u32, (ChunkId, Option<Vec<u8>>))| async move {
+            if bytes.is_none() {
+                let _permit = self.reads.acquire().await;
+                bytes = self.download(chunk, members.to_vec()).await;
             }
-            let _permit = self.reads.acquire().await.ok()?;
-            self.download(chunk, members.to_vec()).await
-        });
-        Some(join_all(complete).await)
+            if let Some(bytes) = bytes {
+                found(at, bytes);
+            }
+        };
+        join_all((0..).zip(read.unwrap_or_default()).map(complete)).await;
     }
 
     async fn download(&self, chunk: ChunkId, mut members: Vec<DeviceId>) -> Option<Vec<u8>> {

@@ -11,6 +11,7 @@ use p2p_sync_core::fold::names::{self, Here};
 use p2p_sync_core::fold::{PathState, Version};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_core::tree::{Entry, Node};
+use tokio::sync::mpsc;
 
 use super::browsing::{before, listed};
 use super::lookup;
@@ -77,13 +78,21 @@ impl Tree {
         cached.await
     }
 
-    /// Reads small chunks ahead; `None` for each that is not found.
+    /// Reads small chunks ahead, and passes on those that are found, with their positions.
     pub(crate) async fn read_chunks(
         &self,
         chunks: Vec<ChunkId>,
-    ) -> Result<Vec<Option<Vec<u8>>>, ControlError> {
+    ) -> Result<mpsc::Receiver<(u32, Vec<u8>)>, ControlError> {
         let (reader, members) = self.source.handle.chunk_sources().await?;
-        (reader.read_many(chunks, &members).await).ok_or(ControlError::NotAtHand)
+        // There is room for all, so that a stalled caller holds up no other reader.
+        let (sender, found) = mpsc::channel(chunks.len().max(1));
+        tokio::spawn(async move {
+            tokio::select! {
+                () = reader.read_many(chunks, &members, |at, bytes| drop(sender.try_send((at, bytes)))) => {}
+                () = sender.closed() => {}
+            }
+        });
+        Ok(found)
     }
 }
 
