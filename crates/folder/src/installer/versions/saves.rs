@@ -10,7 +10,7 @@
 //! | `index` | the records (`table`) |
 //! | `<hash>` | a plain copy, named after its content |
 //! | `<hash>+` | the recipe of a packed copy, whose chunks are in `chunks/` |
-//! | `<number>.bundle` | the copies of many new files (`bundle`) |
+//! | `<number>.bundle` | the copies of many small saves (`bundle`) |
 //! | `*.new` | a copy that is not durable yet |
 //! | `since` | nothing; files that are older than it were found by a first scan |
 

@@ -1,5 +1,4 @@
-//! Bundles: the copies of many new files in one file. Such copies mostly last seconds, and a file for each would cost more than
-//! their bytes do.
+//! Bundles: the copies of many small saves in one file. A file for each would cost more than their bytes do.
 //!
 //! A bundle starts with a table of 64-byte slots. The first has [`MAGIC`] and the number of the others. Each of those has a hash,
 //! and the offset and length of that content. Numbers are little-endian `u32`, and the rest of a slot is zero.

@@ -136,7 +136,7 @@ impl Writer<'_> {
     ) -> io::Result<()> {
         let saves = self.saves;
         self.trim()?;
-        if let Err(error) = self.bundle_new_files(contents, may_displace, stop) {
+        if let Err(error) = self.bundle(contents, may_displace, stop) {
             tracing::debug!(%error, "Cannot bundle the copies of saves");
         }
         let mut staged = Vec::new();
@@ -162,8 +162,8 @@ impl Writer<'_> {
         self.commit(&staged)
     }
 
-    /// Copies the small new files into bundles, if there are many. What it leaves out is copied by itself.
-    fn bundle_new_files(
+    /// Copies small saves into bundles, if there are many. What it leaves out is copied by itself.
+    fn bundle(
         &mut self,
         contents: &[ContentHash],
         may_displace: bool,
@@ -172,7 +172,7 @@ impl Writer<'_> {
         let saves = self.saves;
         let job = |content: &ContentHash| {
             let save = saves.wanted(content)?;
-            (!save.is_edit && save.size <= CHUNK_SIZE).then_some(Job {
+            Some(Job {
                 content: *content,
                 save,
                 may_displace,
@@ -235,8 +235,12 @@ impl Writer<'_> {
     }
 
     /// Removes a copy that failed, and notes the reason.
-    pub(super) fn give_up(&self, job: &Job<'_>, error: &io::Error) {
+    pub(super) fn give_up(&mut self, job: &Job<'_>, error: &io::Error) {
         tracing::debug!(%error, "Cannot copy a save");
+        if error.kind() == io::ErrorKind::StorageFull && job.may_displace {
+            let running = Vec::from_iter(self.store.running.keys().copied());
+            let _is_deferred = running.into_iter().any(|other| self.defer(job.content, other));
+        }
         // The next start removes what remains.
         let _ = self.dir.remove(new_name(&job.content));
         let mut table = self.saves.table();

@@ -54,6 +54,7 @@ impl Writer<'_> {
                 }
             }
             self.remove_copy(&content, save.form)?;
+            self.displaced.push(content);
         }
         self.thin_bundles()?;
         Ok(before.saturating_sub(self.used()))
@@ -76,15 +77,11 @@ impl Writer<'_> {
         let is_small = claim.size + self.staged_size <= share && self.disk_excess(bytes) == 0;
         let mut next = |order: &Order| {
             let in_place = first_of(order, &[Rank::InPlace]);
-            let own_intermediate = || {
-                let mut own = order.unheld_at(claim.path, true);
-                own.next_back().and(own.next())
-            };
             match in_place {
                 _ if !claim.may_displace => None,
                 Some(_) if order.in_place_size > share => in_place,
                 _ if is_small => first_of(order, &[Rank::Intermediate, Rank::Newest, Rank::InPlace]),
-                _ => own_intermediate().or(in_place),
+                _ => order.intermediate_at(claim.path).or(in_place),
             }
         };
         let spared = if is_small {

@@ -2,6 +2,8 @@
 //!
 //! **A copy in progress is counted, gives way and is purged as if it were complete**, so nobody needs to wait for it. Its save is
 //! [`Form::Copying`] and has a [`Running`]. Whoever removes the copy removes both, and its thread then adds nothing to the directory.
+//!
+//! **Overtaking a copy costs a save nothing.** If it finds no room meanwhile, or is displaced by that copy, it is tried again afterwards.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -16,6 +18,7 @@ use super::copy::{BLOCK, Files, Job, has_changed, new_name};
 use super::store::Writer;
 use super::table::{Form, Save};
 use crate::installer::versions::chunks::{CHUNKS, ChunkStore, MAX_PACKED, Recipe, damaged};
+use crate::installer::versions::lock;
 use crate::installer::versions::pack::split;
 use crate::vfs::Handle;
 use crate::work_dir::make_dir;
@@ -56,6 +59,8 @@ impl Saves {
             while let Some(other) = self.attempt(*content, source, (may_displace, spared), stop)? {
                 source = Some(other);
             }
+            let deferred = lock(&self.store).deferred.remove(content);
+            self.copy_all(&deferred.unwrap_or_default(), true, stop);
             spared += self.table().get(content).map_or(0, |save| save.form.disk());
         }
         if spared > 0 {
@@ -115,6 +120,20 @@ impl Saves {
     }
 }
 
+impl Writer<'_> {
+    /// Defers a save until a copy in progress has ended, if it is later than that one and its file is in place. Returns whether it did.
+    pub(super) fn defer(&mut self, content: ContentHash, running: ContentHash) -> bool {
+        let table = self.saves.table();
+        let is_later = (table.get(&content).zip(table.get(&running))).is_some_and(|(save, other)| {
+            save.saved_ms > other.saved_ms && save.gone_ms.is_none() && !save.is_held
+        });
+        if is_later {
+            self.store.deferred.entry(running).or_default().push(content);
+        }
+        is_later
+    }
+}
+
 impl LargeCopy<'_> {
     /// Locks the directory; `Interrupted` if the copy was cancelled.
     fn writer(&self) -> io::Result<Writer<'_>> {
@@ -140,6 +159,9 @@ impl LargeCopy<'_> {
         self.set_form(Form::Due { is_changing: true });
         let result = writer.make_room(len.next_multiple_of(BLOCK), self.job.claim());
         self.set_reserved(0);
+        for other in std::mem::take(&mut writer.displaced) {
+            writer.defer(other, self.job.content);
+        }
         result
     }
 

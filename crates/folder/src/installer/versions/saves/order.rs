@@ -1,7 +1,8 @@
 //! The order in which copies give way: by what their removal would lose.
 //!
 //! **A path's newest replaced save that no member holds goes last.** A save counts as in place until a scan, a pass or an eviction
-//! finds that it is not, so a copy of that rank is checked on the disk before it is removed.
+//! finds that it is not, so a copy of that rank is checked on the disk before it is removed. A copy in progress may still fail, so it
+//! counts as older than the complete ones of its path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,13 +28,15 @@ pub(super) enum Rank {
 }
 
 type Key = (Rank, u64, ContentHash);
+/// The path, whether the save was replaced, whether its copy is complete, its time, and its content.
+type PathKey = (RelPath, bool, bool, u64, ContentHash);
 
 /// An index of the stored saves.
 #[derive(Debug, Default)]
 pub(super) struct Order {
     ranked: BTreeSet<Key>,
-    /// The saves that no member holds and no rule ignores: path, whether it was replaced, time, content.
-    unheld: BTreeSet<(RelPath, bool, u64, ContentHash)>,
+    /// The saves that no member holds and no rule ignores.
+    unheld: BTreeSet<PathKey>,
     /// The sum of the lengths of the [`Rank::InPlace`] saves.
     pub(super) in_place_size: u64,
     /// The allocated bytes of the [`Rank::Newest`] saves, without their chunks.
@@ -47,9 +50,17 @@ const fn key(rank: Rank, content: ContentHash, save: &Save) -> Key {
     }
 }
 
-fn unheld_key(content: ContentHash, save: &Save) -> Option<(RelPath, bool, u64, ContentHash)> {
-    (save.form.is_stored() && !save.is_held && save.reach != Reach::Ignored)
-        .then(|| (save.path.clone(), save.gone_ms.is_some(), save.saved_ms, content))
+fn unheld_key(content: ContentHash, save: &Save) -> Option<PathKey> {
+    let (is_replaced, is_complete) = (save.gone_ms.is_some(), save.form.is_complete());
+    (save.form.is_stored() && !save.is_held && save.reach != Reach::Ignored).then(|| {
+        (
+            save.path.clone(),
+            is_replaced,
+            is_complete,
+            save.saved_ms,
+            content,
+        )
+    })
 }
 
 impl Order {
@@ -68,8 +79,16 @@ impl Order {
         path: &RelPath,
         is_replaced: bool,
     ) -> impl DoubleEndedIterator<Item = ContentHash> {
-        let range = (path.clone(), is_replaced, 0, FIRST)..=(path.clone(), is_replaced, u64::MAX, LAST);
+        let range =
+            (path.clone(), is_replaced, false, 0, FIRST)..=(path.clone(), is_replaced, true, u64::MAX, LAST);
         self.unheld.range(range).map(|(.., content)| *content)
+    }
+
+    /// Returns a path's oldest complete copy of the rank [`Rank::Intermediate`].
+    pub(super) fn intermediate_at(&self, path: &RelPath) -> Option<ContentHash> {
+        let range = (path.clone(), true, true, 0, FIRST)..=(path.clone(), true, true, u64::MAX, LAST);
+        let mut complete = self.unheld.range(range).map(|(.., content)| *content);
+        complete.next_back().and(complete.next())
     }
 
     pub(super) fn rank(&self, content: &ContentHash, save: &Save) -> Rank {

@@ -40,6 +40,8 @@ pub(super) struct Store {
     pub(super) thinned: BTreeMap<u64, BTreeSet<ContentHash>>,
     /// The large copies in progress.
     pub(super) running: BTreeMap<ContentHash, Running>,
+    /// For each of those, the later saves that may lack a copy because of it. Its thread tries them again when it ends.
+    pub(super) deferred: BTreeMap<ContentHash, Vec<ContentHash>>,
 }
 
 /// Exclusive access to the directory.
@@ -51,6 +53,8 @@ pub(super) struct Writer<'a> {
     pub(super) staged_bytes: u64,
     /// The sum of their lengths.
     pub(super) staged_size: u64,
+    /// The saves whose copies this writer has evicted.
+    pub(super) displaced: Vec<ContentHash>,
 }
 
 impl Saves {
@@ -62,6 +66,7 @@ impl Saves {
             store,
             staged_bytes: 0,
             staged_size: 0,
+            displaced: Vec::new(),
         };
         // The directory may have been emptied by hand.
         if writer

@@ -401,6 +401,18 @@ fn many_new_files_share_one_file_from_which_each_can_be_erased() {
 }
 
 #[test]
+fn many_edits_share_one_file_too() {
+    let mut rig = Rig::new(8 * MIB);
+    let mut saves = save_many(&mut rig);
+    let edit = |seed: u64| rig.scan(&format!("new{seed:03}"), Some(&random(100 + seed, 10)));
+    let due: Vec<_> = (0..100).flat_map(edit).collect();
+    rig.saves().copy(&due, &|| false);
+    saves.splice(99.., due);
+    assert!(saves.iter().all(|it| rig.has(it)));
+    assert_eq!(bundles(&rig).len(), 2);
+}
+
+#[test]
 fn bundled_copies_give_way_one_by_one_and_a_damaged_bundle_is_copied_again() {
     let mut rig = Rig::new(2 * MIB);
     let saves = save_many(&mut rig);

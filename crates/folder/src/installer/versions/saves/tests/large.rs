@@ -161,3 +161,47 @@ fn a_scan_copies_no_more_large_files_than_fit_together() {
     rig.saves().copy(&due, &|| false);
     check(&mut rig, &due[..2], 2);
 }
+
+/// Saves "video" three times, with these sizes in MiB. The third save is copied in the middle of the second one's copy.
+fn save_thrice(rig: &mut Rig, sizes: [u64; 3], spoils_second: bool) -> [ContentHash; 3] {
+    let [first, second, third] = [0, 1, 2].map(|at| random(at as u64, sizes[at] * MIB));
+    rig.save("video", &first);
+    let (due, saves) = (
+        rig.scan("video", Some(&second)),
+        Arc::clone(rig.kept.saves.get().unwrap()),
+    );
+    let (calls, rig) = (Cell::new(0), RefCell::new(rig));
+    saves.copy(&due, &|| {
+        if calls.replace(calls.get() + 1) == 3 {
+            let (mut rig, pause) = (rig.borrow_mut(), Duration::from_millis(2));
+            if !spoils_second {
+                fs::remove_file(rig.dir.path().join("video")).unwrap();
+            }
+            std::thread::sleep(pause);
+            rig.save("video", &third);
+        }
+        false
+    });
+    [first, second, third].map(|bytes| ContentHash::of(&bytes))
+}
+
+#[test]
+fn it_costs_no_earlier_save_before_it_is_complete() {
+    let mut rig = Rig::new(16 * MIB);
+    let [first, ..] = save_thrice(&mut rig, [10, 10, 7], true);
+    assert!(rig.has(&first));
+}
+
+#[test]
+fn a_later_save_is_kept_as_if_it_had_waited_for_it() {
+    // The second save cannot fit, though it displaces the third in the attempt.
+    let mut rig = Rig::new(16 * MIB);
+    let [first, _, third] = save_thrice(&mut rig, [10, 10, 3], false);
+    assert!(rig.has(&first) && rig.has(&third));
+    // The third save displaces the first, but only when the second is complete.
+    for sizes in [[5, 8, 5], [8, 5, 9]] {
+        let mut rig = Rig::new(16 * MIB);
+        let [_, second, third] = save_thrice(&mut rig, sizes, false);
+        assert!(rig.has(&second) && rig.has(&third), "{sizes:?}");
+    }
+}
