@@ -31,15 +31,15 @@ const MAX_TEXT: u64 = 256 << 10;
 const MAX_FILE: u64 = 4 << 20;
 /// Files written within this time are copied in one batch.
 const GATHER: Duration = Duration::from_millis(20);
-/// A batch with more new files is left to a sweep.
+/// A batch with more files is a bulk change: its new files are left to a sweep.
 const MAX_SAVES: usize = 16;
-/// A sweep begins when bulk changes have ceased for this long.
+/// A sweep begins when bulk changes have ceased for this long, and a bulk batch gathers edits for as long. Hashes are random, so each
+/// transaction writes much of the cache's index twice.
 const QUIET: Duration = Duration::from_secs(2);
 /// After each step, a sweep rests this many times as long as the step took.
 const REST_FACTOR: u32 = 9;
-/// Rows that one step of a sweep lists, and files that one copies.
-const LIST_STEP: usize = 4096;
-const COPY_STEP: usize = 1024;
+/// Rows that one step of a sweep lists, and files that one transaction copies.
+const STEP: usize = 4096;
 /// The number of newest files that a sweep considers.
 const MAX_SWEPT: usize = 50_000;
 
@@ -74,22 +74,7 @@ async fn follow_saves(
     missed: watch::Sender<()>,
 ) -> Option<()> {
     loop {
-        let (mut next, mut written) = (Ok(notifications.recv().await), BTreeSet::new());
-        let due = Instant::now() + GATHER;
-        while let Ok(notification) = next {
-            match notification {
-                Ok(
-                    Notification::PathPublished { path, removed: false }
-                    | Notification::PathSynced {
-                        path, removed: false, ..
-                    },
-                ) => drop(written.insert(path)),
-                Ok(_) => {}
-                Err(RecvError::Lagged(_)) => missed.send_replace(()),
-                Err(RecvError::Closed) => return None,
-            }
-            next = timeout_at(due, notifications.recv()).await;
-        }
+        let written = gather(&mut notifications, &missed).await?;
         if !written.is_empty()
             && !keeper
                 .upgrade()?
@@ -102,6 +87,31 @@ async fn follow_saves(
     }
 }
 
+/// Returns the next batch of written paths; `None` when the folder stops.
+async fn gather(
+    notifications: &mut Receiver<Notification>,
+    missed: &watch::Sender<()>,
+) -> Option<BTreeSet<RelPath>> {
+    let (mut next, mut written) = (Ok(notifications.recv().await), BTreeSet::new());
+    let began = Instant::now();
+    while let Ok(notification) = next {
+        match notification {
+            Ok(
+                Notification::PathPublished { path, removed: false }
+                | Notification::PathSynced {
+                    path, removed: false, ..
+                },
+            ) => drop(written.insert(path)),
+            Ok(_) => {}
+            Err(RecvError::Lagged(_)) => missed.send_replace(()),
+            Err(RecvError::Closed) => return None,
+        }
+        let time = if written.len() > MAX_SAVES { QUIET } else { GATHER };
+        next = timeout_at(began + time, notifications.recv()).await;
+    }
+    Some(written)
+}
+
 async fn run_sweeps(keeper: &Weak<AncestorKeeper>, mut missed: watch::Receiver<()>) -> Option<()> {
     loop {
         while let Ok(result) = timeout(QUIET, missed.changed()).await {
@@ -109,7 +119,7 @@ async fn run_sweeps(keeper: &Weak<AncestorKeeper>, mut missed: watch::Receiver<(
         }
         let mut files = newest_files(keeper).await?.into_iter();
         while files.len() > 0 {
-            let batch: Vec<_> = files.by_ref().take(COPY_STEP).map(|file| file.0).collect();
+            let batch: Vec<_> = files.by_ref().take(STEP).map(|file| file.0).collect();
             if !throttled(keeper, move |this| Ok(this.keep(&batch))).await? {
                 break;
             }
@@ -125,8 +135,8 @@ async fn newest_files(keeper: &Weak<AncestorKeeper>) -> Option<Vec<Reverse<Candi
         let list = move |this: &AncestorKeeper| {
             let rows = this
                 .source
-                .read(|view| Ok(view.installed_after(after.as_ref(), LIST_STEP)))?;
-            let last = rows.get(LIST_STEP - 1).map(|(path, _)| path.clone());
+                .read(|view| Ok(view.installed_after(after.as_ref(), STEP)))?;
+            let last = rows.get(STEP - 1).map(|(path, _)| path.clone());
             let is_synced = |(_, row): &(_, p2p_sync_core::tree::Installed)| !row.dots.is_empty();
             let rows = rows
                 .into_iter()
@@ -188,7 +198,7 @@ impl AncestorKeeper {
             let files = paths.filter_map(|path| self.candidate(path.clone(), &view.installed(&path)?.entry));
             Ok(files.map(|file| Candidate { changed, ..file }).collect())
         })?;
-        for batch in files.chunks(COPY_STEP) {
+        for batch in files.chunks(STEP) {
             self.keep(batch);
         }
         Ok(is_complete)
@@ -227,5 +237,31 @@ impl AncestorKeeper {
         result
             .inspect_err(|error| tracing::debug!(%error, "Cannot save merge ancestors"))
             .unwrap_or(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_bursts_of_a_bulk_change_are_one_batch() {
+        let (sender, mut notifications) = tokio::sync::broadcast::channel(64);
+        let publish = |numbers: std::ops::Range<usize>| {
+            for path in numbers.map(|number| RelPath::parse(number.to_string()).unwrap()) {
+                let removed = false;
+                sender
+                    .send(Notification::PathPublished { path, removed })
+                    .unwrap();
+            }
+        };
+        let writer = async {
+            publish(0..20);
+            sleep(GATHER * 5).await;
+            publish(20..40);
+        };
+        let missed = watch::Sender::new(());
+        let ((), batch) = tokio::join!(biased; writer, gather(&mut notifications, &missed));
+        assert_eq!(batch.unwrap().len(), 40);
     }
 }
