@@ -66,10 +66,10 @@ fn a_first_sync_and_a_rename_have_a_bounded_cost_per_file() -> Result<()> {
     })?;
     fs::rename(outside, group[0].path("first"))?;
     // The author reads each file to hash it, to keep a copy, and to send it.
-    check(&mut group, "first", [(3.5, 26.0), (0.5, 20.0)])?;
+    check(&mut group, "first", [(3.5, 16.0), (0.5, 13.0)])?;
 
     group.devices.iter_mut().try_for_each(Device::start)?;
     group.settle()?;
     fs::rename(group[0].path("first"), group[0].path("renamed"))?;
-    check(&mut group, "renamed", [(0.5, 56.0), (0.5, 42.0)])
+    check(&mut group, "renamed", [(0.5, 30.0), (0.5, 26.0)])
 }

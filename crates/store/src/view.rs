@@ -2,6 +2,7 @@
 
 mod browsing;
 mod log_ends;
+mod read_ahead;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use p2p_sync_core::time::Hlc;
 use p2p_sync_core::tree::{Installed, Node};
 use rusqlite::Connection;
 
+use self::read_ahead::{ReadAhead, Table};
 use super::codec::{
     CodecError, dot_key, node_key, prefix, read_dot_key, read_installed, read_path_state, read_version,
 };
@@ -42,6 +44,7 @@ pub struct StoreView {
     is_pooled: bool,
     pool: Arc<Pool>,
     group: Cell<Group>,
+    ahead: RefCell<ReadAhead>,
     failed: Cell<bool>,
     lock: Arc<LockFile>,
 }
@@ -62,6 +65,7 @@ impl StoreView {
             connection: RefCell::new(connection),
             pool,
             group: Cell::new(Group::No),
+            ahead: RefCell::default(),
             failed: Cell::new(false),
             lock,
         }
@@ -86,6 +90,7 @@ impl StoreView {
         }
         self.group.set(Group::Empty);
         let done = work(self);
+        self.ahead.borrow_mut().clear();
         if self.group.replace(Group::No) == Group::Begun {
             self.read("the end of a transaction", |c| Ok(execute(c, "COMMIT")?));
         }
@@ -169,13 +174,8 @@ impl StoreView {
     #[must_use]
     pub fn next_with_history(&self, dir: Option<&RelPath>, after: Option<&RelPath>) -> Option<RelPath> {
         self.read("the next path with a history", |c| {
-            let below = "SELECT path FROM versions WHERE path > ?1 AND path < ?2 ORDER BY path LIMIT 1";
-            let Some(dir) = dir else {
-                let after = after.map_or(&b""[..], RelPath::as_bytes);
-                let all = "SELECT path FROM versions WHERE path > ?1 ORDER BY path LIMIT 1";
-                return optional(c, all, [after], |row| path_column(row, 0));
-            };
-            next_below(c, below, Some(dir), after)
+            let sql = "SELECT path FROM versions WHERE path >= ?1 AND path < ?2 ORDER BY path LIMIT 1";
+            optional(c, sql, range_after(dir, after), |row| path_column(row, 0))
         })
     }
 
@@ -263,13 +263,12 @@ impl StoreView {
     /// Returns the live paths that end in these bytes.
     pub fn live_ending_in(&self, end: &[u8]) -> Vec<RelPath> {
         self.read("paths by suffix", |c| {
-let sql = "SELECT path FROM paths INDEXED BY paths_live WHERE live = 1 AND substr(path, -length(?1)) = ?1";
-let mut statement = c.prepare(sql)?;
-let mut rows = statement.query([end])?;
-let mut found = Vec::new();
-while let Some(row) = rows.next()? { found.push(path_column(row, 0)?); }
-Ok(found)
-})
+            let sql = "SELECT path FROM paths INDEXED BY paths_live
+                       WHERE live = 1 AND substr(path, -length(?1)) = ?1";
+            c.prepare(sql)?
+                .query_and_then([end], |row| path_column(row, 0))?
+                .collect()
+        })
     }
 
     /// Returns what is installed at a path and below it; `None` if that is more than `limit` paths.
@@ -311,7 +310,19 @@ Ok(found)
         what: &'static str,
         read: impl FnOnce(&Connection) -> Result<T, RowError>,
     ) -> T {
+        self.count_statement();
+        self.with_connection(what, read)
+    }
+
+    fn count_statement(&self) {
         self.lock.statements.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn with_connection<T: Default>(
+        &self,
+        what: &'static str,
+        read: impl FnOnce(&Connection) -> Result<T, RowError>,
+    ) -> T {
         let result = self.try_read(read);
         // A nested read leaves the connection to the outer one.
         if self.is_pooled
@@ -361,12 +372,7 @@ fn execute(c: &Connection, sql: &str) -> rusqlite::Result<()> {
 
 impl StateView for StoreView {
     fn path_state(&self, path: &RelPath) -> Option<PathState> {
-        self.read("a path", |c| {
-            let sql = "SELECT state FROM paths WHERE path = ?1";
-            optional(c, sql, [path.as_bytes()], |row| {
-                Ok(read_path_state(row.get_ref(0)?.as_blob()?)?)
-            })
-        })
+        self.row(Table::Paths, path, read_path_state)
     }
 
     fn version(&self, path: &RelPath, dot: Dot) -> Option<Version> {
@@ -455,27 +461,15 @@ impl StateView for StoreView {
     }
 
     fn installed(&self, path: &RelPath) -> Option<Installed> {
-        self.read("an installed row", |c| {
-            let sql = "SELECT data FROM installed WHERE path = ?1";
-            optional(c, sql, [path.as_bytes()], |row| {
-                Ok(read_installed(row.get_ref(0)?.as_blob()?)?)
-            })
-        })
+        self.row(Table::Installed, path, read_installed)
     }
 
     fn next_live_below(&self, dir: Option<&RelPath>, after: Option<&RelPath>) -> Option<RelPath> {
-        self.read("the next live path", |c| {
-            let sql = "SELECT path FROM paths INDEXED BY paths_live
-                       WHERE live = 1 AND path > ?1 AND path < ?2 ORDER BY path LIMIT 1";
-            next_below(c, sql, dir, after)
-        })
+        self.next_below(Table::Live, dir, after)
     }
 
     fn next_installed_below(&self, dir: Option<&RelPath>, after: Option<&RelPath>) -> Option<RelPath> {
-        self.read("the next installed path", |c| {
-            let sql = "SELECT path FROM installed WHERE path > ?1 AND path < ?2 ORDER BY path LIMIT 1";
-            next_below(c, sql, dir, after)
-        })
+        self.next_below(Table::Installed, dir, after)
     }
 
     fn copy_origin(&self, name: &RelPath) -> Option<RelPath> {
@@ -530,16 +524,11 @@ fn range_below(dir: Option<&RelPath>) -> (Vec<u8>, Vec<u8>) {
     dir.map_or_else(everything, RelPath::below_range)
 }
 
-fn next_below(
-    c: &Connection,
-    sql: &str,
-    dir: Option<&RelPath>,
-    after: Option<&RelPath>,
-) -> Result<Option<RelPath>, RowError> {
+/// Returns the bounds of the paths below a directory that follow a path. The first is inclusive.
+fn range_after(dir: Option<&RelPath>, after: Option<&RelPath>) -> (Vec<u8>, Vec<u8>) {
     let (from, to) = range_below(dir);
-    // `from` ends in a slash and is no path, so an exclusive bound serves for both.
-    let from = after.map_or(&from[..], |after| after.as_bytes().max(&from));
-    optional(c, sql, (from, to), |row| path_column(row, 0))
+    let next = after.map(|after| [after.as_bytes(), b"\0"].concat());
+    (next.unwrap_or_default().max(from), to)
 }
 
 fn paths_with(

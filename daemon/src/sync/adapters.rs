@@ -14,6 +14,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use libp2p::Stream;
 use p2p_sync_core::content::Manifest;
+use p2p_sync_core::engine::StateView as _;
 use p2p_sync_core::engine::lineage::former_versions;
 use p2p_sync_core::ids::{ContentHash, DeviceId};
 use p2p_sync_core::rel_path::RelPath;
@@ -132,12 +133,10 @@ impl ContentIndex for SharedStore {
 
 impl InstalledIndex for SharedStore {
     fn installed(&self, path: &RelPath) -> Option<Installed> {
-        use p2p_sync_core::engine::StateView as _;
         self.read(|view| view.installed(path))
     }
 
     fn installed_at(&self, paths: &[&RelPath]) -> Vec<Option<Installed>> {
-        use p2p_sync_core::engine::StateView as _;
         let all = |view: &StoreView| paths.iter().map(|path| view.installed(path)).collect();
         self.read(|view| view.together(all))
     }
@@ -147,7 +146,6 @@ impl InstalledIndex for SharedStore {
     }
 
     fn below(&self, dir: &RelPath) -> Vec<(RelPath, Installed)> {
-        use p2p_sync_core::engine::StateView as _;
         let mut found = Vec::new();
         let mut after: Option<RelPath> = None;
         while let Some(path) = self.read(|view| view.next_installed_below(Some(dir), after.as_ref())) {
@@ -169,7 +167,6 @@ impl InstalledIndex for SharedStore {
     }
 
     fn is_hidden_copy(&self, path: &RelPath) -> bool {
-        use p2p_sync_core::engine::StateView as _;
         self.read(|view| view.copy_origin(path)).is_some()
     }
 
@@ -180,21 +177,21 @@ impl InstalledIndex for SharedStore {
     }
 }
 
-impl SavedFiles for SharedStore {
+/// The store's records of the folder's files, for own saves.
+pub(crate) struct Recorded<'v>(pub(crate) &'v StoreView);
+
+impl SavedFiles for Recorded<'_> {
     fn content_at(&self, path: &RelPath) -> Option<ContentHash> {
-        self.installed(path)?.entry.node.content()
+        self.0.installed(path)?.entry.node.content()
     }
 
     fn has_file(&self, content: &ContentHash, ino: u64) -> bool {
-        let files = self.read(|view| view.files_with_inode(ino));
-        files
-            .iter()
-            .any(|file| file.entry.node.content() == Some(*content))
+        let mut files = self.0.files_with_inode(ino).into_iter();
+        files.any(|file| file.entry.node.content() == Some(*content))
     }
 
     fn was_published(&self, path: &RelPath, node: &Node) -> bool {
-        use p2p_sync_core::engine::StateView as _;
-        self.read(|view| !view.versions_with(path, node).is_empty())
+        !self.0.versions_with(path, node).is_empty()
     }
 }
 
@@ -204,7 +201,6 @@ pub(crate) struct StoreBeliefs(pub(crate) Mutex<StoreView>);
 
 impl Believed for StoreBeliefs {
     fn content(&self, path: &RelPath, fingerprint: &Fingerprint) -> Option<ContentHash> {
-        use p2p_sync_core::engine::StateView as _;
         let view = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let installed = view
             .installed(path)

@@ -18,7 +18,7 @@ use p2p_sync_folder::installer::SavedFiles as _;
 use p2p_sync_platform::ext::FileExt;
 use tokio::sync::watch;
 
-use super::{MAX_PLACES, SharedStore};
+use super::{MAX_PLACES, Recorded, SharedStore};
 use p2p_sync_daemon_transfer::ContentIndex;
 
 /// The provider's view of the store.
@@ -102,7 +102,9 @@ impl ContentIndex for Served {
                 content: *content,
                 size,
             };
-            !is_private && self.allows(path) && self.store.was_published(path, &node)
+            !is_private
+                && self.allows(path)
+                && self.store.read(|view| Recorded(view).was_published(path, &node))
         };
         places.extend(
             versions

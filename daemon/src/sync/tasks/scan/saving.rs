@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use p2p_sync_core::engine::LocalChange;
 use p2p_sync_core::ignore::IgnoreRules as _;
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_daemon_store::StoreView;
 use p2p_sync_folder::ignore_rules::Rules;
 use p2p_sync_folder::installer::Saves;
 use tokio::sync::watch;
 
 use super::copiers::Copiers;
-use crate::sync::adapters::SharedStore;
+use crate::sync::adapters::{Recorded, SharedStore};
 use crate::sync::api::StatusSnapshot;
 
 #[derive(Debug)]
@@ -34,7 +35,8 @@ impl Saving {
     ) {
         // The scanner may not have the newest rules yet.
         let synced = changes.iter().filter(|it| !rules.is_ignored(&it.path, false));
-        let due = self.saves.record(synced, &*self.store, is_unfinished);
+        let record = |view: &StoreView| self.saves.record(synced, &Recorded(view), is_unfinished);
+        let due = self.store.read(|view| view.together(record));
         let (saves, stop) = (Arc::clone(&self.saves), Arc::clone(stop));
         let copy = move |contents: &[_]| saves.copy(contents, &|| stop.load(Ordering::Relaxed));
         if !self.has_connected_member() {
