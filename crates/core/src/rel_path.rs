@@ -42,25 +42,23 @@ impl RelPath {
     /// One of [`RelPathError`].
     pub fn parse(bytes: impl Into<Vec<u8>>) -> Result<Self, RelPathError> {
         let bytes = bytes.into();
-        if bytes.is_empty() || bytes.len() > Self::MAX_LEN {
-            return Err(RelPathError::Length);
-        }
-        let mut depth = 0;
-        for component in bytes.split(|b| *b == b'/') {
-            depth += 1;
-            let bad = component.is_empty()
-                || component.len() > Self::MAX_COMPONENT
-                || component == b"."
-                || component == b".."
-                || component.contains(&0);
-            if bad {
-                return Err(RelPathError::Component);
-            }
-        }
-        if depth > Self::MAX_DEPTH {
-            return Err(RelPathError::Depth);
-        }
+        Self::check(&bytes, 0)?;
         Ok(Self(bytes.into()))
+    }
+
+    /// Checks a path whose components before the offset `from` are valid.
+    fn check(bytes: &[u8], from: usize) -> Result<(), RelPathError> {
+        let is_slash = |byte: &u8| *byte == b'/';
+        let is_bad = |name: &[u8]| matches!(name, b"" | b"." | b"..") || name.len() > Self::MAX_COMPONENT;
+        if bytes.is_empty() || bytes.len() > Self::MAX_LEN {
+            Err(RelPathError::Length)
+        } else if bytes[from..].contains(&0) || bytes[from..].split(is_slash).any(is_bad) {
+            Err(RelPathError::Component)
+        } else if bytes.len() > 2 * Self::MAX_DEPTH && bytes.split(is_slash).count() > Self::MAX_DEPTH {
+            Err(RelPathError::Depth)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the bytes.
@@ -97,11 +95,9 @@ impl RelPath {
     /// # Errors
     /// [`RelPathError`] if the result is not a valid path.
     pub fn join(&self, name: &[u8]) -> Result<Self, RelPathError> {
-        let mut bytes = Vec::with_capacity(self.0.len() + 1 + name.len());
-        bytes.extend_from_slice(&self.0);
-        bytes.push(b'/');
-        bytes.extend_from_slice(name);
-        Self::parse(bytes)
+        let bytes = [&self.0[..], b"/", name].concat();
+        Self::check(&bytes, self.0.len() + 1)?;
+        Ok(Self(bytes.into()))
     }
 
     /// Returns this path with another last component.
