@@ -162,16 +162,10 @@ impl Saves {
             }
         }
         let (now_ms, mut table) = (self.now_ms(), self.table());
-        let deleted = changes.iter().filter(|it| it.after.is_none());
-        let deleted: BTreeSet<&RelPath> = deleted.map(|it| &it.path).collect();
-        if !deleted.is_empty() {
-            let is_taken_back =
-                |save: &Save| save.reach == Reach::Shared && !save.is_held && deleted.contains(&save.path);
-            for (content, _) in table.select(|_, save| is_taken_back(save)) {
-                table.update(&content, |save| save.reach = Reach::Withheld);
-            }
-        }
         for change in changes {
+            if change.after.is_none() {
+                table.take_back(&change.path);
+            }
             let content = change.after.as_ref().and_then(|it| it.entry.node.content());
             table.note_replaced(&change.path, content, now_ms);
         }

@@ -297,18 +297,36 @@ impl Table {
         self.update(&content, |save| (save.is_held, save.form) = (true, Form::Missing));
     }
 
+    /// Returns a path's saves that have no copy, and that are not obsolete.
+    fn unstored_at(&self, path: &RelPath) -> impl Iterator<Item = ContentHash> {
+        let range = (path.clone(), ContentHash::new([0; 32]))..=(path.clone(), ContentHash::new([0xff; 32]));
+        let saves = self.unkept.range(range.clone()).chain(self.uncopied.range(range));
+        saves.map(|(_, content)| *content)
+    }
+
+    /// Withholds the saves of a deleted path that no member holds.
+    pub(super) fn take_back(&mut self, path: &RelPath) {
+        let stored = self
+            .order
+            .unheld_at(path, false)
+            .chain(self.order.unheld_at(path, true));
+        for content in Vec::from_iter(stored.chain(self.unstored_at(path))) {
+            self.update(&content, |save| {
+                if save.reach == Reach::Shared && !save.is_held {
+                    save.reach = Reach::Withheld;
+                }
+            });
+        }
+    }
+
     /// Notes that a path has another content now. Its saves whose copy failed are forgotten: the status has named them until now.
     pub(super) fn note_replaced(&mut self, path: &RelPath, now: Option<ContentHash>, now_ms: u64) {
         let stored = self.order.unheld_at(path, false).filter(|it| Some(*it) != now);
         for content in stored.collect::<Vec<_>>() {
             self.update(&content, |save| save.gone_ms = Some(now_ms));
         }
-        let first = (path.clone(), ContentHash::new([0; 32]));
-        let replaced = [&self.unkept, &self.uncopied]
-            .into_iter()
-            .flat_map(|saves| saves.range(first.clone()..).take_while(|(at, _)| at == path))
-            .map(|(_, content)| *content)
-            .filter(|it| Some(*it) != now && self.saves[it].gone_ms.is_none());
+        let replaced =
+            (self.unstored_at(path)).filter(|it| Some(*it) != now && self.saves[it].gone_ms.is_none());
         for content in replaced.collect::<Vec<_>>() {
             match self.saves[&content].form {
                 // A database can still be copied from its snapshot.
