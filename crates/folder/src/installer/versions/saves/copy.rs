@@ -68,7 +68,7 @@ impl Files {
         read_verified(job, &self.source, |bytes| {
             (&self.target).write_all(bytes)?;
             if let Some(file) = self.target.kernel() {
-                behind.wrote(file, bytes.len());
+                behind.wait_for(file, bytes.len())?;
             }
             Ok(())
         })
