@@ -11,6 +11,8 @@
 //!
 //! If a path changes again soon after a scan, its quiet period doubles, up to [`QUIET_MAX`]. No path waits
 //! longer than [`WAIT_MAX`].
+//!
+//! A stream of many changed paths is handed out in batches, since every batch costs each device several syncs of its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -45,6 +47,12 @@ pub(super) const OVERFLOW_QUIET: Duration = Duration::from_secs(1);
 const OVERFLOW_WAIT: Duration = Duration::from_secs(30);
 /// Paths handed out at once.
 const BATCH_MAX: usize = 4096;
+/// A pause of this length between two changed paths ends a stream.
+const STREAM_PAUSE: Duration = Duration::from_millis(50);
+/// The number of paths of a stream that are handed out without waiting for more.
+const STREAM_FROM: usize = 64;
+/// The longest time between two batches of a stream.
+const STREAM_BATCH: Duration = Duration::from_secs(1);
 
 /// What the kernel reported about a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,6 +98,14 @@ impl Heat {
     }
 }
 
+/// Paths that began to wait without a pause in between.
+#[derive(Debug, Clone, Copy)]
+struct Stream {
+    paths: usize,
+    last_path: Instant,
+    last_batch: Instant,
+}
+
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Coalescer {
@@ -99,6 +115,7 @@ pub(super) struct Coalescer {
     hurried: BTreeMap<RelPath, Instant>,
     heat: BTreeMap<RelPath, Heat>,
     open: OpenFiles,
+    stream: Option<Stream>,
     /// First and last overflow that is not reported yet.
     overflow: Option<(Instant, Instant)>,
 }
@@ -206,7 +223,7 @@ impl Coalescer {
 
     /// Returns when [`poll`](Self::poll) has something next.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let paths = self.order.first().map(|(due, _)| *due);
+        let paths = self.paths_due();
         let overflow = self
             .overflow
             .map(|(first, last)| (last + OVERFLOW_QUIET).min(first + OVERFLOW_WAIT));
@@ -214,6 +231,16 @@ impl Coalescer {
             .into_iter()
             .flatten()
             .min()
+    }
+
+    /// Returns when the next paths are handed out.
+    fn paths_due(&self) -> Option<Instant> {
+        let may_wait = self.hurried.is_empty() && self.pending.len() < BATCH_MAX;
+        let stream = self
+            .stream
+            .filter(|stream| may_wait && stream.paths > STREAM_FROM);
+        let batch = stream.map(|it| (it.last_path + STREAM_PAUSE).min(it.last_batch + STREAM_BATCH));
+        batch.max(Some(self.order.first()?.0))
     }
 
     /// Returns what is due, sorted by path.
@@ -228,6 +255,10 @@ impl Coalescer {
         if !ended.is_empty() {
             return Some(Due::Look(ended));
         }
+        self.paths_due().filter(|due| *due <= now)?;
+        if let Some(stream) = &mut self.stream {
+            stream.last_batch = now;
+        }
         let mut paths = Vec::new();
         while paths.len() < BATCH_MAX
             && let Some((due, _)) = self.order.first()
@@ -240,7 +271,7 @@ impl Coalescer {
             paths.push(path);
         }
         paths.sort();
-        (!paths.is_empty()).then_some(Due::Paths(paths))
+        Some(Due::Paths(paths))
     }
 
     /// Takes what was seen of files that [`Due::Look`] named.
@@ -256,6 +287,15 @@ impl Coalescer {
         let due = self.hurried.get(&path).map_or(due, |latest| due.min(*latest));
         if let Some(old) = self.pending.insert(path.clone(), Pending { first, due }) {
             self.order.remove(&(old.due, path.clone()));
+        } else {
+            let stream = self
+                .stream
+                .filter(|stream| first < stream.last_path + STREAM_PAUSE);
+            self.stream = Some(Stream {
+                paths: stream.map_or(1, |stream| stream.paths + 1),
+                last_path: first,
+                last_batch: stream.map_or(first, |stream| stream.last_batch),
+            });
         }
         self.order.insert((due, path));
     }
@@ -317,6 +357,46 @@ mod tests {
         c.hint(rel("d"), Kind::NewDir, now);
         assert_eq!(poll(&mut c, now), paths(&["d", "f"]));
         assert_eq!((poll(&mut c, now), c.deadline()), (None, None));
+    }
+
+    /// Closes a file every `gap` milliseconds; returns the batches, each with its time.
+    fn stream(c: &mut Coalescer, start: Instant, files: u64, gap: u64) -> Vec<(u64, usize)> {
+        let batch = |at: u64| {
+            if at.is_multiple_of(gap) && at / gap < files {
+                c.hint(rel(&at.to_string()), Kind::Closed, start + ms(at));
+            }
+            let is_due = c.deadline().is_some_and(|due| due <= start + ms(at));
+            let Due::Paths(paths) = poll(c, start + ms(at))? else {
+                panic!("no hint was lost")
+            };
+            assert!(is_due, "the reader would have slept");
+            Some((at, paths.len()))
+        };
+        (0..files * gap + 5_000).filter_map(batch).collect()
+    }
+
+    #[test]
+    fn a_stream_of_changes_takes_a_batch_a_second_and_ends_with_its_pause() {
+        let (mut c, now) = (Coalescer::default(), Instant::now());
+        let batches = stream(&mut c, now, 2_500, 1);
+        assert!((0..STREAM_FROM).all(|at| batches[at] == (at as u64, 1)));
+        assert_eq!(
+            batches[STREAM_FROM..],
+            [(1_063, 1_000), (2_063, 1_000), (2_549, 436)]
+        );
+        let slow = stream(&mut c, now + ms(10_000), 100, 50);
+        assert_eq!(slow, Vec::from_iter((0..100).map(|number| (number * 50, 1))));
+    }
+
+    #[test]
+    fn a_stream_is_not_gathered_while_a_caller_waits() {
+        let (mut c, now) = (Coalescer::default(), Instant::now());
+        for number in 0..=STREAM_FROM {
+            c.hint(rel(&number.to_string()), Kind::Closed, now);
+        }
+        assert_eq!(poll(&mut c, now), None);
+        c.hurry(now);
+        assert!(poll(&mut c, now).is_some() && !c.is_hurrying());
     }
 
     #[test]

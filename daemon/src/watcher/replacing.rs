@@ -48,7 +48,9 @@ impl FileWatcher {
         let in_gap = changes.iter().filter(|change| state.is_in_gap(change));
         let mut files: BTreeSet<RelPath> = in_gap.map(|change| change.path.clone()).collect();
         // Events do not always say that the entry was a directory, which must stay with its contents.
-        files.retain(|path| !changes.iter().any(|change| change.path.is_below(path)));
+        for dir in changes.iter().flat_map(|change| change.path.ancestors()) {
+            files.remove(&dir);
+        }
         let early = changes.extract_if(.., |change| {
             files.contains(&change.path) || state.is_in_move(change)
         });
