@@ -20,6 +20,9 @@ use super::versions::hash;
 use super::{Installer, KeptFile, Purged, meta};
 use crate::vfs::{Handle, Stat};
 
+/// The bytes of evicted files that are checked together for being open. They stay as old versions if one of them is.
+const SHARED_SIZE: u64 = 8 << 20;
+
 /// What lies below a directory, compared with what the store knows of it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Survey {
@@ -171,7 +174,7 @@ impl Installer {
             file.is_some_and(|file| file.is(kept))
         });
         let theirs: Vec<KeptFile> = theirs.collect();
-        self.own.kept.forget(&theirs)
+        self.own.kept.forget_together(&theirs, SHARED_SIZE)
     }
 }
 

@@ -130,6 +130,36 @@ fn what_a_program_goes_on_writing_is_not_freed() {
 }
 
 #[test]
+fn an_open_file_keeps_only_those_that_were_probed_with_it_even_after_a_restart() {
+    let mut rig = Rig::new();
+    let names: Vec<String> = (0..768).map(|number| format!("d/{number}")).collect();
+    let rows = known(&rig, &Vec::from_iter(names.iter().map(String::as_str)));
+    let survey = rig.wt().survey(&rel("d"), rows).unwrap();
+    let mut open = fs::OpenOptions::new()
+        .append(true)
+        .open(rig.path("d/300"))
+        .unwrap();
+    let_go(&rig, &survey);
+    assert_eq!(rig.wt().free(&survey.known).unwrap().files, 512);
+    let markers = fs::read_dir(rig.path(".p2p-sync/versions/probes")).unwrap();
+    let dirs = markers.map(|marker| marker.unwrap().path().is_dir());
+    assert_eq!(dirs.filter(|is_dir| *is_dir).count(), 1, "one probe for all");
+    rig.start();
+    let all = crate::installer::Prune {
+        all: true,
+        ..Default::default()
+    };
+    assert_eq!(rig.wt().kept().prune(&all, &|_| Ok(Vec::new())).unwrap().files, 0);
+    open.write_all(b" and more").unwrap();
+    let versions = rig.wt().kept().all().unwrap();
+    let written = versions.iter().find(|it| it.path == Some(rel("d/300"))).unwrap();
+    assert_eq!(
+        (versions.len(), rig.read(&written.place.to_string()).as_str()),
+        (256, "d/300 and more")
+    );
+}
+
+#[test]
 fn after_a_crash_the_rest_goes_too() {
     let mut rig = Rig::new();
     let mut rows = known(&rig, &["d/a", "d/b"]);

@@ -12,7 +12,7 @@ use p2p_sync_core::rel_path::RelPath;
 
 use super::inventory::{Item, References};
 use super::policy::{DAY_MS, PathHistory, Rank, rank};
-use super::probe::{Fate, Probes};
+use super::probe::Probes;
 use super::recent::Summary;
 use super::saves::Expendable;
 use super::{Kept, Purged, Retention, day_text, lock, millis};
@@ -154,9 +154,14 @@ impl Kept {
             if age_ms > DAY_MS {
                 return !probes.is_known_open(name);
             }
-            let is_open = probes.is_open(self, item.day, name, Fate::Kept);
+            let is_open = probes.is_open(self, item.day, name);
             is_open.map_or(age_ms > quiet_ms, |is_open| !is_open)
         })
+    }
+
+    /// Returns whether a version was written to, so that the installer is about to put it beside its path.
+    pub(super) fn is_displaced(&self, item: &Item) -> bool {
+        item.offset.is_none() && self.is_pinned(item)
     }
 
     /// Returns whether a version is closed and still matches its record. `is_closed` is called for plain files only.
@@ -165,8 +170,7 @@ impl Kept {
         if item.is_packed || item.record.is_link() {
             return true;
         }
-        // The installer is about to put it beside its path.
-        if item.offset.is_none() && self.is_pinned(item) {
+        if self.is_displaced(item) {
             return false;
         }
         let is_closed = is_closed();

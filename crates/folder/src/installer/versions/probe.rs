@@ -7,8 +7,11 @@
 //!
 //! A second probe would miss descriptors that were opened before the first. Therefore `probes/<name>` stays until the file is
 //! closed, and after a restart it makes the answer unknown.
+//!
+//! Several files can share the directory of the first, and then all count as open while one is. The markers of the others are
+//! empty files, which take no block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::io;
 
@@ -16,16 +19,19 @@ use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_platform::fs::{Mode, OFlags, traits};
 use p2p_sync_platform::watch::ReleaseWatch;
 
-use super::inventory::if_present;
+use super::inventory::{Item, if_present};
 use super::{Kept, day_text, lock};
+use crate::installer::stage::remove_tmp;
 use crate::vfs::{Handle, lstat_at};
 use crate::work_dir::make_dir;
 
 const PROBES: &str = "probes";
+/// The least that a file counts towards the size of a shared probe.
+const MIN_SIZE: u64 = 32 << 10;
 
 /// What becomes of a probed version that is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+enum Fate {
     /// It may stay, so it must survive a power failure during the probe.
     Kept,
     /// It is removed at once, so the probe needs no `fsync`.
@@ -37,7 +43,7 @@ pub(super) enum Fate {
 pub(super) struct Probes {
     watch: Option<ReleaseWatch>,
     /// Names of versions by watch descriptor.
-    open: BTreeMap<i32, Vec<u8>>,
+    open: BTreeMap<i32, Vec<Vec<u8>>>,
 }
 
 impl Probes {
@@ -46,22 +52,54 @@ impl Probes {
     }
 
     pub(super) fn is_known_open(&self, name: &[u8]) -> bool {
-        self.open.values().any(|open| open == name)
+        self.open.values().flatten().any(|open| open == name)
     }
 
     /// Returns whether a plain version is open; `None` if that cannot be determined.
-    pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8], fate: Fate) -> Option<bool> {
-        if kept.dir.get().kernel().is_none() || !traits(kept.dir.get().kind()).tracks_open_files {
-            return None;
-        }
-        if !self.is_known_open(name)
-            && let Err(error) = self.start(kept, &day_text(day), name, fate)
-        {
-            tracing::debug!(%error, "Cannot check whether an old version is open");
-            return None;
+    pub(super) fn is_open(&mut self, kept: &Kept, day: u32, name: &[u8]) -> Option<bool> {
+        (self.is_known_open(name) || self.try_start(kept, day, &[name], Fate::Kept)).then(|| {
+            self.poll(kept);
+            self.is_known_open(name)
+        })
+    }
+
+    /// Probes plain versions that are about to be removed, together up to `shared_size` bytes. [`Self::is_known_open`] has the results.
+    pub(super) fn start_all(&mut self, kept: &Kept, items: &[&Item], shared_size: u64) {
+        let markers = kept
+            .dir
+            .get()
+            .open_dir(PROBES)
+            .ok()
+            .and_then(|probes| probes.names().ok());
+        let markers = BTreeSet::from_iter(markers.unwrap_or_default());
+        let mut items = items
+            .iter()
+            .filter(|item| !markers.contains(&item.record.name))
+            .peekable();
+        while let Some(first) = items.next() {
+            let (mut names, mut size) = (vec![&first.record.name[..]], first.record.size.max(MIN_SIZE));
+            while let Some(item) = items.next_if(|item| {
+                size = size.saturating_add(item.record.size.max(MIN_SIZE));
+                item.day == first.day && size <= shared_size
+            }) {
+                names.push(&item.record.name);
+            }
+            if !self.try_start(kept, first.day, &names, Fate::Removed) {
+                for name in &names[1..] {
+                    self.try_start(kept, first.day, &[name], Fate::Removed);
+                }
+            }
         }
         self.poll(kept);
-        Some(self.is_known_open(name))
+    }
+
+    fn try_start(&mut self, kept: &Kept, day: u32, names: &[&[u8]], fate: Fate) -> bool {
+        let dir = kept.dir.get();
+        dir.kernel().is_some()
+            && traits(dir.kind()).tracks_open_files
+            && (self.start(kept, &day_text(day), names, fate))
+                .inspect_err(|error| tracing::debug!(%error, "Cannot check whether an old version is open"))
+                .is_ok()
     }
 
     /// Ends the probes of files that were closed; returns whether there were any.
@@ -79,13 +117,8 @@ impl Probes {
     }
 
     fn end(&mut self, kept: &Kept, closed: &[i32]) {
-        for name in closed.iter().filter_map(|watch| self.open.remove(watch)) {
-            // A marker that stays only delays packing.
-            let _ = kept
-                .dir
-                .get()
-                .open_dir(PROBES)
-                .and_then(|probes| probes.remove_dir(name));
+        for names in closed.iter().filter_map(|watch| self.open.remove(watch)) {
+            remove_markers(kept, &names);
         }
     }
 
@@ -96,59 +129,89 @@ impl Probes {
             .unwrap_or_default()
     }
 
-    fn start(&mut self, kept: &Kept, day: &str, name: &[u8], fate: Fate) -> io::Result<()> {
-        let home = kept.dir.get().open_dir(day)?;
-        let own_descriptor = home.open(name, OFlags::PATH)?;
+    fn start(&mut self, kept: &Kept, day: &str, names: &[&[u8]], fate: Fate) -> io::Result<()> {
+        let (first, home) = (names[0], kept.dir.get().open_dir(day)?);
+        let own_descriptor = home.open(first, OFlags::PATH)?;
         let probes = make_dir(&kept.dir.get(), PROBES.as_bytes())?;
-        probes.make_dir(name, Mode::RWXU)?;
-        let marker = probes.open_dir(name)?;
-        let watch = self.relink(kept, &marker, day, name);
-        put_back(kept, &marker, name, fate)?;
-        let watch = watch.inspect_err(|_| {
-            let _ = probes.remove_dir(name);
-        })?;
+        probes.make_dir(first, Mode::RWXU)?;
+        let marker = probes.open_dir(first)?;
+        let mark = |name| probes.open(name, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL);
+        let watch = self
+            .watch_dir(kept, &marker, day, first)
+            .and_then(|(watch, dir)| {
+                relink(kept, &home, &dir, first)?;
+                for name in &names[1..] {
+                    // As with a probe that cannot start, the answer for this file is unknown.
+                    let _ = mark(name).map(|_| relink(kept, &home, &dir, name));
+                }
+                Ok(watch)
+            });
+        put_back(kept, &marker, fate)?;
+        let watch = watch.inspect_err(|_| remove_markers(kept, &[first]))?;
         let closed = self.read_events();
         self.end(kept, &closed);
         if closed.contains(&watch) {
             return Err(io::ErrorKind::Unsupported.into());
         }
         drop(own_descriptor);
-        self.open.insert(watch, name.to_vec());
+        self.open
+            .insert(watch, names.iter().map(|name| name.to_vec()).collect());
         Ok(())
     }
 
-    /// Moves a file into a new watched directory and links it back.
-    fn relink(&mut self, kept: &Kept, marker: &Handle, day: &str, name: &[u8]) -> io::Result<i32> {
+    /// Creates and watches the directory of a probe, in the marker with this name.
+    fn watch_dir(
+        &mut self,
+        kept: &Kept,
+        marker: &Handle,
+        day: &str,
+        name: &[u8],
+    ) -> io::Result<(i32, Handle)> {
         let releases = self.watch.take().map_or_else(ReleaseWatch::new, Ok)?;
         let releases = &*self.watch.insert(releases);
-        let (home, dir) = (kept.dir.get().open_dir(day)?, make_dir(marker, day.as_bytes())?);
+        let dir = make_dir(marker, day.as_bytes())?;
         let path = kept.path.join(PROBES).join(OsStr::from_bytes(name)).join(day);
-        let watch = releases.add(&path)?;
-        let _relinking = lock(&kept.relinking);
-        home.rename(name, &dir, name)?;
-        if let Err(error) = dir.add_name(name, &home, name) {
-            dir.rename(name, &home, name)?;
-            return Err(error.into());
-        }
-        Ok(watch)
+        Ok((releases.add(&path)?, dir))
     }
 }
 
-/// Empties the directory of a probe, leaving the file at its place.
-fn put_back(kept: &Kept, marker: &Handle, name: &[u8], fate: Fate) -> io::Result<()> {
+/// Moves a file into the directory of a probe, and links it back.
+fn relink(kept: &Kept, home: &Handle, dir: &Handle, name: &[u8]) -> io::Result<()> {
+    let _relinking = lock(&kept.relinking);
+    home.rename(name, dir, name)?;
+    if let Err(error) = dir.add_name(name, home, name) {
+        dir.rename(name, home, name)?;
+        return Err(error.into());
+    }
+    Ok(())
+}
+
+/// Empties the directory of a probe, leaving its files at their places.
+fn put_back(kept: &Kept, marker: &Handle, fate: Fate) -> io::Result<()> {
     for day in marker.names()? {
         let (home, dir) = (make_dir(&kept.dir.get(), &day)?, marker.open_dir(&day)?);
-        if lstat_at(&home, name)?.is_none() {
-            if_present(dir.rename(name, &home, name))?;
+        for name in dir.names()? {
+            if lstat_at(&home, &name)?.is_none() {
+                if_present(dir.rename(&name, &home, &name))?;
+            }
+            if fate == Fate::Kept {
+                home.sync_if_it_can()?;
+            }
+            if_present(dir.remove(&name))?;
         }
-        if fate == Fate::Kept {
-            home.sync_if_it_can()?;
-        }
-        if_present(dir.remove(name))?;
         drop(dir);
         marker.remove_dir(&day)?;
     }
     Ok(())
+}
+
+/// Removes markers if it can: one that stays only delays packing.
+fn remove_markers(kept: &Kept, names: &[impl AsRef<[u8]>]) {
+    if let Ok(probes) = kept.dir.get().open_dir(PROBES) {
+        for name in names {
+            let _ = remove_tmp(&probes, name.as_ref());
+        }
+    }
 }
 
 impl Kept {
@@ -158,7 +221,9 @@ impl Kept {
             return Ok(());
         };
         for name in probes.names()? {
-            put_back(self, &probes.open_dir(&name)?, &name, Fate::Kept)?;
+            if probes.stat_at(&name)?.is_dir() {
+                put_back(self, &probes.open_dir(&name)?, Fate::Kept)?;
+            }
             let is_in = |day| {
                 self.dir
                     .get()
@@ -166,7 +231,7 @@ impl Kept {
                     .is_ok_and(|dir| dir.stat_at(&name).is_ok())
             };
             if !self.days()?.into_iter().any(is_in) {
-                probes.remove_dir(&name)?;
+                remove_tmp(&probes, &name)?;
             }
         }
         Ok(())

@@ -10,7 +10,6 @@ use p2p_sync_core::rel_path::RelPath;
 use super::inventory::{Item, if_present};
 use super::maintain::URGENT_QUIET_MS;
 use super::policy::{PathHistory, Rank, rank};
-use super::probe::Fate;
 use super::saves::content_at;
 use super::{Kept, KeptFile, Purged, SizeLimit, millis, place};
 use crate::installer::Installer;
@@ -131,6 +130,15 @@ impl Kept {
     /// # Errors
     /// If a version cannot be removed.
     pub fn forget(&self, files: &[KeptFile]) -> io::Result<Purged> {
+        self.forget_together(files, 0)
+    }
+
+    /// Like [`Self::forget`], but several times as fast for small files. An open one may keep up to `shared_size` bytes of others.
+    pub(in crate::installer) fn forget_together(
+        &self,
+        files: &[KeptFile],
+        shared_size: u64,
+    ) -> io::Result<Purged> {
         let mut maintainer = self.interrupt();
         let listed: BTreeSet<_> = files
             .iter()
@@ -144,14 +152,15 @@ impl Kept {
                 item.record.mtime_ns,
             ))
         };
+        let mut doomed: Vec<&Item> = items.iter().filter(is_listed).collect();
+        let is_plain = |item: &&Item| !item.is_packed && !item.record.is_link() && !self.is_displaced(item);
+        let (plain, probes) = (
+            Vec::from_iter(doomed.iter().copied().filter(is_plain)),
+            &mut maintainer.probes,
+        );
+        probes.start_all(self, &plain, shared_size);
         // Where open files cannot be detected, the caller's pause must suffice.
-        let is_closed = |item: &&Item| {
-            let (day, name) = (item.day, &item.record.name);
-            self.is_final(item, || {
-                maintainer.probes.is_open(self, day, name, Fate::Removed) != Some(true)
-            })
-        };
-        let doomed: Vec<&Item> = items.iter().filter(is_listed).filter(is_closed).collect();
+        doomed.retain(|item| self.is_final(item, || !probes.is_known_open(&item.record.name)));
         self.remove_with_chunks(&doomed)?;
         let mut removed = Purged::default();
         doomed.iter().for_each(|item| removed.count(item.record.size));
