@@ -257,6 +257,36 @@ fn a_move_that_fills_several_events_is_one_rename() -> Result<()> {
 }
 
 #[test]
+fn the_undo_of_a_move_that_fills_several_events_is_one_rename() -> Result<()> {
+    let group = group_with_draft()?;
+    let [anna, ben] = [&group[0], &group[1]];
+    for number in 0..2_200 {
+        ben.write(&format!("draft/{}/{number}", number % 7), number.to_string())?;
+    }
+    settle_as_left(&group, 1)?;
+    anna.write("draft/0/.DS_Store", "ignored")?;
+    let open = [anna, ben].map(|device| fs::File::open(device.path("draft")));
+    // The new directories come last in the order of paths, after the event with the first files in them.
+    rename(anna, "draft", "later")?;
+    crate::monitoring::wait_for(&["later"], || anna.ctl_ok(["log"]))?;
+    for device in [anna, ben] {
+        device.ctl_ok(["wait", "--for", "in-sync"])?;
+    }
+    anna.ctl_ok(["undo", "--yes"])?;
+    ensure!(anna.path("draft/0/.DS_Store").exists() && !anna.path("later").exists());
+    fs::remove_file(anna.path("draft/0/.DS_Store"))?;
+    settle_as_left(&group, 0)?;
+    for (device, open) in [anna, ben].into_iter().zip(open) {
+        ensure!(
+            fs::metadata(device.path("draft"))?.ino() == open?.metadata()?.ino(),
+            "{}",
+            device.name
+        );
+    }
+    Ok(())
+}
+
+#[test]
 fn a_program_that_keeps_writing_to_an_open_file_loses_nothing_to_a_rename() -> Result<()> {
     let group = group_with_draft()?;
     let (anna, ben) = (&group[0], &group[1]);

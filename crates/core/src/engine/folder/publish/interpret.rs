@@ -225,9 +225,11 @@ impl Folder {
             // different one.
             return false;
         }
+        // The files of a large rename imply their directories from its first event on, but only a version records their move.
+        let is_moved = || have.is_none() && draft.dir_moves.iter().any(|moved| path.is_within(&moved.to));
         let Some(want) = global
             .want(path, cx.store())
-            .filter(|want| want.is_met_by(&after.entry))
+            .filter(|want| want.is_met_by(&after.entry) && (want.dot.is_some() || !is_moved()))
         else {
             return false;
         };
