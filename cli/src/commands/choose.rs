@@ -201,7 +201,7 @@ fn render_without(last: &v1::LeaveOutResponse, typed: &[OsString]) -> String {
     let left = last.removed_bytes.saturating_sub(last.freed_bytes);
     if left > 0 {
         text.push_str(&format!(
-            "Kept {} as old versions because the files were still open\n",
+            "Kept {} as old versions because some of those files were still open\n",
             size(left)
         ));
     }
@@ -421,7 +421,7 @@ mod tests {
         assert_eq!(
             render_without(&last, &["my photos".into()]),
             "Removed 2 files from this device and freed 1.0 KiB\n\
-             Kept 1.0 KiB as old versions because the files were still open\n\
+             Kept 1.0 KiB as old versions because some of those files were still open\n\
              Kept 1 file open for writing or found only on this device:\n  photos/own\n\
              To download again: syncctl include 'my photos'"
         );

@@ -12,7 +12,9 @@
 //! If a path changes again soon after a scan, its quiet period doubles, up to [`QUIET_MAX`]. No path waits
 //! longer than [`WAIT_MAX`].
 //!
-//! A stream of many changed paths is handed out in batches, since every batch costs each device several syncs of its disk.
+//! A stream of edits below one top-level directory is handed out in batches, since each batch costs every device several syncs.
+//! **No other hint waits for a batch, or overtakes an earlier edit:** a new directory needs its watch, and a copy of a private file is
+//! recognised only if that was scanned first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -47,7 +49,7 @@ pub(super) const OVERFLOW_QUIET: Duration = Duration::from_secs(1);
 const OVERFLOW_WAIT: Duration = Duration::from_secs(30);
 /// Paths handed out at once.
 const BATCH_MAX: usize = 4096;
-/// A pause of this length between two changed paths ends a stream.
+/// A pause of this length between two edited files ends a stream.
 const STREAM_PAUSE: Duration = Duration::from_millis(50);
 /// The number of paths of a stream that are handed out without waiting for more.
 const STREAM_FROM: usize = 64;
@@ -79,6 +81,8 @@ pub(super) enum Due {
 struct Pending {
     first: Instant,
     due: Instant,
+    /// Whether all its hints were edits of a stream.
+    is_streamed: bool,
 }
 
 #[derive(Debug)]
@@ -98,9 +102,11 @@ impl Heat {
     }
 }
 
-/// Paths that began to wait without a pause in between.
-#[derive(Debug, Clone, Copy)]
+/// Files that were edited without a pause in between.
+#[derive(Debug)]
 struct Stream {
+    /// Their top-level directory.
+    top: Option<RelPath>,
     paths: usize,
     last_path: Instant,
     last_batch: Instant,
@@ -116,6 +122,8 @@ pub(super) struct Coalescer {
     heat: BTreeMap<RelPath, Heat>,
     open: OpenFiles,
     stream: Option<Stream>,
+    /// The last time at which a path outside a stream is due.
+    prompt_until: Option<Instant>,
     /// First and last overflow that is not reported yet.
     overflow: Option<(Instant, Instant)>,
 }
@@ -143,7 +151,28 @@ impl Coalescer {
             self.open.closed(&database);
             longest = SIDECAR_WAIT;
         }
-        self.set_due(path, first, (now + delay).min(first + longest));
+        let is_streamed = matches!(kind, Kind::Written | Kind::Closed) && self.joins_stream(&path, now);
+        self.set_due(path, first, (now + delay).min(first + longest), is_streamed);
+    }
+
+    /// Counts an edit; returns whether it is part of the current stream.
+    fn joins_stream(&mut self, path: &RelPath, now: Instant) -> bool {
+        if let Some(pending) = self.pending.get(path) {
+            return pending.is_streamed;
+        }
+        let top = path.ancestors().last();
+        self.stream
+            .take_if(|stream| stream.last_path + STREAM_PAUSE <= now);
+        let stream = self.stream.get_or_insert_with(|| Stream {
+            top: top.clone(),
+            paths: 0,
+            last_path: now,
+            last_batch: now,
+        });
+        if stream.top == top {
+            (stream.paths, stream.last_path) = (stream.paths + 1, now);
+        }
+        stream.top == top
     }
 
     fn note_open(&mut self, path: &RelPath, kind: Kind, now: Instant) {
@@ -181,7 +210,7 @@ impl Coalescer {
         let delay = hot.unwrap_or_default().max(RENAME_DELAY);
         for path in [from, to] {
             let first = self.pending.get(&path).map_or(now, |p| p.first);
-            self.set_due(path, first, (now + delay).min(first + WAIT_MAX));
+            self.set_due(path, first, (now + delay).min(first + WAIT_MAX), false);
         }
     }
 
@@ -235,12 +264,13 @@ impl Coalescer {
 
     /// Returns when the next paths are handed out.
     fn paths_due(&self) -> Option<Instant> {
-        let may_wait = self.hurried.is_empty() && self.pending.len() < BATCH_MAX;
+        let due = Some(self.order.first()?.0);
+        let may_wait = due > self.prompt_until && self.hurried.is_empty() && self.pending.len() < BATCH_MAX;
         let stream = self
             .stream
+            .as_ref()
             .filter(|stream| may_wait && stream.paths > STREAM_FROM);
-        let batch = stream.map(|it| (it.last_path + STREAM_PAUSE).min(it.last_batch + STREAM_BATCH));
-        batch.max(Some(self.order.first()?.0))
+        due.max(stream.map(|it| (it.last_path + STREAM_PAUSE).min(it.last_batch + STREAM_BATCH)))
     }
 
     /// Returns what is due, sorted by path.
@@ -278,24 +308,23 @@ impl Coalescer {
     pub(super) fn looked_at(&mut self, files: Vec<(RelPath, Option<Filled>)>, now: Instant) {
         for (path, filled) in files {
             if self.open.looked_at(&path, filled, now) && !self.pending.contains_key(&path) {
-                self.set_due(path, now, now);
+                self.set_due(path, now, now, false);
             }
         }
     }
 
-    fn set_due(&mut self, path: RelPath, first: Instant, due: Instant) {
+    fn set_due(&mut self, path: RelPath, first: Instant, due: Instant, is_streamed: bool) {
         let due = self.hurried.get(&path).map_or(due, |latest| due.min(*latest));
-        if let Some(old) = self.pending.insert(path.clone(), Pending { first, due }) {
+        self.prompt_until = self.prompt_until.max((!is_streamed).then_some(due));
+        if let Some(old) = self.pending.insert(
+            path.clone(),
+            Pending {
+                first,
+                due,
+                is_streamed,
+            },
+        ) {
             self.order.remove(&(old.due, path.clone()));
-        } else {
-            let stream = self
-                .stream
-                .filter(|stream| first < stream.last_path + STREAM_PAUSE);
-            self.stream = Some(Stream {
-                paths: stream.map_or(1, |stream| stream.paths + 1),
-                last_path: first,
-                last_batch: stream.map_or(first, |stream| stream.last_batch),
-            });
         }
         self.order.insert((due, path));
     }
@@ -389,14 +418,26 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_is_not_gathered_while_a_caller_waits() {
-        let (mut c, now) = (Coalescer::default(), Instant::now());
-        for number in 0..=STREAM_FROM {
-            c.hint(rel(&number.to_string()), Kind::Closed, now);
+    fn nothing_else_waits_for_a_stream_or_overtakes_it() {
+        let others: [fn(&mut Coalescer, Instant); 5] = [
+            |c, now| c.hurry(now),
+            |c, now| c.hint(rel("notes/today"), Kind::Closed, now),
+            |c, now| c.hint(rel("new"), Kind::NewFile, now),
+            |c, now| c.hint(rel("dir"), Kind::NewDir, now),
+            |c, now| c.renamed(rel("from"), rel("to"), now),
+        ];
+        for (number, other) in others.into_iter().enumerate() {
+            let (mut c, now) = (Coalescer::default(), Instant::now());
+            for number in 0..=STREAM_FROM {
+                c.hint(rel(&number.to_string()), Kind::Closed, now);
+            }
+            assert_eq!(poll(&mut c, now + RENAME_DELAY), None);
+            other(&mut c, now);
+            assert!(
+                poll(&mut c, now + RENAME_DELAY).is_some() && c.waiting() == 0,
+                "{number}"
+            );
         }
-        assert_eq!(poll(&mut c, now), None);
-        c.hurry(now);
-        assert!(poll(&mut c, now).is_some() && !c.is_hurrying());
     }
 
     #[test]
