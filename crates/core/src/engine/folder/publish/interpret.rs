@@ -226,10 +226,11 @@ impl Folder {
             return false;
         }
         // The files of a large rename imply their directories from its first event on, but only a version records their move.
-        let is_moved = || have.is_none() && draft.dir_moves.iter().any(|moved| path.is_within(&moved.to));
+        let is_moved = || draft.dir_moves.iter().any(|moved| path.is_within(&moved.to));
+        let needs_version = || have.is_none() && is_moved() && !draft.written.contains(path);
         let Some(want) = global
             .want(path, cx.store())
-            .filter(|want| want.is_met_by(&after.entry) && (want.dot.is_some() || !is_moved()))
+            .filter(|want| want.is_met_by(&after.entry) && (want.dot.is_some() || !needs_version()))
         else {
             return false;
         };
