@@ -64,6 +64,8 @@ pub struct Activity {
     kinds: BTreeSet<Kind>,
     /// The changed files, and the directories that were removed or renamed.
     paths: BTreeSet<Vec<u8>>,
+    /// The files that it edits.
+    edited: BTreeSet<Vec<u8>>,
     /// The first path with the most harmful kind of change.
     example: Option<(Reverse<Kind>, Vec<u8>)>,
     /// Whether it only saves a file again that was saved moments ago, as programs do with their state.
@@ -112,6 +114,7 @@ impl Activity {
                 _ => continue,
             };
             this.kinds.insert(kind);
+            this.edited.extend((kind == Kind::Edit).then(|| path.clone()));
             this.example = this
                 .example
                 .take()
@@ -169,6 +172,7 @@ impl Activity {
         self.kinds.extend(&other.kinds);
         self.example = self.example.iter().chain(&other.example).min().cloned();
         self.paths.extend(other.paths.iter().cloned());
+        self.edited.extend(other.edited.iter().cloned());
     }
 
     /// Returns a text such as `added, deleted: diary and 20 more`.
@@ -201,8 +205,11 @@ impl Activity {
             (Some(TAG_REWIND | TAG_REWIND_CONTINUED), Some(TAG_REWIND_CONTINUED)) => true,
             (Some(TAG_RESTORE), Some(TAG_RESTORE)) => is_close,
             (None, None) => {
+                // A slow scan puts a command's edits into one event with its other changes. One edit may be a program's log.
+                let is_next_command = gap_ms > MAX_COMMAND_GAP_MS && later.edited.len() > 1;
+                let has_edits = is_next_command || later.only_edits().is_some();
                 let is_saved_again =
-                    later.is_repeated || later.only_edits().is_some_and(|it| it.is_subset(&earlier.paths));
+                    later.is_repeated || (has_edits && later.edited.is_subset(&earlier.paths));
                 let is_one_command =
                     gap_ms <= MAX_COMMAND_GAP_MS && !earlier.is_repeated && earlier.is_apart_from(later);
                 is_close && !is_saved_again && (is_one_command || earlier.is_like(later))
@@ -284,6 +291,10 @@ mod tests {
             ("+a -b", 1, "+c", true),
             ("=a", 1, "=b", true),
             ("=a =b", 1, "=a", false),
+            ("+a +b", 2_001, "=a =b +c", false),
+            ("+a +b", 2_000, "=a =b +c", true),
+            ("+a =log", 2_001, "+b =log", true),
+            ("+a +b", 2_001, "=a =c +d", true),
             ("+a", 1, "-a", false),
             ("+a =b", 2_000, "-c", true),
             ("+a =b", 2_001, "-c", false),
