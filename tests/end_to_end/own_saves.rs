@@ -335,7 +335,9 @@ fn a_member_is_asked_again_when_its_download_ends() -> Result<()> {
     let group = Group::of(2)?;
     group[1].ctl_ok(["limit", "--down", "500kB/s"])?;
     // It takes long enough for the member to report that it lacks only this file.
-    save(&group[0], "video", 4 << 20, 1)?;
+    fill_file(&group[0].path("../video"), 4 << 20, 1)?;
+    // Moved into place, because a scan during the write would make the save an edit, which has other flags.
+    fs::rename(group[0].path("../video"), group[0].path("video"))?;
     wait_until("the save to be recorded as held", PATIENCE, || {
         let index = fs::read(group[0].path(SAVES).join("index"))?;
         let is_held = index.windows(3).any(|flags| flags == b"1 h");
