@@ -8,8 +8,10 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use p2p_sync_platform::ext::MetadataExt as _;
+use p2p_sync_platform::process::open_for_writing;
 
 use super::{compile, read_bounded, readings};
 use crate::{saved_text, word_file};
@@ -21,6 +23,9 @@ const GENERATION: &str = "ignore-generation";
 /// patterns before it is detected.
 const REPLACED: &str = "ignore-replaced";
 
+/// A program that keeps the file open for longer is taken to be editing it.
+const WRITER_PATIENCE: Duration = Duration::from_secs(5);
+
 /// Several threads read the patterns, and would write the same temporary file.
 static WRITING: Mutex<()> = Mutex::new(());
 
@@ -30,7 +35,11 @@ pub(super) fn read(file: &Path, copy: Option<&Path>) -> io::Result<Vec<u8>> {
         return read_bounded(file);
     };
     let _writing = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
-    let (text, saved) = (read_bounded(file)?, read_bounded(copy)?);
+    let (mut text, saved) = (read_bounded(file)?, read_bounded(copy)?);
+    if text != saved {
+        wait_for_writer(file);
+        text = read_bounded(file)?;
+    }
     if rules(&text).any(|line| readings::is_garbled(&line)) {
         return Ok([text, saved].map(saved_text::to_utf8).join(&b'\n'));
     }
@@ -51,6 +60,16 @@ pub(super) fn read(file: &Path, copy: Option<&Path>) -> io::Result<Vec<u8>> {
         tracing::debug!(%error, path = %target.display(), "Cannot copy the ignore patterns");
     }
     Ok(current.clone())
+}
+
+/// Waits until no program has the file open for writing. One that restores it in place sets the older time last, and until then
+/// the file looks like an edit.
+fn wait_for_writer(file: &Path) {
+    let is_written = || Some(open_for_writing(file.parent()?).contains(&file.file_name()?.into()));
+    let start = Instant::now();
+    while is_written() == Some(true) && start.elapsed() < WRITER_PATIENCE {
+        std::thread::sleep(Duration::from_millis(10));
+    }
 }
 
 fn note_replaced(copy: &Path, newer: Option<&[u8]>) -> io::Result<()> {
@@ -120,7 +139,9 @@ pub(super) fn start_generation(copy: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::time::{Duration, SystemTime};
+    use std::io::Read as _;
+    use std::process::{Command, Stdio};
+    use std::time::SystemTime;
 
     use super::*;
 
@@ -168,6 +189,28 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn a_restore_in_place_is_no_edit_before_its_time_is_set() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, copy) = (dir.path().join("ignore"), dir.path().join("copy"));
+        fs::write(&file, "/new/\n").unwrap();
+        read(&file, Some(&copy)).unwrap();
+        let mut restore = Command::new("sh")
+            .args([
+                "-c",
+                "exec 3> ignore; echo /old/ >&3; echo; sleep 0.2; touch -d 2020-01-01 ignore",
+            ])
+            .current_dir(&dir)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        restore.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        read(&file, Some(&copy)).unwrap();
+        restore.wait().unwrap();
+        recover(&file, &copy).unwrap();
+        assert_eq!(fs::read(&file).unwrap(), b"/old/\n/new/\n");
     }
 
     #[test]
