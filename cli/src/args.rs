@@ -51,7 +51,7 @@ pub(crate) use self::members::{
     DeviceCommand, InviteCommand, InviteRole, InviteWanted, MemberCommand, PersonWanted, RecoveryCommand,
     RemovalWanted, RoleName, RoleWanted,
 };
-pub(crate) use self::on_demand::CatArgs;
+pub(crate) use self::on_demand::{CatArgs, LsArgs};
 pub(crate) use self::pause::{PauseArgs, ResumeArgs};
 pub(crate) use self::peers::PeersCommand;
 pub(crate) use self::policy::{PolicyCommand, PolicyName};
@@ -352,20 +352,23 @@ Examples:
         #[arg(long, conflicts_with = "mine")]
         theirs: bool,
     },
-    /// Stop syncing directories here and free their disk space
+    /// List the group's files, and whether they are on this device
+    #[command(after_help = help::LS)]
+    Ls(LsArgs),
+    /// Remove files or directories from this device to free space
     #[command(after_help = help::EXCLUDE)]
     Exclude {
-        /// Directories to exclude; without any, list the current selection
-        #[arg(value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
+        /// Files or directories; without any, list the current selection
+        #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
         paths: Vec<OsString>,
     },
-    /// Sync excluded directories to this device again
+    /// Download excluded files or directories, and keep them here
     #[command(after_help = "Examples:
   syncctl include photos/2019
   syncctl include .              # after join --exclude-all: the whole folder")]
     Include {
-        /// Directories to download
-        #[arg(required = true, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
+        /// Files or directories, at any depth
+        #[arg(required = true, value_name = "PATH", value_hint = ValueHint::AnyPath)]
         paths: Vec<OsString>,
     },
     /// Show which directories sync here (selective sync)
@@ -418,7 +421,7 @@ Examples:
     /// Pause syncing
     #[command(after_help = help::PAUSE)]
     Pause(PauseArgs),
-    /// Download a file or directory before all others
+    /// Download a file or directory now, even if it is excluded
     #[command(after_help = help::FETCH)]
     Fetch {
         #[arg(help = PATH, value_hint = ValueHint::AnyPath)]

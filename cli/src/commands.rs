@@ -19,6 +19,7 @@ mod ledger;
 mod leftovers;
 mod limit;
 mod locks;
+mod ls;
 mod manual;
 mod member;
 mod mount;
@@ -94,6 +95,7 @@ pub(crate) async fn dispatch(daemon: &Daemon, ui: &mut Ui<'_>, command: Option<C
         Command::Edit(args) => locks::edit::run(daemon, ui, args).await,
         Command::Samba { command } => samba::run(daemon, ui, command).await,
         Command::Locks { mine, theirs } => locks::list(daemon, ui, (mine || theirs).then_some(mine)).await,
+        Command::Ls(args) => ls::run(daemon, ui, args).await,
         Command::Exclude { paths } => choose::exclude(daemon, ui, paths).await,
         Command::Include { paths } => choose::include(daemon, ui, paths).await,
         Command::Choose { command } => choose::run(daemon, ui, command).await,

@@ -367,6 +367,13 @@ fn by_history_reason(reason: &str) -> Option<(Exit, Vec<Action>)> {
                 here("list excluded directories", "choose"),
             ],
         ),
+        reason::NO_ROOM => (
+            Exit::No,
+            vec![
+                here("choose a smaller part", "ls"),
+                here("or free space", "exclude PATH"),
+            ],
+        ),
         reason::BYTES_NOT_AT_HAND => (
             Exit::No,
             vec![here(

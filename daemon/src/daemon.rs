@@ -235,6 +235,7 @@ fn open_engine(
         delete_guard: guard.filter(|_| opened.bound == Bound::AsLeft),
         mass_guard: guard,
         automatic_locks: settings.automatic_locks,
+        checks_room: true,
         keeps_modes: settings.modes == Modes::Full && volume.keeps_modes,
         enforces_locks: volume.keeps_modes,
         voter_probation: Some(VOTER_PROBATION),

@@ -64,6 +64,7 @@ mod tests {
         "ListVaultGroups",
         "RecoverVault",
         "LeaveOut",
+        "ListDeleted",
         "ListLan",
         "ListLastCopies",
         "LocateContents",

@@ -95,6 +95,8 @@ pub const CHANGED_MEANWHILE: &str = "CHANGED_MEANWHILE";
 pub const NOT_MERGED: &str = "NOT_MERGED";
 /// The group's folder has no such directory.
 pub const NO_SUCH_DIRECTORY: &str = "NO_SUCH_DIRECTORY";
+/// The files do not fit on the disk.
+pub const NO_ROOM: &str = "NO_ROOM";
 /// The path is ignored on this device.
 pub const PATH_IGNORED: &str = "PATH_IGNORED";
 /// There is no such event, path or device in the ledger.

@@ -1,5 +1,7 @@
 //! Selective sync on a device with little disk space.
 
+mod on_demand;
+
 use std::fs;
 
 use anyhow::{Result, ensure};

@@ -17,12 +17,12 @@ use p2p_sync_sim::world::{Moment, Observer, World};
 const NEVER_PRODUCED: &str = "
     Command::AutomateVoters Command::Leave Command::Pair Command::Purge Command::RenewRecovery Command::ResetLedger
     Command::ResolveJoin Command::RestoreChanges Command::RestoreDeletions Command::ReviewPurges Command::Why
-    Fact::Abandoned Fact::FolderLost Fact::GitTracked Fact::KeptBack Fact::KeyLost Fact::NoPeersForRebuild Fact::OwnLog
-    Fact::Reconfigured Fact::StoreLost Fact::TicketRefused Fact::UtcOffset
+    Fact::Abandoned Fact::FolderLost Fact::GitTracked Fact::KeptBack Fact::KeptByMembers Fact::KeyLost
+    Fact::NoPeersForRebuild Fact::OwnLog Fact::Reconfigured Fact::StoreLost Fact::TicketRefused Fact::UtcOffset
     FolderCommand::AcceptDamage FolderCommand::DecideHeld FolderCommand::Flush FolderCommand::Override
     FolderCommand::PauseUntil FolderCommand::Withdraw
-    Input::Compare Input::DropMovedPatterns Input::FetchFirst Input::FormerExclusions Input::MergeCancelled Input::MovedOut
-    Input::OptIn Input::Parts Input::Purged Input::ScanFailed Input::Summary Input::VaultErased Input::WaivePattern
+    Input::Compare Input::DropMovedPatterns Input::FormerExclusions Input::HasRoom Input::MergeCancelled Input::MovedOut
+    Input::Parts Input::Purged Input::ScanFailed Input::Summary Input::VaultErased Input::WaivePattern
 ";
 
 /// The number of seeds of each kind.
@@ -120,7 +120,7 @@ fn the_inputs_that_no_random_schedule_produces_are_listed() {
         for plan in kinds
             .iter()
             .map(|draw| draw.plan(seed))
-            .chain([Plan::intent(seed)])
+            .chain([Plan::partial(seed)])
         {
             let mut world = World::with_plan(plan, Sink::Drop, vec![Box::new(Recorder(seen.clone()))]);
             // Other tests judge the outcome.

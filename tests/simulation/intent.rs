@@ -28,6 +28,11 @@ fn intent_schedules_hold_all_invariants() {
 }
 
 #[test]
+fn partial_schedules_hold_all_invariants() {
+    check_seeds("--partial", Plan::partial, |_| {});
+}
+
+#[test]
 fn privacy_schedules_hold_all_invariants() {
     let mut exercised = BTreeSet::new();
     check_seeds("--privacy", Plan::privacy, |world| {

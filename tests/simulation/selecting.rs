@@ -1,6 +1,7 @@
 //! Selective sync, anchored ignore patterns and local-only files, each under several timings.
 
 mod last_copies;
+mod on_demand;
 mod opt_in;
 mod withholding;
 

@@ -21,7 +21,7 @@ const GROUPS: &[(&str, &str)] = &[
         "pause resume fetch rescan exclude include choose ignore limit",
     ),
     ("Back up", "vault"),
-    ("Read files on demand", "mount cat"),
+    ("Use files on demand", "ls mount cat"),
     (
         "Monitor and troubleshoot",
         "doctor progress why watch wait scrub journal ledger",

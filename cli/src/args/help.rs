@@ -28,10 +28,23 @@ unless a connected device has the same version of every synced file. Files
 that exist only on this device are kept.
 
 Files that others add to an excluded directory are not downloaded. Files that
-you add or delete there still sync; exclude it again to free their space.
+you fetch, add or delete there still sync; exclude them to free their space.
 
-Example:
-  syncctl exclude photos/2019 videos";
+Examples:
+  syncctl exclude photos/2019 videos
+  syncctl exclude .              # keep nothing, and fetch files on demand";
+
+pub(super) const LS: &str = "\
+Places:
+  pinned     synced, and never removed to free space
+  here       excluded but present; [folder] cache may remove it
+  partly     a directory of which only some files are here
+  elsewhere  not on this device; `syncctl fetch` downloads it
+
+Examples:
+  syncctl ls Clients
+  syncctl ls --deleted
+  syncctl ls -R --json | jq -r '.entries[] | select(.place == \"here\").path'";
 
 pub(super) const OPEN: &str = "\
 The daemon serves the web UI on 127.0.0.1 while it is in use. The link works
@@ -261,6 +274,9 @@ To unmount a folder's disk, use `syncctl folder eject`.";
 pub(super) const FETCH: &str = "\
 Other large downloads wait until PATH has arrived. The exit code is 1 if it
 cannot be downloaded now, e.g. because no connected device has it.
+
+An excluded PATH stays until `syncctl exclude` or [folder] cache removes it.
+The exclusions inside a directory that is synced are skipped.
 
 Examples:
   syncctl fetch talk.pdf && xdg-open talk.pdf

@@ -39,3 +39,16 @@ pub(crate) struct CatArgs {
     #[arg(long, value_name = "BYTES")]
     pub(crate) length: Option<u64>,
 }
+
+#[derive(Debug, Args)]
+pub(crate) struct LsArgs {
+    /// A directory or file [default: the current directory]
+    #[arg(value_hint = ValueHint::AnyPath)]
+    pub(crate) path: Option<OsString>,
+    /// List everything below the directory
+    #[arg(short = 'R', long)]
+    pub(crate) recursive: bool,
+    /// List the deleted files that can be restored, newest first
+    #[arg(long, conflicts_with = "recursive")]
+    pub(crate) deleted: bool,
+}

@@ -8,12 +8,13 @@ use p2p_sync_proto::{reason, v1};
 use serde::Serialize;
 
 use crate::args::ChooseCommand;
-use crate::client::{CALL_TIMEOUT, Channel, Daemon, MAX_RESPONSE, place, queries, time_is_up};
+use crate::client::{Daemon, MAX_RESPONSE, place, queries, time_is_up};
 use crate::exit::{Exit, Failure, Stop};
-use crate::text::layout::table;
 use crate::text::program::SYNCCTL;
 use crate::text::{JsonPath, counted, escape, prose, shell, size};
 use crate::ui::Ui;
+use crate::ui::confirm::may_ask;
+use crate::workflows::part::{self, held, parts, render_list};
 
 /// Paths of one kind that people are shown.
 const SHOWN: usize = 10;
@@ -27,6 +28,7 @@ struct SelectionJson {
     loose_files: u64,
     loose_bytes: u64,
     free_bytes: Option<u64>,
+    cache_bytes: Option<u64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -92,7 +94,7 @@ async fn list(daemon: &Daemon, ui: &mut Ui<'_>, path: Option<OsString>) -> Resul
         Some(path) => place::of(daemon, &path).await?,
         None => Vec::new(),
     };
-    let listed = parts(daemon, path.clone()).await?;
+    let listed = parts(daemon, path.clone()).await.map_err(advise)?;
     let json = SelectionJson {
         schema: "p2psync.choose/1",
         path: JsonPath::new(&path),
@@ -100,47 +102,9 @@ async fn list(daemon: &Daemon, ui: &mut Ui<'_>, path: Option<OsString>) -> Resul
         loose_files: listed.loose_files,
         loose_bytes: listed.loose_bytes,
         free_bytes: listed.free_bytes,
+        cache_bytes: listed.cache_bytes,
     };
     ui.answer(&json, || render_list(&listed))
-}
-
-async fn parts(daemon: &Daemon, path: Vec<u8>) -> Result<v1::ListPartsResponse, Failure> {
-    let call = async |channel: Channel| {
-        ChooseServiceClient::new(channel)
-            .max_decoding_message_size(MAX_RESPONSE)
-            .list_parts(v1::ListPartsRequest { path })
-            .await
-    };
-    daemon.call_on(CALL_TIMEOUT, call).await.map_err(advise)
-}
-
-fn render_list(listed: &v1::ListPartsResponse) -> String {
-    let mut rows = vec![
-        ["DIRECTORY", "SIZE", "FILES", "SYNCED"]
-            .map(str::to_owned)
-            .to_vec(),
-    ];
-    rows.extend(listed.parts.iter().map(|part| {
-        vec![
-            format!("{}/", escape(&part.path)),
-            size(part.bytes),
-            part.files.to_string(),
-            held(part.held()).to_owned(),
-        ]
-    }));
-    if listed.loose_files > 0 {
-        rows.push(vec![
-            "(other files)".to_owned(),
-            size(listed.loose_bytes),
-            listed.loose_files.to_string(),
-            String::new(),
-        ]);
-    }
-    let mut text = table(&rows);
-    if let Some(free) = listed.free_bytes {
-        text.push_str(&format!("Free disk space: {}\n", size(free)));
-    }
-    text
 }
 
 async fn without(daemon: &Daemon, ui: &mut Ui<'_>, typed: Vec<OsString>) -> Result<(), Stop> {
@@ -256,17 +220,14 @@ fn obstacles(last: &v1::LeaveOutResponse) -> Vec<String> {
 
 async fn with(daemon: &Daemon, ui: &mut Ui<'_>, typed: Vec<OsString>) -> Result<(), Stop> {
     let paths = read(daemon, &typed).await?;
-    let whole = matches!(&paths[..], [path] if path.is_empty());
-    let taken = if whole && queries::set_opt_in(daemon, false).await? {
-        whole_folder(daemon).await?
-    } else {
-        let call = async |channel: Channel| {
-            ChooseServiceClient::new(channel)
-                .max_decoding_message_size(MAX_RESPONSE)
-                .take_in(v1::TakeInRequest { paths })
-                .await
-        };
-        daemon.call_on(CALL_TIMEOUT, call).await.map_err(advise)?
+    let taken = match (take_in(daemon, &paths).await, &paths[..]) {
+        (Err(failure), [dir]) if failure.reason == reason::NO_ROOM && may_ask(ui) && !ui.json => {
+            return match part::offer(daemon, ui, dir, &failure.message).await? {
+                0 => Err(failure.into()),
+                _ => Ok(()),
+            };
+        }
+        (taken, _) => taken?,
     };
     let json = WithJson {
         schema: "p2psync.choose_with/1",
@@ -276,6 +237,13 @@ async fn with(daemon: &Daemon, ui: &mut Ui<'_>, typed: Vec<OsString>) -> Result<
         still_out: taken.still_out.iter().map(|path| JsonPath::new(path)).collect(),
     };
     ui.answer(&json, || render_with(&taken))
+}
+
+async fn take_in(daemon: &Daemon, paths: &[Vec<u8>]) -> Result<v1::TakeInResponse, Failure> {
+    if matches!(paths, [path] if path.is_empty()) && queries::set_opt_in(daemon, false).await? {
+        return whole_folder(daemon).await;
+    }
+    part::include(daemon, paths.to_vec()).await.map_err(advise)
 }
 
 /// Adds up what is included once opt-in mode has ended.
@@ -323,7 +291,7 @@ async fn read(daemon: &Daemon, typed: &[OsString]) -> Result<Vec<Vec<u8>>, Stop>
 
 fn advise(failure: Failure) -> Failure {
     match failure.reason.as_str() {
-        reason::NO_SUCH_DIRECTORY => failure.hint(format!("list directories: {SYNCCTL} choose")),
+        reason::NO_SUCH_DIRECTORY => failure.hint(format!("list the folder: {SYNCCTL} ls")),
         reason::PATH_IGNORED => failure
             .hint(format!("see what is excluded: {SYNCCTL} choose"))
             .hint(format!("see what is ignored: {SYNCCTL} ignore list")),
@@ -351,45 +319,9 @@ impl From<&v1::LeaveObstacle> for ObstacleJson {
     }
 }
 
-const fn held(held: PartHeld) -> &'static str {
-    match held {
-        PartHeld::Unspecified => "unknown",
-        PartHeld::Yes => "yes",
-        PartHeld::Partly => "partly",
-        PartHeld::No => "no",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_tree_is_one_line_for_each_directory() {
-        let part = |path: &str, bytes, held: PartHeld| v1::FolderPart {
-            path: path.into(),
-            files: 3,
-            bytes,
-            held: held.into(),
-        };
-        let listed = v1::ListPartsResponse {
-            parts: vec![
-                part("photos", 2048, PartHeld::Partly),
-                part("a\nb", 0, PartHeld::No),
-            ],
-            loose_files: 1,
-            loose_bytes: 1024,
-            free_bytes: Some(4096),
-        };
-        assert_eq!(
-            render_list(&listed),
-            "DIRECTORY      SIZE     FILES  SYNCED\n\
-             photos/        2.0 KiB  3      partly\n\
-             a\\x0ab/        0 B      3      no\n\
-             (other files)  1.0 KiB  1\n\
-             Free disk space: 4.0 KiB\n"
-        );
-    }
 
     #[test]
     fn what_is_in_the_way_is_told_once_for_each_reason() {

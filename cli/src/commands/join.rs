@@ -9,7 +9,7 @@ use crate::client::Daemon;
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
-use crate::workflows::joining;
+use crate::workflows::{joining, lan, part};
 
 /// Returns the choice that the flags make; clap lets at most one through.
 fn choice(keep_both: bool, prefer_group: bool) -> v1::JoinChoice {
@@ -50,10 +50,16 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: JoinArgs) -> Res
     if let Some(ticket) = ticket.as_deref().filter(|_| !args.dry_run) {
         joining::confirm_sharing(daemon, ui, ticket).await?;
     }
+    let is_joining = !args.dry_run && ticket.as_deref().is_some_and(|it| lan::lan_name(it) != Some(""));
     if args.exclude_all {
-        return joining::excluding_all(daemon, ui, ticket.unwrap_or_default(), choice, false).await;
+        joining::excluding_all(daemon, ui, ticket.unwrap_or_default(), choice, false).await?;
+    } else {
+        joining::redeem(daemon, ui, ticket, choice, args.dry_run, false).await?;
     }
-    joining::redeem(daemon, ui, ticket, choice, args.dry_run, false).await
+    if is_joining {
+        part::check_join(daemon, ui).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

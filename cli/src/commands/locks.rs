@@ -7,8 +7,9 @@ use std::ffi::{OsStr, OsString};
 use std::time::{Duration, SystemTime};
 
 use p2p_sync_platform::ext::OsStrExt as _;
-use p2p_sync_proto::reason::{BEHIND, NO_QUORUM};
+use p2p_sync_proto::reason::{BEHIND, NO_QUORUM, NO_SUCH_DIRECTORY};
 use p2p_sync_proto::v1;
+use p2p_sync_proto::v1::choose_service_client::ChooseServiceClient;
 use serde::Serialize;
 
 use crate::args::{LockArgs, UnlockArgs};
@@ -20,6 +21,7 @@ use crate::text::{escape, prose, when};
 use crate::ui::{Ui, confirm};
 use crate::view::lock::{self, OneJson, one, since, what};
 use crate::view::{DeviceJson, device_text};
+use crate::workflows::download::download;
 
 /// What the daemon may take beside the waiting: it has the newest version first, or publishes the last change.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
@@ -112,8 +114,51 @@ async fn acquire(
         note: wanted.note.clone(),
         wait: wanted.wait.try_into().ok(),
     };
-    let call = async |channel: Channel| Locks::new(channel).acquire_lock(request).await;
-    daemon.call_on(LOCK_TIMEOUT + wanted.wait, call).await
+    request_lock(daemon, request, &wanted.path, wanted.wait).await
+}
+
+/// Requests a lock. The daemon waits only briefly for the file, so a longer download of an absent one is waited for here.
+async fn request_lock(
+    daemon: &Daemon,
+    request: v1::AcquireLockRequest,
+    typed: &OsString,
+    wait: Duration,
+) -> Result<v1::AcquireLockResponse, Failure> {
+    let call = async |channel: Channel| Locks::new(channel).acquire_lock(request.clone()).await;
+    let result = daemon.call_on(LOCK_TIMEOUT + wait, &call).await;
+    let is_behind = result.as_ref().is_err_and(|failure| failure.reason == BEHIND);
+    let Some(file) = request.path.as_ref().filter(|it| is_behind && !it.directory) else {
+        return result;
+    };
+    if !is_absent(daemon, &file.path).await? {
+        return result;
+    }
+    download(daemon, &file.path, typed, false).await?;
+    daemon.call_on(LOCK_TIMEOUT + wait, &call).await
+}
+
+/// Returns whether the group has a file at a path, and this device does not.
+async fn is_absent(daemon: &Daemon, path: &[u8]) -> Result<bool, Failure> {
+    let request = v1::ListFilesRequest {
+        path: path.to_vec(),
+        recursive: false,
+    };
+    let call = async |channel: Channel| {
+        let mut pages = ChooseServiceClient::new(channel)
+            .list_files(request)
+            .await?
+            .into_inner();
+        let first = pages
+            .message()
+            .await?
+            .and_then(|page| page.files.into_iter().next());
+        let is_absent = first.is_some_and(|it| it.path == path && it.place() == v1::Place::Elsewhere);
+        Ok(tonic::Response::new(is_absent))
+    };
+    match daemon.call_on(CALL_TIMEOUT, call).await {
+        Err(failure) if failure.reason == NO_SUCH_DIRECTORY => Ok(false),
+        result => result,
+    }
 }
 
 /// Offers to wait for offline voters, unless a script may be running the command.

@@ -15,7 +15,7 @@ use crate::text::program::{self, SYNCCTL};
 use crate::ui::Ui;
 use crate::ui::confirm::{confirm, may_ask};
 use crate::view::join::show;
-use crate::workflows::{folders, lan};
+use crate::workflows::{folders, lan, part};
 
 /// A join dials every address of the ticket and gets the group's history; the daemon itself gives up after 120 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(130);
@@ -159,7 +159,7 @@ pub(crate) async fn join_at(
     let daemon = &daemon.in_folder(&folder.name);
     program::select(Some(folder.name.clone()));
     let confirmed = confirm_sharing(daemon, ui, &ticket).await;
-    let is_declined = confirmed.is_err();
+    let (is_declined, is_listing) = (confirmed.is_err(), lan::lan_name(&ticket) == Some(""));
     let joined = match confirmed {
         Ok(()) if exclude_all => excluding_all(daemon, ui, ticket, choice, is_added).await,
         Ok(()) => redeem(daemon, ui, Some(ticket), choice, false, is_added).await,
@@ -170,5 +170,8 @@ pub(crate) async fn join_at(
         program::select(None);
         folders::remove(daemon, folder.name).await?;
     }
-    joined
+    match joined {
+        Ok(()) if !is_listing => part::check_join(daemon, ui).await,
+        other => other,
+    }
 }

@@ -57,6 +57,7 @@ macro_rules! clients {
 clients! {
     availability: availability_service_client::AvailabilityServiceClient,
     choose: choose_service_client::ChooseServiceClient,
+    selection: selection_service_client::SelectionServiceClient,
     conflict: conflict_service_client::ConflictServiceClient,
     control: control_service_client::ControlServiceClient,
     device_pause: device_pause_service_client::DevicePauseServiceClient,

@@ -24,6 +24,9 @@ pub trait Files: Debug + Send + Sync {
     /// Lists the children of a directory that may not be on this device.
     async fn list_missing(&self, dir: Option<RelPath>) -> Result<Vec<Listed>, Status>;
 
+    /// Returns the place of each path, which is given with whether it is a directory. Ignored and unknown ones have none.
+    async fn places(&self, paths: Vec<(RelPath, bool)>) -> Result<Vec<v1::Place>, Status>;
+
     /// Lists up to [`MAX_MATCHES`] paths below a directory.
     async fn search(&self, dir: Option<RelPath>, filter: NameFilter) -> Result<Vec<Listed>, Status>;
 

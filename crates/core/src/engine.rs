@@ -48,6 +48,7 @@ pub use folder::local_only::LOCAL_ONLY;
 pub use folder::mass::report::{MassReport, RestorePreview};
 pub use folder::publish::lost::LostChanges;
 pub use folder::revived::RevivedDir;
+pub use folder::selection::rules::SelectionRules;
 pub use folder::unaccepted::QUARANTINE_HELD;
 pub use folder::unpublished::gap::GAP;
 pub use folder::work::explain::NO_SOURCE;

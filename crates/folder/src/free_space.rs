@@ -143,6 +143,13 @@ impl SharedReserve {
         })
     }
 
+    /// Returns the bytes that downloads may use now on the file system of an open file; `None` if only the file system can tell.
+    #[must_use]
+    pub fn room(&self, on: impl AsFd) -> Option<u64> {
+        let (reserve, (total, free)) = (self.get(), size_of(on)?);
+        (reserve != Reserve::Bytes(0)).then(|| free.saturating_sub(reserve.of(total)))
+    }
+
     /// Sets the waker for each new shortage. It must not use the reserve.
     pub fn wake_on_need(&self, waker: Waker) {
         self.write().waker = Some(waker);

@@ -53,8 +53,8 @@ pub mod process {
     //! This process, its children, and other processes.
     pub use crate::sys::process::{
         FILE_TOO_LARGE_SIGNAL, Process, deleted_current_dir, host_name, is_hangup_ignored, is_open_elsewhere,
-        kill_group, name_of, open_file_below, open_files_of, open_for_writing, set_thread_priority,
-        set_umask, unshare_umask, wait_for_exit,
+        kill_group, name_of, open_below, open_file_below, open_files_of, open_for_writing,
+        set_thread_priority, set_umask, unshare_umask, wait_for_exit,
     };
 }
 

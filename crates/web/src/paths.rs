@@ -14,6 +14,7 @@ pub(crate) const SETTINGS: &str = "/settings";
 pub(crate) const REVERTED: &str = "/reverted";
 pub(crate) const BACKLOG: &str = "/backlog";
 pub(crate) const FETCH: &str = "/fetch";
+pub(crate) const TAKE_PART: &str = "/take-part";
 pub(crate) const DASHBOARD: &str = "/folders";
 pub(crate) const DEVICE: &str = "/this-device";
 pub(crate) const REWIND: &str = "/rewind";

@@ -115,6 +115,14 @@ settings! {
         .example(r#""1GiB""#).open_if(|it| it.min_free == Reserve::Default)
         .form(Disk, Input::Quantity(Quantity::DISK_SPACE.optional().zero("0")), "Disk space to keep free",
             "Downloads wait below it. Empty means 1% of the disk, at most 1 GiB.");
+    /// Disk space for excluded files that were fetched or saved here: a size ("10GiB")
+    /// or "off". Beyond it, the least recently used ones are removed once a member has
+    /// verified its copy. Default: half of the disk space that was free when this
+    /// device took only a part of the folder, otherwise "off".
+    "folder.cache" => cache: CacheLimit = CacheLimit::Default, CACHE, Folder.reloads()
+        .example(r#""10GiB""#).open_if(|it| it.cache == CacheLimit::Default)
+        .form(Disk, Input::Quantity(Quantity::SIZE.optional().zero("off")), "Space for files on demand",
+            "The least recently used excluded files are removed beyond it. 0 removes none. Empty keeps the size that Selective sync shows.");
     /// Ask before syncing a mass deletion (over 100 entries and over half the folder)
     /// that happened while the daemon was stopped or the disk was missing, before
     /// syncing a deletion during the first sync, and before applying a mass deletion

@@ -1,8 +1,10 @@
 //! Selective sync RPCs.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime};
 
 use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_core::tree::Node;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::v1::choose_service_server::ChooseService;
 use p2p_sync_proto::v1::selection_service_server::SelectionService;
@@ -13,8 +15,9 @@ use super::client::{LoopClient, REPLY_TIMEOUT, within};
 use super::service::Rpcs;
 use super::status::{bad_argument, with_message};
 use super::{convert, history};
-use crate::sync::api::ControlError;
-use crate::sync::api::selection::{Held, LeaveStep, Part};
+use crate::sync::api::files::{Deleted, Listed};
+use crate::sync::api::selection::{Held, LeaveStep, Part, Place, Placed};
+use crate::sync::api::{ControlError, StatusSnapshot};
 
 /// Directories that one call may name.
 const MAX_DIRS: usize = 100;
@@ -22,6 +25,34 @@ const MAX_DIRS: usize = 100;
 #[tonic::async_trait]
 impl ChooseService for Rpcs {
     type LeaveOutStream = history::Reply<v1::LeaveOutResponse>;
+    type ListFilesStream = history::Reply<v1::ListFilesResponse>;
+    type ListDeletedStream = history::Reply<v1::ListDeletedResponse>;
+
+    async fn list_files(
+        &self,
+        request: Request<v1::ListFilesRequest>,
+    ) -> Result<Response<Self::ListFilesStream>, Status> {
+        let v1::ListFilesRequest { path, recursive } = request.into_inner();
+        let (pages, inbox) = mpsc::channel(history::STREAM_QUEUE);
+        (self.client.history()?.listings).list(convert::rel_path(path)?, recursive, pages);
+        let page = |page: Vec<Placed>| v1::ListFilesResponse {
+            files: page.into_iter().map(listed_file).collect(),
+        };
+        Ok(Response::new(history::stream(inbox, page)))
+    }
+
+    async fn list_deleted(
+        &self,
+        request: Request<v1::ListDeletedRequest>,
+    ) -> Result<Response<Self::ListDeletedStream>, Status> {
+        let dir = convert::rel_path(request.into_inner().path)?;
+        let ((pages, inbox), names) = (mpsc::channel(history::STREAM_QUEUE), self.client.status().clone());
+        self.client.history()?.listings.list_deleted(dir, pages);
+        let page = move |page: Vec<Deleted>| v1::ListDeletedResponse {
+            files: page.into_iter().map(|it| deleted_file(it, &names)).collect(),
+        };
+        Ok(Response::new(history::stream(inbox, page)))
+    }
 
     async fn list_parts(
         &self,
@@ -37,6 +68,7 @@ impl ChooseService for Rpcs {
             loose_files: parts.loose.files,
             loose_bytes: parts.loose.bytes,
             free_bytes: parts.free,
+            cache_bytes: parts.cache,
         }))
     }
 
@@ -58,7 +90,10 @@ impl ChooseService for Rpcs {
         &self,
         request: Request<v1::LeaveOutRequest>,
     ) -> Result<Response<Self::LeaveOutStream>, Status> {
-        let dirs = dirs(request.into_inner().paths)?;
+        let dirs = match request.into_inner().paths {
+            paths if matches!(&paths[..], [path] if path.is_empty()) => Vec::new(),
+            paths => dirs(paths)?,
+        };
         let (steps, inbox) = mpsc::channel(history::STREAM_QUEUE);
         self.client.history()?.selection.leave_out(dirs, steps);
         Ok(Response::new(history::stream(inbox, step)))
@@ -80,6 +115,12 @@ impl ChooseService for Rpcs {
             Err(ref error @ ControlError::LeftOutAbove { ref above, .. }) => {
                 return Err(with_message(error, format!("{error}; include {above} instead")));
             }
+            Err(ref error @ ControlError::NoRoom { .. }) => {
+                return Err(with_message(
+                    error,
+                    format!("{error}. Include only some of its subdirectories"),
+                ));
+            }
             taken => taken?,
         };
         Ok(Response::new(v1::TakeInResponse {
@@ -100,20 +141,67 @@ impl SelectionService for SelectionRpcs {
         request: Request<v1::SetOptInRequest>,
     ) -> Result<Response<v1::SetOptInResponse>, Status> {
         let is_opt_in = request.into_inner().opt_in;
-        let changed = self.0.handle.set_opt_in(is_opt_in).await?;
+        let changed = match is_opt_in {
+            true => self.0.handle.selection().set_opt_in(true).await?,
+            false => self.0.history()?.selection.take_all().await?,
+        };
         Ok(Response::new(v1::SetOptInResponse { changed }))
     }
 }
 
 fn dirs(paths: Vec<Vec<u8>>) -> Result<Vec<RelPath>, Status> {
     if paths.is_empty() || paths.len() > MAX_DIRS {
-        let text = format!("Specify 1 to {MAX_DIRS} directories");
+        let text = format!("Specify 1 to {MAX_DIRS} paths");
         return Err(bad_argument(text));
     }
     let dirs: BTreeSet<RelPath> = paths.into_iter().map(history::path).collect::<Result<_, _>>()?;
     // What lies in another one goes and comes with it.
     let is_in_other = |dir: &&RelPath| dir.ancestors().any(|above| dirs.contains(&above));
     Ok(dirs.iter().filter(|dir| !is_in_other(dir)).cloned().collect())
+}
+
+impl From<Place> for v1::Place {
+    fn from(place: Place) -> Self {
+        match place {
+            Place::Pinned => Self::Pinned,
+            Place::Here => Self::Here,
+            Place::Partly => Self::Partly,
+            Place::Elsewhere => Self::Elsewhere,
+        }
+    }
+}
+
+fn listed_file(Placed { listed, bytes, place }: Placed) -> v1::ListedFile {
+    let kind = match listed.entry.as_ref().map(|entry| &entry.node) {
+        None | Some(Node::Dir) => v1::VersionKind::Directory,
+        Some(Node::File { .. }) => v1::VersionKind::File,
+        Some(Node::Link { .. }) => v1::VersionKind::Link,
+    };
+    v1::ListedFile {
+        path: listed.path.as_bytes().to_vec(),
+        kind: kind.into(),
+        bytes,
+        mtime_ns: listed.entry.map_or(0, |entry| entry.mtime_ns),
+        place: v1::Place::from(place).into(),
+    }
+}
+
+fn deleted_file(deleted: Deleted, names: &StatusSnapshot) -> v1::DeletedFile {
+    let Deleted { path, entry, .. } = deleted;
+    let file = Placed {
+        bytes: (!entry.node.is_dir()).then(|| entry.node.size()),
+        place: Place::Elsewhere,
+        listed: Listed {
+            path,
+            entry: Some(entry),
+        },
+    };
+    v1::DeletedFile {
+        file: Some(listed_file(file)),
+        by: history::author(deleted.by, names).0,
+        time: (SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(deleted.began_ms))).map(Into::into),
+        version: deleted.version,
+    }
 }
 
 fn part(part: Part) -> v1::FolderPart {

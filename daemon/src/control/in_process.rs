@@ -28,6 +28,14 @@ impl Files for Rpcs {
         Ok(self.client.history()?.tree.missing(dir).await?)
     }
 
+    async fn places(&self, paths: Vec<(RelPath, bool)>) -> Result<Vec<v1::Place>, Status> {
+        let places = self.client.history()?.listings.places(paths).await?;
+        Ok(places
+            .into_iter()
+            .map(|it| it.map(Into::into).unwrap_or_default())
+            .collect())
+    }
+
     async fn search(&self, dir: Option<RelPath>, filter: NameFilter) -> Result<Vec<Listed>, Status> {
         Ok(self.client.history()?.tree.search(dir, filter).await?)
     }

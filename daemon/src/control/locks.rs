@@ -166,8 +166,13 @@ impl LockClient {
                 .filter(|wait| *wait <= MAX_WAIT)
                 .ok_or_else(|| bad_argument("Cannot wait longer than 24 hours for a lock"))?,
         };
+        let resource = resource(request.path)?;
+        if let Some(history) = self.0.history().ok().filter(|_| !resource.is_subtree()) {
+            // The engine downloads an excluded file before it grants the lock.
+            history.selection.make_room_for(resource.path().clone()).await?;
+        }
         let command = LockCommand::Acquire {
-            resource: resource(request.path)?,
+            resource,
             until_ms: request.until.map(millis).transpose()?,
             note: request.note,
             wait,

@@ -337,6 +337,13 @@ impl ControlService for Rpcs {
         let v1::ConfirmDeletesRequest { restore, device } = request.into_inner();
         match self.undo.questioned_device(&device).await? {
             Some(device) => {
+                if restore {
+                    self.client
+                        .history()?
+                        .rewinder
+                        .spare_downloads(device, None)
+                        .await?;
+                }
                 self.client
                     .ask(self.client.handle.review_changes(device, restore))
                     .await?;

@@ -36,7 +36,10 @@ pub(super) fn with_message(error: &ControlError, message: impl Into<String>) -> 
         ControlError::CopyMissing { .. } => (Code::FailedPrecondition, reason::BYTES_NOT_AT_HAND),
         ControlError::NotChanged { .. } => (Code::Internal, reason::IO),
         ControlError::NotMerged { .. } => (Code::FailedPrecondition, reason::NOT_MERGED),
-        ControlError::NoDirectory { .. } => (Code::NotFound, reason::NO_SUCH_DIRECTORY),
+        ControlError::NoRoom { .. } => (Code::FailedPrecondition, reason::NO_ROOM),
+        ControlError::NoDirectory { .. } | ControlError::NoEntry(_) => {
+            (Code::NotFound, reason::NO_SUCH_DIRECTORY)
+        }
         ControlError::TooMany { .. } => (Code::InvalidArgument, reason::INVALID_ARGUMENT),
         ControlError::NotIgnored { .. } => (Code::FailedPrecondition, reason::BAD_PATH),
         ControlError::LeftOutAbove { .. } => (Code::FailedPrecondition, reason::PATH_IGNORED),

@@ -49,10 +49,9 @@ impl TransferService for Rpcs {
             let refusal = bad_argument("Name a file or directory inside the folder");
             return Err(suggest(refusal, [here("to wait for all", "wait --for in-sync")]));
         };
-        let state = self.client.handle.fetch_first(path).await?;
+        let state = self.client.history()?.selection.fetch(path).await?;
         let (state, remaining) = match state {
             FetchState::Known(remaining) => (v1::FetchState::Synced, remaining),
-            FetchState::Excluded => (v1::FetchState::Excluded, Remaining::default()),
             FetchState::Ignored => (v1::FetchState::Ignored, Remaining::default()),
             FetchState::Paused => (v1::FetchState::Paused, Remaining::default()),
             FetchState::Unknown => (v1::FetchState::Unknown, Remaining::default()),

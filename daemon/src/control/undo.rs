@@ -180,6 +180,9 @@ impl UndoRpcs {
                 "Only a published mass change can be restored in part; name its device as the status does",
             ));
         }
+        if let Some(device) = device.filter(|_| !dry_run) {
+            self.0.history()?.rewinder.spare_downloads(device, listed).await?;
+        }
         let target = device.map(|device| UndoTarget {
             device,
             listed,

@@ -32,7 +32,7 @@ use crate::sync::event_loop::{
 };
 use crate::sync::health::Health;
 use crate::sync::history::git::committed::Committed;
-use crate::sync::history::{AncestorCache, History, Mergers, Source, ancestors};
+use crate::sync::history::{AncestorCache, History, Mergers, Source, ancestors, cache};
 use crate::sync::ledger::Ledger;
 use crate::sync::samba::Samba;
 use crate::sync::tasks::install::{self, DiskCommand, DiskEvent};
@@ -274,6 +274,10 @@ impl<'a> Wiring<'a> {
                 notifications,
             ));
         }
+        tokio::spawn(cache::keep_trimmed(
+            Arc::downgrade(&history),
+            self.ends.handle.status.clone(),
+        ));
         let storage = Storage {
             history,
             versions,

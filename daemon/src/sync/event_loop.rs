@@ -32,6 +32,7 @@ mod refreshing;
 mod repositories;
 mod requests;
 mod rewinding;
+mod room;
 mod rules;
 mod saves;
 mod scrubbing;
@@ -277,10 +278,7 @@ impl EventLoop {
                     continue;
                 }
                 _ = status.tick(), if stale_status => {
-                    self.redeem_ticket()?;
-                    stale_status = self.repositories.check(&self.engine, &self.services);
-                    self.publish_status();
-                    stale_status |= saves::check(self)?;
+                    stale_status = status::tick(self)?;
                     continue;
                 }
                 Some(request) = channels.requests.recv() => self.request(request)?,

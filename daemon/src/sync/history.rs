@@ -8,6 +8,7 @@
 pub(crate) mod ancestors;
 mod availability;
 mod browsing;
+pub(crate) mod cache;
 pub(crate) mod choice;
 mod conflicts;
 mod events;
@@ -15,6 +16,7 @@ mod file_actions;
 pub(crate) mod git;
 pub(crate) mod group_rules;
 mod inventory;
+mod listing;
 mod lookup;
 mod merge_program;
 mod merging;
@@ -41,6 +43,7 @@ use self::git::GitRepair;
 use self::group_rules::GroupRules;
 use self::inventory::Inventory;
 pub(crate) use self::inventory::installed_size;
+use self::listing::Listings;
 pub(crate) use self::merge_program::Mergers;
 use self::merging::Merges;
 use self::quarantine::Quarantine;
@@ -66,6 +69,7 @@ pub(crate) struct History {
     pub(crate) quarantine: Quarantine,
     pub(crate) rewinder: Rewinder,
     pub(crate) selection: SelectiveSync,
+    pub(crate) listings: Listings,
     pub(crate) git: GitRepair,
     pub(crate) group_rules: GroupRules,
 }
@@ -103,6 +107,10 @@ impl History {
                 writer,
             },
             selection: SelectiveSync::new(source()),
+            listings: Listings {
+                source: source(),
+                availability: availability.clone(),
+            },
             git: GitRepair { source: source() },
             group_rules: GroupRules { source: source() },
             tree,

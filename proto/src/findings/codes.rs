@@ -199,6 +199,10 @@ codes! {
     /// The file system does not report remote changes, so scans find them.
     FOLDER_SHARED: RECOMMENDATION,
     FOLDER_STARTING: STATE => [here("connect a member, or join a group", "join TICKET")],
+    /// The folder that this device has joined does not fit on its disk, so nothing is downloaded. Free space, or [take a
+    /// part](nas-and-laptops.md#joining).
+    FOLDER_TOO_LARGE: BLOCKING.button("/directories", "Choose a part")
+        => [here("To keep only a directory here", "include DIR"), here("To download files on demand", "exclude .")],
     /// Two devices changed one git ref. Merge the [conflict ref](programs.md#git), then delete it.
     GIT_DIVERGED: PROBLEM,
     /// A repository lacks objects or cannot be repaired here. Install `git`, connect the other devices, and run `git fsck`.

@@ -218,8 +218,8 @@ fn each_file_shows_its_state_even_if_it_is_not_on_this_device() -> Result<()> {
     group[0].ctl_ok(["lock", "plan.txt"])?;
     wait_for_state(&browser, "/files", "plan.txt", "locked by")?;
     group[1].ctl_ok(["choose", "without", "far"])?;
-    wait_for_state(&browser, "/files", "far/", "Excluded")?;
-    wait_for_state(&browser, "/files?path=far", "away.txt", "Excluded")?;
+    wait_for_state(&browser, "/files", "far/", "Elsewhere")?;
+    wait_for_state(&browser, "/files?path=far", "away.txt", "Elsewhere")?;
     wait_for_state(&browser, "/files?q=away", "far/away.txt", "12 B")?;
     group[1].ctl_ok(["ignore", "add", "*.own"])?;
     group[1].write("mine.own", "mine")?;

@@ -29,7 +29,7 @@ impl Rig {
     }
 
     fn included(&mut self) -> Vec<String> {
-        let dirs = self.engine(LAPTOP).included_dirs().unwrap();
+        let dirs = self.engine(LAPTOP).selection().included();
         dirs.iter().map(ToString::to_string).collect()
     }
 }

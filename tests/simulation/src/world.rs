@@ -15,6 +15,7 @@ mod locks;
 pub(super) mod merging;
 mod modes;
 mod moves;
+pub(super) mod on_demand;
 mod own_saves;
 mod pairing;
 mod rewinding;
@@ -329,8 +330,10 @@ impl World {
         if has_held_move {
             self.scrub_everything()?;
         }
+        let homeless = self.homeless_files();
         self.include_everything()?;
         self.run_to_rest()?;
+        self.check_none_returned(&homeless)?;
         self.decide_all_held()
     }
 

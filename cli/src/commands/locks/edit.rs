@@ -9,14 +9,15 @@ use std::time::{Duration, Instant};
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_proto::{reason, v1};
 
-use super::{LOCK_TIMEOUT, LockJson, release, resource};
+use super::{LockJson, is_absent, release, request_lock, resource};
 use crate::args::EditArgs;
-use crate::client::{CALL_TIMEOUT, Channel, Daemon, Locks, folder_of, place, queries};
+use crate::client::{CALL_TIMEOUT, Daemon, folder_of, place, queries};
 use crate::exit::{Exit, Failure, Stop};
 use crate::text::escape;
 use crate::text::program::SYNCCTL;
 use crate::ui::Ui;
 use crate::view::lock::{one, what};
+use crate::workflows::download::download;
 
 /// A program that succeeds sooner without changing the file has probably handed it to another process.
 const HANDOVER: Duration = Duration::from_secs(2);
@@ -44,7 +45,7 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: EditArgs) -> Res
     let file = folder.join(OsStr::from_bytes(&path.path));
     // The note tells this run's lock from one that this device held before.
     let note = format!("syncctl edit, process {}", std::process::id());
-    let lock = acquire(daemon, path, note.clone(), args.wait)
+    let lock = acquire(daemon, path, &args.path, note.clone(), args.wait)
         .await
         .map_err(|stop| match stop {
             Stop::Failed(failure) if failure.reason == reason::LOCKED => failure
@@ -85,13 +86,20 @@ pub(crate) async fn run(daemon: &Daemon, ui: &mut Ui<'_>, args: EditArgs) -> Res
 async fn acquire(
     daemon: &Daemon,
     path: v1::LockedPath,
+    typed: &OsString,
     note: String,
     wait: Duration,
 ) -> Result<v1::Lock, Stop> {
     let covers =
         |dir: &v1::LockedPath| dir.directory && path.path.starts_with(&[&dir.path[..], b"/"].concat());
     let mut locks = queries::locks(daemon).await?.locks.into_iter();
-    if let Some(lock) = locks.find(|lock| lock.mine && lock.paths.iter().any(covers)) {
+    let is_on_it = |locked: &v1::LockedPath| covers(locked) || locked.path == path.path;
+    let own = locks.find(|lock| lock.mine && lock.paths.iter().any(is_on_it));
+    // A directory's lock downloads nothing, and a locked file may have been excluded since.
+    if own.is_some() && is_absent(daemon, &path.path).await? {
+        download(daemon, &path.path, typed, false).await?;
+    }
+    if let Some(lock) = own.filter(|lock| lock.paths.iter().any(covers)) {
         return Ok(lock);
     }
     let request = v1::AcquireLockRequest {
@@ -100,9 +108,7 @@ async fn acquire(
         note,
         wait: wait.try_into().ok(),
     };
-    let call = async |channel: Channel| Locks::new(channel).acquire_lock(request).await;
-    Ok(daemon
-        .call_on(LOCK_TIMEOUT + wait, call)
+    Ok(request_lock(daemon, request, typed, wait)
         .await?
         .lock
         .unwrap_or_default())

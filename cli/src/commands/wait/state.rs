@@ -10,6 +10,7 @@ use crate::client::{Channel, Client};
 use crate::exit::{Exit, Failure};
 use crate::text::program::{self, SYNCCTL};
 use crate::view::is_ejected;
+use crate::workflows::part::too_large;
 
 /// What is waited for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +59,7 @@ pub(super) fn hopeless(condition: Condition, status: &v1::Status) -> Option<Fail
             let text = refused?.parts().text(program::selected().as_deref());
             ("JOIN_FAILED", text, format!("see: {SYNCCTL} status"))
         }
+        (v1::FolderState::Syncing, Condition::InSync) => return too_large(status),
         (v1::FolderState::Failed, _) => {
             let text = format!("Sync has stopped: {}", folder.failure);
             ("FOLDER_FAILED", text, format!("see: {SYNCCTL} status"))

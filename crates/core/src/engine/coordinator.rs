@@ -233,6 +233,9 @@ impl Parts {
         self.folder.recheck_renames(cx);
         self.peers.settle_copies(&self.global, &mut self.folder, cx);
         self.schedule(cx);
+        if self.folder.state.phase == Phase::Running {
+            self.folder.selection.end_requests(&self.folder.work, cx);
+        }
         self.settle_purges(cx);
         let (mass, deps) = self.folder.split_mass();
         mass.finish_refetches(&deps, &self.global, cx);

@@ -12,7 +12,7 @@ mod deps;
 mod dir_inodes;
 pub(super) mod drafts;
 mod events;
-mod exclusions;
+pub(super) mod exclusions;
 pub(super) mod explain;
 pub(super) mod follow;
 mod ignoring;
@@ -141,7 +141,7 @@ impl Folder {
             is_shared: false,
             successors: Successors::default(),
             ignoring: Ignoring::recover(settings),
-            selection: Selection::recover(recovered),
+            selection: Selection::recover(config, recovered),
             leasing: Leasing::new(config.automatic_locks),
             auto_merge: AutoMerge::recover(settings),
             scrub: Scrub::recover(settings),

@@ -30,8 +30,8 @@ pub use self::config::{DELETE_GUARD, EngineConfig};
 pub use self::copies::{CopyDepth, CopyReport, CopyState};
 pub use self::error::{CommandError, NextStep, RefusedBy};
 pub use self::folder_command::{
-    CopyCheck, EvictionReport, ExcludeRequest, FolderCommand, OverrideOutcome, OverrideReport,
-    SelectionError, WithdrawalReport,
+    AbsentChange, AbsentChanges, CopyCheck, EvictionReport, ExcludeRequest, FolderCommand, LEASED,
+    OverrideOutcome, OverrideReport, SelectionError, TrimRequest, WithdrawalReport,
 };
 pub use self::input::{Editor, Fact, Input, OwnLogSize, WriteEvidence};
 pub use self::install_context::{InstallContext, LocalCopy};

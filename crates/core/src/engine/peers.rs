@@ -317,7 +317,7 @@ impl Peers {
         {
             return;
         }
-        let leaves_out = folder.ignoring.leaves_out() || !folder.selection.is_empty();
+        let leaves_out = folder.ignoring.leaves_out() || !folder.selection.rules.is_empty();
         if std::mem::replace(&mut self.told_leaves_out, leaves_out) != leaves_out {
             self.announce_again();
         }

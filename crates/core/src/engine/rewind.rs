@@ -75,7 +75,7 @@ pub trait Facts {
 pub enum Reason {
     #[error("it is a conflict copy")]
     ConflictCopy,
-    #[error("it is ignored or excluded")]
+    #[error("it is ignored")]
     Ignored,
     #[error("it is withheld")]
     Withheld,

@@ -96,14 +96,25 @@ pub fn is_open_elsewhere(name: &[u8], file: (u64, u64)) -> bool {
 /// root.
 #[must_use]
 pub fn open_for_writing(dir: &Path) -> Vec<PathBuf> {
+    open_with(dir, Mode::WUSR, other_descriptors())
+}
+
+/// Like [`open_for_writing`], and also for reading or as a memory mapping.
+#[must_use]
+pub fn open_below(dir: &Path) -> Vec<PathBuf> {
+    let links = other_descriptors().chain(links_of_others("map_files"));
+    open_with(dir, Mode::RUSR | Mode::WUSR, links)
+}
+
+fn open_with(dir: &Path, access: Mode, links: impl Iterator<Item = PathBuf>) -> Vec<PathBuf> {
     let Ok(dir) = dir.canonicalize() else {
         return Vec::new();
     };
-    let written = other_descriptors().filter_map(|link| {
+    let open = links.filter_map(|link| {
         let path = fs::read_link(&link).ok()?.strip_prefix(&dir).ok()?.to_owned();
-        access_of(&link)?.contains(Mode::WUSR).then_some(path)
+        access_of(&link)?.intersects(access).then_some(path)
     });
-    written.collect()
+    open.collect()
 }
 
 /// Returns the name of a running process.
@@ -133,6 +144,10 @@ fn access_of(link: &Path) -> Option<Mode> {
 
 /// Returns the links to the open files of the other visible processes.
 fn other_descriptors() -> impl Iterator<Item = PathBuf> {
+    links_of_others("fd")
+}
+
+fn links_of_others(table: &'static str) -> impl Iterator<Item = PathBuf> {
     let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
     let is_other = |process: &fs::DirEntry| {
         let id = process.file_name().to_str().and_then(|id| id.parse::<u32>().ok());
@@ -140,7 +155,7 @@ fn other_descriptors() -> impl Iterator<Item = PathBuf> {
     };
     entries("/proc".into())
         .filter(is_other)
-        .flat_map(move |process| entries(process.path().join("fd")))
+        .flat_map(move |process| entries(process.path().join(table)))
         .map(|descriptor| descriptor.path())
 }
 

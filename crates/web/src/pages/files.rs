@@ -100,7 +100,7 @@ async fn directories(site: &Site, visitor: &Visitor, query: &Query) -> Result<Ma
         (tabs(visitor, bytes(dir.as_ref()), "/directories"))
         (parts::view(site, visitor, &listed).await)
         @if listed.parts.is_empty() {
-            section { (ui::empty("folder", "No subdirectories", "Only directories can be excluded from this device.")) }
+            section { (ui::empty("folder", "No subdirectories", "To download or free single files, use their menu under Files.")) }
         }
     })
 }

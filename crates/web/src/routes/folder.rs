@@ -127,6 +127,7 @@ async fn act(site: &Site, call: &Call, form: &Query) -> Result<Reply, Refusal> {
         files::upload::PATH => return Ok(Reply::Raw(files::upload::receive(site, call).await)),
         "/mkdir" => files::upload::make_directory(site, query, form).await,
         "/unmerge" => restore::undo_merge(site, query).await,
+        crate::paths::TAKE_PART => ("/directories".to_owned(), parts::take_part(site).await),
         "/take-in" => (parts::back(query), parts::take_in(site, query).await),
         "/leave-out" => (parts::back(query), parts::leave_out(site, query).await),
         nearby::PAIRING => ("/".to_owned(), Ok(nearby::cancel(site))),

@@ -31,6 +31,7 @@ pub(crate) const PAGES: &[(&str, &str)] = pages![
     "members.md",
     "monitoring.md",
     "moving.md",
+    "nas-and-laptops.md",
     "network.md",
     "one-way-sync.md",
     "programs.md",

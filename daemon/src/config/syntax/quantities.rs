@@ -110,6 +110,40 @@ pub(crate) const RESERVE: Syntax<Reserve> = Syntax::text(Reserve::parse, Reserve
         _ => require_unit(text).and_then(|()| Reserve::parse(text)),
     });
 
+/// The limit on the excluded files that a device keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CacheLimit {
+    Default,
+    Off,
+    Bytes(u64),
+}
+
+impl CacheLimit {
+    pub(crate) const fn or(self, default: Option<u64>) -> Option<u64> {
+        match self {
+            Self::Default => default,
+            Self::Off => None,
+            Self::Bytes(bytes) => Some(bytes),
+        }
+    }
+}
+
+pub(crate) const CACHE: Syntax<CacheLimit> = Syntax::text(cache_limit, |limit| match limit {
+    CacheLimit::Default => String::new(),
+    CacheLimit::Off => "off".to_owned(),
+    CacheLimit::Bytes(bytes) => exact_size(bytes),
+});
+
+/// A bare number is refused: read as bytes, or 0 as "no limit", it would remove files that were meant to stay.
+fn cache_limit(text: &str) -> Parsed<CacheLimit> {
+    match (text, size(text).filter(|_| text.trim().parse::<f64>().is_err())) {
+        ("", _) => Ok(CacheLimit::Default),
+        ("off", _) => Ok(CacheLimit::Off),
+        (_, Some(bytes)) => Ok(CacheLimit::Bytes(bytes)),
+        (_, None) => Err(format!("{text:?} is neither a size like \"10GiB\" nor \"off\"")),
+    }
+}
+
 pub(crate) const SIZE_LIMIT: Syntax<SizeLimit> = Syntax::text(size_limit, |limit| match limit {
     SizeLimit::Bytes(bytes) => format!("{bytes}B"),
     SizeLimit::Percent(percent) => format!("{percent}%"),

@@ -5,7 +5,8 @@ use crate::config::table::ROWS;
 use crate::config::{Scope, form_fields};
 
 /// Each editable key with its default as 0.4.0 stores it, and another value.
-const OF_FOLDER: [(&str, &str, &str); 22] = [
+const OF_FOLDER: [(&str, &str, &str); 23] = [
+    ("folder.cache", "", "10GiB"),
     ("folder.delete_guard", "true", "false"),
     ("folder.label", "", "My photos"),
     ("folder.merge_texts", "true", "false"),

@@ -7,6 +7,7 @@ use p2p_sync_core::engine::{CommandError, RefuseReason};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_folder::error_chain;
 use p2p_sync_proto::action::Action;
+use p2p_sync_proto::words::size;
 
 /// The error of a command.
 #[derive(Debug, thiserror::Error)]
@@ -105,6 +106,9 @@ pub enum ControlError {
         /// The path that was named.
         path: Option<RelPath>,
     },
+    /// The group's folder has no such entry.
+    #[error("No such file or directory in the synced folder: {0}")]
+    NoEntry(RelPath),
     /// A directory has more paths than can be compared at once.
     #[error("{path} contains too many files for one operation; specify its subdirectories")]
     TooMany {
@@ -124,6 +128,14 @@ pub enum ControlError {
         path: RelPath,
         /// The one above it.
         above: RelPath,
+    },
+    /// Files to download do not fit on the disk.
+    #[error("Not enough disk space: {} needed, {} available", size(*needed), size(*room))]
+    NoRoom {
+        /// The disk space that they take.
+        needed: u64,
+        /// The space that is free or can be freed, without the reserve.
+        room: u64,
     },
     /// Directories are being left out or taken in, or the ignore patterns change.
     #[error("Another selective sync change is in progress")]

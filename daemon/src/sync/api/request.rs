@@ -118,7 +118,6 @@ pub(crate) struct Approved {
 #[derive(Debug)]
 pub(crate) enum FetchState {
     Known(Remaining),
-    Excluded,
     Ignored,
     Unknown,
     Paused,

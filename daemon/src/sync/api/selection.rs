@@ -2,6 +2,8 @@
 
 use p2p_sync_core::rel_path::RelPath;
 
+use super::files::Listed;
+
 /// What lies in a directory of the group's folder, whether or not it is held here.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Parts {
@@ -11,6 +13,26 @@ pub(crate) struct Parts {
     pub loose: Amount,
     /// Bytes that are free on the disk of the folder, if it says so.
     pub free: Option<u64>,
+    /// The limit on the excluded files that are kept here.
+    pub cache: Option<u64>,
+}
+
+/// Whether an entry is on this device, and stays.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Place {
+    Pinned,
+    Here,
+    Partly,
+    Elsewhere,
+}
+
+/// An entry of the group's folder, with its place.
+#[derive(Debug)]
+pub(crate) struct Placed {
+    pub listed: Listed,
+    /// For a directory, the total of its files, if that was asked for.
+    pub bytes: Option<u64>,
+    pub place: Place,
 }
 
 /// One directory, with all that lies below it.
@@ -34,6 +56,11 @@ pub(crate) struct Amount {
 }
 
 impl Amount {
+    /// Returns the disk space that the files take at most on a file system with blocks of 4 KiB.
+    pub(crate) const fn on_disk(self) -> u64 {
+        self.bytes.saturating_add(self.files * 4096)
+    }
+
     /// Adds a file.
     pub(crate) const fn add(&mut self, bytes: u64) {
         self.files += 1;

@@ -53,6 +53,8 @@ pub struct StatusSnapshot {
     pub author_bytes: Vec<(DeviceId, u64)>,
     /// The number of them above which there is a warning; 0: never.
     pub author_quota: u64,
+    /// The limit on the excluded files that are kept here, if anything is excluded.
+    pub cache_limit: Option<u64>,
     /// Bytes of content received from peers since the start.
     pub bytes_in: u64,
     /// Bytes of content sent to peers since the start.
@@ -92,6 +94,7 @@ impl StatusSnapshot {
             warnings: Vec::new(),
             author_bytes: Vec::new(),
             author_quota: 0,
+            cache_limit: None,
             bytes_in: 0,
             bytes_out: 0,
             limits: LimitsNow::default(),

@@ -195,8 +195,8 @@ impl EventLoop {
         if self.engine.is_excluded(&path) && self.services.view.installed(&path).is_none() {
             let excluded = path
                 .ancestors()
-                .find(|dir| self.engine.excluded_dirs().contains(dir));
-            let itself = self.engine.excluded_dirs().get(&path).cloned();
+                .find(|dir| self.engine.selection().excluded().contains(dir));
+            let itself = self.engine.selection().excluded().get(&path).cloned();
             return Some(match excluded.or(itself).or_else(|| path.parent()) {
                 Some(above) => ControlError::LeftOutAbove { path, above },
                 None => ControlError::from(CommandError::Invalid(

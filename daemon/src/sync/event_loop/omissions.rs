@@ -87,8 +87,7 @@ impl Monitor {
         status: &Status,
     ) {
         let has_own_rules = rules.is_some_and(|rules| rules.has_user_patterns())
-            || !engine.excluded_dirs().is_empty()
-            || engine.included_dirs().is_some()
+            || !engine.selection().is_empty()
             || engine.withheld().next().is_some();
         let markers = self.markers.clone();
         let may_omit = has_own_rules || markers.borrow().omitted.is_some_and(|it| it.files > 0);

@@ -93,9 +93,8 @@ fn refusal(event_loop: &EventLoop, why: WhyReport, is_expected: bool) -> Option<
         }
         // The caller applies the ignore rules: only it knows which paths are directories.
         Some(ControlError::Ignored { .. }) | None => {}
-        // A file that is saved in an excluded directory syncs like any other.
-        Some(_) if is_expected => {}
-        Some(ControlError::LeftOutAbove { .. }) => return Some(Reason::Ignored),
+        // A file that is saved in an excluded directory syncs like any other, and an absent one needs no disk.
+        Some(_) if is_expected || event_loop.engine.is_excluded(&why.path) => {}
         Some(error) => return refused(&error.to_string()),
     }
     // A write waits for a lease to end, so only durable locks are refused.

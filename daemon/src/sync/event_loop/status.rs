@@ -12,7 +12,7 @@ use p2p_sync_folder::clock;
 use p2p_sync_proto::findings::Code;
 use tracing::info;
 
-use super::{EventLoop, IgnoreState, LoopError, Services, Transfers};
+use super::{EventLoop, IgnoreState, LoopError, Services, Transfers, room, saves};
 use crate::sync::api::{StatusSnapshot, Warning, other_members, warning};
 use crate::sync::missing;
 use crate::sync::progress::{DeviceSample, FileSample, Progress, Sample, Tracker};
@@ -87,6 +87,15 @@ impl Measured {
     }
 }
 
+/// Does the work that follows a change at most once in an interval; returns whether the status must be published again.
+pub(super) fn tick(this: &mut EventLoop) -> Result<bool, LoopError> {
+    this.redeem_ticket()?;
+    room::check(this)?;
+    let is_stale = this.repositories.check(&this.engine, &this.services);
+    this.publish_status();
+    Ok(saves::check(this)? || is_stale)
+}
+
 impl EventLoop {
     /// Publishes what `status` and `peers` show.
     pub(super) fn publish_status(&mut self) {
@@ -134,7 +143,6 @@ impl EventLoop {
         let mut warnings = self.warnings(&engine, connections.into_iter().chain(vault));
         warnings.extend(upgrades::warnings(&releases, &engine, &self.services));
         let progress = view.map(|_| self.progress.newest.clone()).unwrap_or_default();
-        let unreadable = self.scan_problems.0.iter().take(MAX_UNREADABLE);
         let failure_actions = missing::actions(self.services.monitor.health.lock().failure);
         let mut next = StatusSnapshot {
             name: self.engine.name().to_owned(),
@@ -148,7 +156,8 @@ impl EventLoop {
             warnings,
             left_out: view.map_or_else(Vec::new, |view| self.ignore.left_out(&self.engine, view)),
             unread,
-            unreadable: unreadable.cloned().collect(),
+            unreadable: Vec::from_iter(self.scan_problems.0.iter().take(MAX_UNREADABLE).cloned()),
+            cache_limit: room::cache_limit(self),
             unreadable_count: self.scan_problems.0.len() as u64,
             bytes_in: self.transfers.stats.bytes_in(),
             bytes_out: self.transfers.stats.bytes_out(),
@@ -178,6 +187,7 @@ impl EventLoop {
             .chain(self.ignore.hidden_warnings(&self.engine))
             .chain(self.notices.mode_warnings(&self.engine, engine))
             .chain(self.local_only_warning())
+            .chain(room::warning(self))
             .chain(self.ignore.stignore_warnings())
             .chain(self.repositories.warnings())
             .chain(self.notices.displaced_warnings(view))

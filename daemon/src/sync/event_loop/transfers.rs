@@ -49,12 +49,6 @@ pub(crate) struct Transfers {
 }
 
 impl LoopHandle {
-    /// Downloads a path before all others, and returns what remains of it.
-    pub(crate) async fn fetch_first(&self, path: RelPath) -> Result<FetchState, ControlError> {
-        self.may_choose().await?;
-        self.run(move |this| this.fetch_first(&path)).await
-    }
-
     /// Returns the reader of single chunks, and the devices that it may ask.
     pub(crate) async fn chunk_sources(&self) -> Result<(Arc<ChunkReader>, Vec<DeviceId>), ControlError> {
         self.read(|this| {
@@ -182,7 +176,7 @@ impl EventLoop {
         self.input(Input::FetchFailed { content, reason })
     }
 
-    fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
+    pub(super) fn fetch_first(&mut self, path: &RelPath) -> Result<FetchState, LoopError> {
         if self.engine.is_paused() {
             return Ok(FetchState::Paused);
         }
@@ -197,9 +191,7 @@ impl EventLoop {
             .path_state(path)
             .is_some_and(|state| state.winner().is_some());
         let is_ignored = |is_dir| self.ignore.is_ignored(path, is_dir);
-        Ok(if self.engine.is_excluded(path) {
-            FetchState::Excluded
-        } else if is_ignored(false) || (is_wanted && is_ignored(true)) {
+        Ok(if is_ignored(false) || (is_wanted && is_ignored(true)) {
             FetchState::Ignored
         } else {
             FetchState::Unknown

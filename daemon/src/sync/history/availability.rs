@@ -73,6 +73,16 @@ impl Availability {
         Ok(Survey(members.into_iter().map(with_answer).collect()))
     }
 
+    /// Returns those of the contents that a connected member or the vault would send.
+    pub(super) async fn offered(
+        &self,
+        mut contents: BTreeSet<Content>,
+    ) -> Result<BTreeSet<Content>, ControlError> {
+        let survey = self.ask_members(contents.clone(), LEAVING_PATIENCE).await?;
+        contents.retain(|content| survey.holders(content).iter().any(|(_, is_paused)| !is_paused));
+        Ok(contents)
+    }
+
     /// Finds the devices that store these contents.
     pub(crate) async fn locate(&self, contents: BTreeSet<Content>) -> Result<Locations, ControlError> {
         let mut lacking = contents.clone();

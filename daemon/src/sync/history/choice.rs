@@ -7,23 +7,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use p2p_sync_core::engine::ExcludeRequest;
-use p2p_sync_core::ignore::IgnoreRules as _;
+use p2p_sync_core::engine::{EvictionReport, ExcludeRequest, FolderCommand, SelectionRules};
+use p2p_sync_core::ignore::{GROUP_FILE, IgnoreRules as _};
 use p2p_sync_core::rel_path::RelPath;
-use p2p_sync_core::tree::{Installed, Node};
+use p2p_sync_core::tree::{Fingerprint, Installed, Node};
 use p2p_sync_folder::ignore_rules::{self, IGNORE_FILE, RuleSource, Rules};
 use p2p_sync_folder::installer::{KnownFile, Survey};
 use p2p_sync_folder::own_dir;
 use p2p_sync_platform::ext::OsStrExt as _;
 use p2p_sync_platform::process;
+use p2p_sync_proto::action::here;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 
+use super::cache::Cache;
 use super::parts;
 pub(crate) use super::parts::Selection;
 use super::source::Source;
+use super::tree::live_children;
 use crate::sync::api::selection::{Amount, LeaveStep, MAX_NAMED, Obstacle, Parts, TakenIn};
-use crate::sync::api::{ControlError, run_to_end};
+use crate::sync::api::{ControlError, FetchState, run_to_end};
 
 /// Paths of one directory that are removed at once: they are kept in memory, at about 300 bytes each.
 const MAX_PATHS: usize = 1 << 20;
@@ -39,17 +42,23 @@ type Steps = mpsc::Sender<Result<LeaveStep, ControlError>>;
 pub(crate) struct SelectiveSync {
     source: Arc<Source>,
     choosing: Arc<Semaphore>,
+    pub(super) cache: Cache,
 }
 
 impl SelectiveSync {
     pub(super) fn new(source: Arc<Source>) -> Self {
         let choosing = Arc::new(Semaphore::new(1));
-        Self { source, choosing }
+        let cache = Cache::new(Arc::clone(&source));
+        Self {
+            source,
+            choosing,
+            cache,
+        }
     }
 
     /// Lists a directory of the group's folder.
     pub(crate) async fn list(&self, dir: Option<RelPath>) -> Result<Parts, ControlError> {
-        let selection = self.source.handle.selection().await?;
+        let selection = self.source.handle.selection().get().await?;
         let list = move |source: &Source| {
             let folder = source.installer.folder();
             let parts = source.read(|view| Ok(parts::list(view, &selection, folder, dir.as_ref())))?;
@@ -58,7 +67,7 @@ impl SelectiveSync {
         self.source.blocking(list).await
     }
 
-    /// Excludes directories and reports the progress of their removal.
+    /// Excludes paths, or the folder if there are none, and reports the progress of their removal.
     pub(crate) fn leave_out(&self, dirs: Vec<RelPath>, steps: Steps) {
         let this = self.clone();
         tokio::spawn(async move {
@@ -69,28 +78,35 @@ impl SelectiveSync {
     }
 
     async fn run_leave_out(&self, dirs: Vec<RelPath>, steps: &Steps) -> Result<LeaveStep, ControlError> {
-        self.source.handle.may_choose().await?;
+        let handle = self.source.handle.selection();
+        handle.may_choose().await?;
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
-        let surveyed = dirs.clone();
+        let _turn = self.cache.turn().await;
         let request = self
             .source
-            .blocking(move |source| exclude_request(source, surveyed))
+            .blocking(move |source| exclude_request(source, dirs))
             .await?;
-        let (mut total, removed) = self.evict(request, steps).await?;
-        if total.obstacles_total > 0 {
+        let (dirs, is_whole_folder) = (request.dirs.clone(), request.is_whole_folder);
+        let EvictionReport { removed, obstacles } = self.evict(request, steps).await?;
+        let mut total = LeaveStep {
+            obstacles_total: obstacles.len() as u64,
+            ..LeaveStep::default()
+        };
+        if !obstacles.is_empty() {
             let explain = move |source: &Source| {
-                for Obstacle { path, reason } in &mut total.obstacles {
-                    *reason = source.installer.database_obstacle(path).unwrap_or(*reason);
+                for (path, reason) in obstacles.into_iter().take(MAX_NAMED) {
+                    let reason = source.installer.database_obstacle(&path).unwrap_or(reason);
+                    total.obstacles.push(Obstacle { path, reason });
                 }
                 Ok(total)
             };
             return self.source.blocking(explain).await;
         }
-        sleep(PAUSE).await;
+        removed.iter().for_each(|(.., file)| total.removed.add(file.size));
+        total.freed = free(&self.source, removed).await?;
+        handle.finish_exclusion(is_whole_folder).await?;
         self.source
             .blocking(move |source| {
-                let freed = source.installer.free(&removed);
-                total.freed = freed.map_err(|e| ControlError::Read(e.to_string()))?.bytes;
                 for dir in &dirs {
                     total.stayed.extend(survey(source, dir, BTreeMap::new())?.strange);
                 }
@@ -101,85 +117,185 @@ impl SelectiveSync {
             .await
     }
 
-    /// Runs the engine's eviction to its end; returns the totals and the removed files.
-    async fn evict(
-        &self,
-        request: ExcludeRequest,
-        steps: &Steps,
-    ) -> Result<(LeaveStep, Vec<KnownFile>), ControlError> {
-        let mut ended = std::pin::pin!(self.source.handle.exclude(request));
+    /// Runs the engine's eviction to its end, and reports its progress.
+    async fn evict(&self, request: ExcludeRequest, steps: &Steps) -> Result<EvictionReport, ControlError> {
+        let handle = self.source.handle.selection();
+        let mut ended = std::pin::pin!(handle.evict(FolderCommand::Exclude(request)));
         let mut total = LeaveStep::default();
-        let report = loop {
+        loop {
             if let Ok(report) = timeout(REPORT_INTERVAL, &mut ended).await {
-                break report?;
+                return report;
             }
-            let removed = self.source.handle.evicted().await?;
+            let removed = handle.evicted().await?;
             // The engine forgets an eviction when it ends, which may be before its reply.
             if removed.files >= total.removed.files {
                 total.removed = removed;
             }
             // The caller may have gone, or be slow.
             let _ = steps.try_send(Ok(total.clone()));
-        };
-        let known = |(path, node, fingerprint): (_, Node, _)| KnownFile {
-            path,
-            content: node.content(),
-            fingerprint,
-        };
-        let removed: Vec<KnownFile> = report.removed.into_iter().map(known).collect();
-        total.removed = Amount::default();
-        removed
-            .iter()
-            .for_each(|file| total.removed.add(file.fingerprint.size));
-        total.obstacles_total = report.obstacles.len() as u64;
-        let named = report.obstacles.into_iter().take(MAX_NAMED);
-        total.obstacles = named.map(|(path, reason)| Obstacle { path, reason }).collect();
-        Ok((total, removed))
+        }
     }
 
-    /// Includes directories again.
+    /// Downloads a path before all others, even if it is excluded, and returns what remains of it.
+    pub(crate) async fn fetch(&self, path: RelPath) -> Result<FetchState, ControlError> {
+        self.source.handle.selection().may_choose().await?;
+        self.make_room_for(path.clone()).await?;
+        self.source.handle.selection().fetch_first(path).await
+    }
+
+    /// Makes room for the absent files at and below an excluded path, or fails if they cannot be downloaded for lack of it.
+    pub(crate) async fn make_room_for(&self, path: RelPath) -> Result<(), ControlError> {
+        let (this, handle) = (self.clone(), self.source.handle.selection());
+        if let Some(shortage) = handle.shortage().await? {
+            return Err(
+                ControlError::from(shortage).suggest(here("to download files on demand", "exclude ."))
+            );
+        } else if !handle.needs_request(path.clone()).await? {
+            return Ok(());
+        }
+        let selection = handle.get().await?;
+        let ignore = Arc::clone(&selection.ignore);
+        let amount = self
+            .absent(vec![Some(path)], move |file| !ignore.is_ignored(file, false))
+            .await?;
+        run_to_end(async move { this.cache.make_room(&selection, amount, true).await }).await
+    }
+
+    /// Adds up the absent files at and below some paths that pass a filter.
+    async fn absent(
+        &self,
+        tops: Vec<Option<RelPath>>,
+        counts: impl Fn(&RelPath) -> bool + Send + 'static,
+    ) -> Result<Amount, ControlError> {
+        let add_up = move |view: &_| {
+            let mut amount = Amount::default();
+            for top in tops {
+                parts::for_each_absent(view, top.as_ref(), |file, size| {
+                    if counts(file) {
+                        amount.add(size);
+                    }
+                    true
+                });
+            }
+            amount
+        };
+        self.source.query(add_up).await
+    }
+
+    /// Makes room for what including these paths, or the folder, adds to the pending downloads.
+    async fn make_room_to_include(
+        &self,
+        selection: &Selection,
+        paths: &[RelPath],
+    ) -> Result<(), ControlError> {
+        let mut before = selection.rules.clone();
+        if selection.shortage.is_some() {
+            before.opt_in();
+        }
+        let (mut after, ignore): (SelectionRules, _) = (before.clone(), Arc::clone(&selection.ignore));
+        after.include(paths);
+        let tops = paths
+            .iter()
+            .cloned()
+            .map(Some)
+            .chain(paths.is_empty().then_some(None));
+        let is_added = move |file: &RelPath| {
+            before.excludes(file) && !after.excludes(file) && !ignore.is_ignored(file, false)
+        };
+        let mut amount = self.absent(tops.collect(), is_added).await?;
+        // Downloads that do not fit anyway must not block all others.
+        if amount.bytes > 0 && selection.pending.bytes <= super::cache::room(&self.source, selection).await? {
+            amount.bytes += selection.pending.bytes;
+        }
+        self.cache.make_room(selection, amount, false).await
+    }
+
+    /// Ends opt-in mode if the folder fits; returns whether that was a change.
+    pub(crate) async fn take_all(&self) -> Result<bool, ControlError> {
+        let this = self.clone();
+        run_to_end(async move {
+            let handle = this.source.handle.selection();
+            match handle.get().await {
+                Ok(selection) => this.make_room_to_include(&selection, &[]).await?,
+                // A folder that has not started has no files to download.
+                Err(ControlError::NotReady) => {}
+                Err(error) => return Err(error),
+            }
+            handle.set_opt_in(false).await
+        })
+        .await
+    }
+
+    /// Includes files and directories.
     pub(crate) async fn take_in(&self, dirs: Vec<RelPath>) -> Result<TakenIn, ControlError> {
         let this = self.clone();
         run_to_end(async move { this.run_take_in(dirs).await }).await
     }
 
     async fn run_take_in(&self, dirs: Vec<RelPath>) -> Result<TakenIn, ControlError> {
-        let selection = self.source.handle.selection().await?;
+        let handle = self.source.handle.selection();
+        let selection = handle.get().await?;
         let _permit = self.choosing.try_acquire().map_err(|_| ControlError::Choosing)?;
-        let (named, mut out) = (dirs.clone(), selection.dirs.clone());
-        if selection.included.is_some() {
-            // The engine decides whether part of an excluded directory can be included.
-            out.retain(|dir| dirs.contains(dir) || selection.rules.is_ignored(dir, true));
-        }
-        let (rules, files) = (Arc::clone(&selection.rules), selection.source.clone());
+        let (named, excluded) = (dirs.clone(), selection.rules.excluded().clone());
+        let (rules, files) = (Arc::clone(&selection.ignore), selection.source.clone());
         let check = move |source: &Source| {
             // The file may have a pattern that is not loaded yet, and lacks those that follow a rename.
             let written = read_rules(&files)?;
+            let taken = measure_included(source, &named, &rules.whole_dirs().collect(), &excluded)?;
             let ignored: BTreeSet<RelPath> = rules.whole_dirs().chain(written.whole_dirs()).collect();
-            let taken = measure_included(source, &named, &out)?;
             for dir in named.iter().filter(|dir| ignored.contains(dir)) {
                 check_nothing_private(source, dir, &written)?;
             }
             Ok(taken)
         };
         let mut taken = self.source.blocking(check).await?;
-        self.source.handle.include(dirs.clone()).await?;
+        self.make_room_to_include(&selection, &dirs).await?;
+        if selection.shortage.is_some() {
+            handle.set_opt_in(true).await?;
+        }
+        handle.include(dirs.clone()).await?;
         self.source
             .blocking(move |source| {
                 remove_patterns(source, &dirs)?;
                 let rules = read_rules(&selection.source)?;
-                let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true));
+                let ignored = dirs.iter().filter(|dir| rules.is_ignored(dir, true)).cloned();
+                let out: BTreeSet<_> = (selection.ignore.whole_dirs())
+                    .chain(selection.rules.excluded().clone())
+                    .collect();
                 let is_below =
-                    |out: &&RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
+                    |out: &RelPath| !dirs.contains(out) && dirs.iter().any(|dir| out.is_below(dir));
                 taken.still_out = ignored
-                    .chain(selection.dirs.iter().filter(is_below))
+                    .chain(out.into_iter().filter(is_below))
                     .take(MAX_NAMED)
-                    .cloned()
                     .collect();
                 Ok(taken)
             })
             .await
     }
+}
+
+/// Deletes the old versions that evicted files have become, unless a program still writes to them. Returns the bytes freed.
+pub(super) async fn free(
+    source: &Arc<Source>,
+    removed: Vec<(RelPath, Node, Fingerprint)>,
+) -> Result<u64, ControlError> {
+    if removed.is_empty() {
+        return Ok(0);
+    }
+    let known = |(path, node, fingerprint): (_, Node, _)| KnownFile {
+        path,
+        content: node.content(),
+        fingerprint,
+    };
+    let removed: Vec<KnownFile> = removed.into_iter().map(known).collect();
+    sleep(PAUSE).await;
+    let free = move |source: &Source| {
+        source
+            .installer
+            .free(&removed)
+            .map_err(|e| ControlError::Read(e.to_string()))
+    };
+    Ok(source.blocking(free).await?.bytes)
 }
 
 fn read_rules(source: &RuleSource) -> Result<Rules, ControlError> {
@@ -188,19 +304,25 @@ fn read_rules(source: &RuleSource) -> Result<Rules, ControlError> {
         .map_err(|e| ControlError::Read(p2p_sync_folder::error_chain(&e)))
 }
 
-/// Compares the directories with the store.
-fn exclude_request(source: &Source, dirs: Vec<RelPath>) -> Result<ExcludeRequest, ControlError> {
+/// Compares the paths, or all entries of the folder, with the store.
+fn exclude_request(source: &Source, mut dirs: Vec<RelPath>) -> Result<ExcludeRequest, ControlError> {
     let open = process::open_for_writing(source.installer.folder()).into_iter();
     let open = open.filter_map(|path| RelPath::parse(path.as_os_str().as_bytes()).ok());
     let mut request = ExcludeRequest {
         open: open.collect(),
+        is_whole_folder: dirs.is_empty(),
         ..ExcludeRequest::default()
     };
+    if request.is_whole_folder {
+        let mut entries: BTreeSet<_> = source.read(|view| Ok(live_children(view, None).collect()))?;
+        entries.retain(|path| path.as_bytes() != GROUP_FILE.as_bytes());
+        dirs.extend(entries);
+    }
     for dir in dirs {
-        let (is_dir, rows) =
-            source.read(|view| Ok((parts::is_dir(view, &dir), view.installed_in(&dir, MAX_PATHS))))?;
-        if !is_dir {
-            return Err(ControlError::NoDirectory { path: Some(dir) });
+        let (exists, rows) =
+            source.read(|view| Ok((parts::exists(view, &dir), view.installed_in(&dir, MAX_PATHS))))?;
+        if !exists {
+            return Err(ControlError::NoEntry(dir));
         }
         let rows = rows.ok_or_else(|| ControlError::TooMany { path: dir.clone() })?;
         let survey = survey(source, &dir, rows)?;
@@ -258,11 +380,12 @@ fn check_nothing_private(source: &Source, dir: &RelPath, rules: &Rules) -> Resul
     }
 }
 
-/// Checks the directories to include and adds up their sizes.
+/// Checks the paths to include and adds up their sizes. `ignored` has the directories that a pattern names.
 fn measure_included(
     source: &Source,
     dirs: &[RelPath],
-    out: &BTreeSet<RelPath>,
+    ignored: &BTreeSet<RelPath>,
+    excluded: &BTreeSet<RelPath>,
 ) -> Result<TakenIn, ControlError> {
     let mut taken = TakenIn {
         free: parts::free(source.installer.folder()),
@@ -273,12 +396,12 @@ fn measure_included(
             let path = dir.clone();
             if let Some(above) = dir
                 .ancestors()
-                .find(|above| out.contains(above) && !dirs.contains(above))
+                .find(|above| ignored.contains(above) && !dirs.contains(above))
             {
                 return Err(ControlError::LeftOutAbove { path, above });
             }
-            if !parts::is_dir(view, dir) && !out.contains(dir) {
-                return Err(ControlError::NoDirectory { path: Some(path) });
+            if !parts::exists(view, dir) && !ignored.contains(dir) && !excluded.contains(dir) {
+                return Err(ControlError::NoEntry(path));
             }
             let amount = parts::amount(view, dir);
             taken.amount.files += amount.files;

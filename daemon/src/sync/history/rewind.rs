@@ -2,6 +2,7 @@
 //!
 //! No progress is stored. After a crash the scanner publishes what was done, and the same request plans the rest.
 
+mod absent;
 mod apply;
 mod bursts;
 mod facts;

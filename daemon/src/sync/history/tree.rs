@@ -97,7 +97,7 @@ impl Tree {
 }
 
 /// Returns what is at a path now, or was there at a moment.
-fn entry(view: &StoreView, path: &RelPath, moment: Option<&Moment>) -> Option<Listed> {
+pub(super) fn entry(view: &StoreView, path: &RelPath, moment: Option<&Moment>) -> Option<Listed> {
     let entry = match moment {
         None => own_entry(view, path, &view.path_state(path).unwrap_or_default())
             .or_else(|| copy_entry(view, path).map(Some))?,
@@ -130,14 +130,19 @@ fn children(view: &StoreView, dir: Option<&RelPath>, moment: Option<&Moment>) ->
     }
     let mut children = BTreeMap::new();
     for path in live_children(view, dir).collect::<BTreeSet<_>>() {
-        let state = view.path_state(&path).unwrap_or_default();
-        for (name, dot) in state.shown.iter().filter(|(name, _)| !name.is_own()) {
-            let copy = state.head(*dot).and_then(|version| version.entry.clone());
-            children.extend(copy.map(|entry| (name.clone(), Some(entry))));
-        }
-        children.extend(own_entry(view, &path, &state).map(|entry| (path, entry)));
+        children.extend(with_copies(view, path));
     }
     Some(listed(children))
+}
+
+/// Returns what is at a path now, and its conflict copies.
+pub(super) fn with_copies(view: &StoreView, path: RelPath) -> Vec<(RelPath, Option<Entry>)> {
+    let state = view.path_state(&path).unwrap_or_default();
+    let copies = state.shown.iter().filter(|(name, _)| !name.is_own());
+    let copies =
+        copies.filter_map(|(name, dot)| Some((name.clone(), Some(state.head(*dot)?.entry.clone()?))));
+    let own = own_entry(view, &path, &state).map(|entry| (path, entry));
+    own.into_iter().chain(copies).collect()
 }
 
 /// Returns the children of a directory that are live or have live paths below them. One may come twice.

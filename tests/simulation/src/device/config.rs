@@ -62,6 +62,7 @@ impl Device {
             delete_guard: Some(DELETE_GUARD),
             mass_guard: settings.guards_mass_changes.then_some(DELETE_GUARD),
             automatic_locks: settings.automatic_locks,
+            checks_room: false,
             keeps_modes,
             enforces_locks: keeps_modes,
             voter_probation: Some(VOTER_PROBATION),

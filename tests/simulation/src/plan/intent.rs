@@ -8,6 +8,7 @@ use crate::rng::Rng;
 use crate::world::group_file::POPULATE_RULES;
 use crate::world::intent::{ACTIONS, POPULATE, SEQUELS};
 use crate::world::merging::POPULATE_TEXTS;
+use crate::world::on_demand::PARTIAL_ACTIONS;
 
 /// The time that devices get to join and fetch the initial tree.
 const SETUP_MS: u64 = 30_000;
@@ -100,6 +101,32 @@ impl Plan {
                 device.join_ms = Some(at);
             }
         }
+        plan.happenings.sort_by_key(Happening::at);
+        plan
+    }
+
+    /// Draws an intent schedule in which some devices take only a part of the folder.
+    #[must_use]
+    pub fn partial(seed: u64) -> Self {
+        let (mut plan, rng) = (Self::intent(seed), &mut Rng::new(seed.rotate_left(32) ^ 1));
+        let laptops = rng.between(1, 3).min(plan.devices.len() as u64) as usize;
+        let first = plan.devices.len() - laptops;
+        let starts = (first..plan.devices.len()).map(|device| (SETUP_MS, device, "take-part"));
+        let mut actions: Vec<_> = starts.collect();
+        for _ in 0..rng.between(5, MAX_ACTIONS) {
+            let (at, (action, ..)) = (
+                rng.between(SETUP_MS, plan.span_ms),
+                PARTIAL_ACTIONS[rng.index(PARTIAL_ACTIONS.len())],
+            );
+            actions.push((at, first + rng.index(laptops), action));
+        }
+        plan.happenings
+            .extend(actions.into_iter().map(|(at, device, action)| Happening::Do {
+                at,
+                device,
+                action,
+                seed: rng.bits(),
+            }));
         plan.happenings.sort_by_key(Happening::at);
         plan
     }

@@ -13,7 +13,7 @@ use crate::disk::Kind;
 use crate::rng::Rng;
 
 /// Draws and takes the steps of an action on a device, whose daemon may be stopped.
-type Perform = fn(&mut World, usize, &mut Rng) -> Result<(), String>;
+pub(crate) type Perform = fn(&mut World, usize, &mut Rng) -> Result<(), String>;
 
 /// The actions: the name, the relative frequency, and the implementation.
 pub(crate) const ACTIONS: &[(&str, u64, Perform)] = &[
@@ -84,7 +84,10 @@ const PRIVACY_ACTIONS: &[(&str, u64, Perform)] = &[
 
 /// Returns all actions.
 pub(crate) fn actions() -> impl Iterator<Item = &'static (&'static str, u64, Perform)> {
-    ACTIONS.iter().chain(PRIVACY_ACTIONS)
+    ACTIONS
+        .iter()
+        .chain(PRIVACY_ACTIONS)
+        .chain(super::on_demand::PARTIAL_ACTIONS)
 }
 
 /// The actions that others follow on the same device: the first, the next, how often, and the longest time between two.

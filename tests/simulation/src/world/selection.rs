@@ -59,7 +59,9 @@ impl World {
     #[must_use]
     pub fn excluded(&self, device: usize) -> Vec<RelPath> {
         let engine = self.devices[device].engine.iter();
-        engine.flat_map(|engine| engine.excluded_dirs().clone()).collect()
+        engine
+            .flat_map(|engine| engine.selection().excluded().clone())
+            .collect()
     }
 
     pub(super) fn exclude_some(&mut self, device: usize, rng: &mut Rng) -> Result<(), String> {
@@ -104,6 +106,9 @@ impl World {
     /// Ends all exclusions.
     pub(super) fn include_everything(&mut self) -> Result<(), String> {
         for device in 0..self.devices.len() {
+            if (self.devices[device].engine.as_ref()).is_some_and(|it| it.selection().is_opt_in()) {
+                self.set_opt_in(device, false)?;
+            }
             let dirs = self.excluded(device);
             if !dirs.is_empty() {
                 self.include(device, &dirs)?;

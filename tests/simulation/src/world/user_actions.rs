@@ -56,6 +56,12 @@ impl World {
             ["purge", at] => return self.command(device, Command::Purge(path(at)?)).map(drop),
             ["exclude", dir] => return self.exclude(device, &path(dir)?),
             ["include", ref dirs @ ..] => return self.include(device, &paths(dirs)?),
+            [
+                "fetch" | "trim" | "opt-in" | "exclude-all" | "move-absent" | "rm-absent",
+                ..,
+            ] => {
+                return self.on_demand_step(device, words);
+            }
             ["release", ref all @ ..] => return self.release(device, &paths(all)?),
             ["wait-for-others"] => return self.wait_for_others(device),
             ["leave"] => return self.leave(device, (device == 0).then_some(1)),

@@ -1,28 +1,34 @@
 //! Selective sync and ignore rules.
 
-use std::collections::BTreeSet;
-
 use crate::engine::SyncEngine;
 use crate::engine::folder::run_state::Phase;
+use crate::engine::folder::selection::rules::SelectionRules;
 use crate::ids::ContentHash;
 use crate::ignore::MovedPattern;
 use crate::rel_path::RelPath;
 use crate::tree::{Fingerprint, Node};
 
 impl SyncEngine {
-    /// Returns the directories whose files this device does not download.
+    /// Returns what this device excludes and includes.
     #[must_use]
-    pub const fn excluded_dirs(&self) -> &BTreeSet<RelPath> {
-        &self.parts.folder.selection.excluded.dirs
+    pub const fn selection(&self) -> &SelectionRules {
+        &self.parts.folder.selection.rules
     }
 
-    /// Returns the only directories that this device downloads; `None` unless it is in opt-in mode.
+    /// Returns whether the downloads after a join wait for [`Input::HasRoom`](crate::engine::Input::HasRoom), and all needs are known.
     #[must_use]
-    pub fn included_dirs(&self) -> Option<&BTreeSet<RelPath>> {
-        self.parts.folder.selection.included.as_ref().map(|set| &set.dirs)
+    pub fn awaits_room(&self) -> bool {
+        let folder = &self.parts.folder;
+        folder.selection.awaits_room && folder.state.phase == Phase::Running
     }
 
-    /// Returns whether a path is within an excluded directory or, in opt-in mode, neither within nor above an included one.
+    /// Returns the size of the cache that was chosen when opt-in mode began.
+    #[must_use]
+    pub const fn default_cache(&self) -> Option<u64> {
+        self.parts.folder.selection.default_cache
+    }
+
+    /// Shorthand for [`SelectionRules::excludes`].
     #[must_use]
     pub fn is_excluded(&self, path: &RelPath) -> bool {
         self.parts.folder.selection.excludes(path)

@@ -44,6 +44,7 @@ impl Parts {
                 global.is_rewinding = rewind.is_some();
                 folder.mass.begin_rewind(rewind);
             }
+            Fact::KeptByMembers(files) => folder.mass.set_kept_by_members(files),
             Fact::TicketRefused(reason) => joining.set_refused(reason),
             Fact::KeptBack(page) => folder.ignoring.restore_record(&page),
             Fact::OwnLog(size) => global.replica.expected_log = size,

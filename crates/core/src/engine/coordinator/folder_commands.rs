@@ -1,8 +1,9 @@
 //! Routes the commands and inputs about the folder's files.
 
 use super::Dispatch;
+use crate::engine::folder::publish::absent::AbsentDrafts;
 use crate::engine::folder::publish::withdrawing;
-use crate::engine::io::{CommandError, CommandId, FolderCommand, Reply};
+use crate::engine::io::{AbsentChanges, CommandError, CommandId, FolderCommand, Reply};
 use crate::engine::replica::vault::OTHER_GROUP;
 use crate::rel_path::RelPath;
 
@@ -47,6 +48,11 @@ impl Dispatch<'_, '_> {
                 folder.exclude(id, request, global, self.cx)?;
                 return Ok(None);
             }
+            FolderCommand::Trim(request) => {
+                folder.selection.begin_trim(id, request, &folder.state, global)?;
+                return Ok(None);
+            }
+            FolderCommand::ChangeAbsent(changes) => self.change_absent(changes)?,
             FolderCommand::CheckCopies(check) => {
                 let (peers, commands) = (&mut self.parts.peers, &mut self.parts.check_commands);
                 commands.start((id, check), global, folder, peers, self.cx);
@@ -74,13 +80,24 @@ impl Dispatch<'_, '_> {
         }))
     }
 
+    fn change_absent(&mut self, changes: AbsentChanges) -> Result<Reply, CommandError> {
+        let parts = &mut *self.parts;
+        let mut drafts = AbsentDrafts::new(changes, &parts.folder.state, &parts.global)?;
+        while let Some(draft) = drafts.next(&mut parts.folder, &parts.global, &parts.peers, self.cx.store()) {
+            parts.publish_draft(draft, self.cx);
+        }
+        Ok(Reply::Skipped(drafts.skipped))
+    }
+
     pub(super) fn set_opt_in(&mut self, is_opt_in: bool) {
         let folder = &mut self.parts.folder;
-        if folder
-            .selection
-            .set_opt_in(is_opt_in, &mut folder.ignoring, self.cx)
-        {
-            folder.cancel_excluded(&self.parts.global, self.cx);
+        match (folder.selection.rules.is_opt_in(), is_opt_in) {
+            (false, true) => {
+                folder.selection.opt_in(self.cx);
+                folder.cancel_excluded(&self.parts.global, self.cx);
+            }
+            (true, false) => folder.selection.include(&[], &mut folder.ignoring, self.cx),
+            _ => {}
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::Parts;
 use crate::engine::context::Context;
+use crate::engine::folder::exclusions::fetch_first;
 use crate::engine::io::scrub::{Check, ScrubJob};
 use crate::engine::io::{BatchNo, Input, RecoveredInstall, Summary};
 use crate::engine::peers::Locality;
@@ -31,9 +32,7 @@ impl Dispatch<'_, '_> {
         match input {
             Input::IgnoreRules(rules) => self.replace_rules(rules),
             Input::Start { installs } => self.start_and_replay(installs),
-            Input::LocalChanges(changes, known) => {
-                folder.local_changes(changes, known.as_deref().unwrap_or(&()), cx);
-            }
+            Input::LocalChanges(all, known) => folder.local_changes(all, known.as_deref().unwrap_or(&()), cx),
             Input::Sightings(all) => all.iter().for_each(|it| folder.ignoring.sighted(it, cx)),
             // Only the newest requested scan counts: an older one may have missed what the newest is to find.
             Input::ScanFinished(no) if no < folder.scan_no => {}
@@ -65,7 +64,9 @@ impl Dispatch<'_, '_> {
             Input::Persisted(no) => self.persisted(no),
             Input::Fetched(contents) => folder.fetched(&contents, global, cx),
             Input::FetchFailed { content, reason } => folder.fetch_failed(content, reason, global, cx),
-            Input::FetchFirst(path) => folder.work.prioritize_below(&path),
+            Input::FetchFirst(path) => fetch_first(folder, &path, global, cx),
+            Input::DefaultCache(bytes) => folder.selection.set_default_cache(bytes, cx),
+            Input::HasRoom => folder.selection.await_room(false, cx),
             Input::Parts(parts) => folder.work.set_parts(parts),
             Input::Unfinished(paths) => folder.unpublished.set_unfinished(paths),
             Input::Installed(results) => folder.installs_done(results, global, cx),

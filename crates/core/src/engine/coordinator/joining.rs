@@ -46,6 +46,7 @@ impl Parts {
         else {
             return;
         };
+        let is_new = entry.is_other_group || self.global.replica.group.is_none();
         if entry.is_other_group {
             self.leave_group(cx);
         }
@@ -58,6 +59,9 @@ impl Parts {
             cx,
         );
         self.voting.joined_as_voter(cx);
+        if is_new {
+            self.folder.selection.await_room(true, cx);
+        }
     }
 
     /// Starts to compare the folder with the group's ledger, once that is complete.

@@ -41,6 +41,7 @@ impl Parts {
             let (mass, mut deps) = self.folder.split_mass();
             match mass.step_restore(run, &self.peers, &mut deps, &self.global, cx) {
                 RestoreStep::Publish(drafts) => {
+                    (self.folder.selection).request(self.folder.mass.unkept(&drafts), cx);
                     self.publish_drafts(drafts, cx);
                     run.release_fetched(&mut self.folder.work);
                 }

@@ -55,14 +55,16 @@ impl Folder {
         }
         let is_held =
             self.state.is_suspended() || !global.replica.mode.receives() || self.mass.is_waiting(path);
-        if is_held && withdrawn().as_ref().is_some_and(remains) {
+        // A version that a send-only folder lacks never arrives.
+        let has_version = (have.as_ref()).is_some_and(|have| have.entry.node.content() == Some(file.content));
+        let never_arrives = !has_version && !global.replica.mode.receives() && withdrawn().is_none();
+        if never_arrives || is_held && withdrawn().as_ref().is_some_and(remains) {
             return Err(CopyState::LeftOut);
         }
         if self.scrub.awaits_repair(path) && self.work.needs(path) {
             return Err(CopyState::Damaged);
         }
-        let is_it =
-            |have: &Installed| have.entry.node.content() == Some(file.content) && !have.is_set_aside();
+        let is_it = |have: &Installed| has_version && !have.is_set_aside();
         let stays =
             !self.work.is_busy(path) && self.cause_of(path, cx.now, global, cx.store()) == Cause::InSync;
         have.filter(|have| is_it(have) && stays).ok_or(CopyState::Missing)

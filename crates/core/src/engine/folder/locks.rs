@@ -135,6 +135,9 @@ impl Folder {
         if self.leasing.waits_in(resource, &self.unpublished) {
             return Some(Some(replica.me));
         }
+        if self.selection.is_removing() && self.work.is_busy(resource.path()) {
+            return Some(None);
+        }
         if !replica.mode.receives() {
             // The other devices' versions will never arrive here.
             return None;

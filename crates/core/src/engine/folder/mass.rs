@@ -40,7 +40,7 @@ use crate::engine::io::{CommandError, DELETE_GUARD, LookNo};
 use crate::engine::replica::Replica;
 use crate::engine::replica::dir_moves::DirMoves;
 use crate::engine::timers;
-use crate::ids::ShortId;
+use crate::ids::{ContentHash, ShortId};
 use crate::ledger::{Item, VerifiedEvent};
 use crate::rel_path::RelPath;
 use crate::time::BootInstant;
@@ -106,6 +106,8 @@ pub(in crate::engine) struct MassChanges {
     /// Deletions by this device that need no further answer, and when that expires.
     confirmed: Option<(BTreeSet<RelPath>, BootInstant)>,
     restoring: Option<Restoring>,
+    /// See [`Fact::KeptByMembers`](crate::engine::Fact::KeptByMembers).
+    kept_by_members: BTreeMap<RelPath, ContentHash>,
     sources: SourceCheck<UNDO>,
     /// The listed change that is being restored, unless the held ones are.
     undoing: Option<Losses>,

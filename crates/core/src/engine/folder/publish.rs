@@ -4,6 +4,7 @@
 //! allows an event, [`Folder::fill_draft`] takes as many queued changes as fit, both ends of a move together. A change is
 //! [interpreted](interpret) only then, against what is recorded as installed, so an outdated report has no effect.
 
+pub(in crate::engine) mod absent;
 mod blocked;
 mod claim;
 pub(in crate::engine) mod decisions;

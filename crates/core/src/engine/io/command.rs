@@ -174,8 +174,10 @@ pub enum Reply {
     Overridden(OverrideReport),
     /// The result of a [`FolderCommand::Withdraw`].
     Withdrawn(WithdrawalReport),
-    /// The result of a [`FolderCommand::Exclude`].
+    /// The result of a [`FolderCommand::Exclude`] or [`FolderCommand::Trim`].
     Excluded(EvictionReport),
+    /// The paths that a [`FolderCommand::ChangeAbsent`] has left as they were, with the reasons.
+    Skipped(std::collections::BTreeMap<RelPath, &'static str>),
     /// The result of a [`FolderCommand::CheckCopies`].
     Copies(Box<CopyReport>),
     /// The result of a [`FolderCommand::Scrub`].

@@ -34,6 +34,8 @@ pub struct EngineConfig {
     pub mass_guard: Option<usize>,
     /// Whether a file is locked for as long as it is being changed, before the change is published.
     pub automatic_locks: bool,
+    /// Whether nothing is downloaded after a join until [`Input::HasRoom`](super::Input::HasRoom).
+    pub checks_room: bool,
     /// Whether file modes are synced and kept by the folder's file system.
     pub keeps_modes: bool,
     /// Whether the file system can make the files that other devices have locked read-only.
@@ -66,6 +68,7 @@ impl EngineConfig {
             delete_guard: None,
             mass_guard: None,
             automatic_locks: false,
+            checks_room: false,
             keeps_modes: true,
             enforces_locks: true,
             voter_probation: None,

@@ -7,7 +7,7 @@ use super::{CopyDepth, FileAt};
 use crate::ids::{Dot, GroupId};
 use crate::ledger::SignedEvent;
 use crate::rel_path::RelPath;
-use crate::tree::{Fingerprint, Node};
+use crate::tree::{Entry, Fingerprint, Node};
 
 /// A command about the folder's files. A refusal changes nothing, so its reply does not wait for the store.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,10 +37,14 @@ pub enum FolderCommand {
     /// Make the [outdated files](crate::engine::SyncEngine::outdated_files) at and below a path writable; `None`: all. The reply
     /// has their paths.
     UnlockOutdated(Option<RelPath>),
-    /// End the exclusion of directories, also that by opt-in mode, so that their files are downloaded. Exclusions below them stay.
+    /// Download files and directories and keep them, also inside an exclusion. Exclusions below them stay.
     Include(Vec<RelPath>),
-    /// Exclude directories and remove their files from this device, provided that connected members have all of them.
+    /// Exclude files and directories and remove them from this device, provided that connected members have all of them.
     Exclude(ExcludeRequest),
+    /// Remove files that are excluded already, as far as connected members have them.
+    Trim(TrimRequest),
+    /// Publish changes of entries that are not on this device.
+    ChangeAbsent(AbsentChanges),
     /// Ask the connected members whether they have files.
     CheckCopies(CopyCheck),
     /// Scrub these files and directories, or the whole folder if there are none. The reply follows when every repair is complete
@@ -95,11 +99,13 @@ pub struct WithdrawalReport {
     pub skipped: BTreeMap<RelPath, &'static str>,
 }
 
-/// Directories to exclude, with facts about the disk that the scanner has not reported.
+/// Paths to exclude, with facts about the disk that the scanner has not reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExcludeRequest {
-    /// The directories.
+    /// The files and directories.
     pub dirs: Vec<RelPath>,
+    /// Whether to exclude the folder itself instead, which is opt-in mode; `dirs` then has its entries.
+    pub is_whole_folder: bool,
     /// Paths within them that differ from their installed rows.
     pub changed: Vec<RelPath>,
     /// Entries within them that match their installed rows. Ignored entries are removed only if they are listed here.
@@ -108,7 +114,51 @@ pub struct ExcludeRequest {
     pub open: BTreeSet<RelPath>,
 }
 
-/// The result of [`FolderCommand::Exclude`].
+/// Cached files to remove. Those that are changed, locked, in conflict, in a repository or were fetched last stay.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TrimRequest {
+    /// The files that no program has open, the least recently used first.
+    pub candidates: Vec<RelPath>,
+    /// The bytes to free.
+    pub bytes: u64,
+    /// Whether another download follows, so that the last one may go too.
+    pub is_for_download: bool,
+}
+
+/// Changes that need no content on this device. The caller makes sure that a member syncs the paths and can get the contents.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct AbsentChanges {
+    /// In order.
+    pub changes: Vec<AbsentChange>,
+    /// Whether the caller has waited for [`LEASED`] paths for so long that the leases of offline devices have lapsed.
+    pub has_waited: bool,
+}
+
+/// The reason for skipping a path that another device is changing; that ends by itself.
+pub const LEASED: &str = "another device is changing it";
+
+/// One of [`AbsentChanges`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AbsentChange {
+    /// Create, replace or delete an entry.
+    Set {
+        /// Its path.
+        path: RelPath,
+        /// The entry that the user was shown. Any other one stays.
+        seen: Option<Entry>,
+        /// The new entry.
+        entry: Option<Entry>,
+    },
+    /// Rename an entry to a free path, a directory with everything in it.
+    Move {
+        /// The old path.
+        from: RelPath,
+        /// The new path.
+        to: RelPath,
+    },
+}
+
+/// The result of [`FolderCommand::Exclude`] and [`FolderCommand::Trim`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EvictionReport {
     /// The files and links that were removed from this device.
@@ -126,17 +176,9 @@ pub enum SelectionError {
     /// Another directory is being excluded.
     #[error("Another directory is being excluded")]
     Busy,
-    /// The path is not a directory of the group's folder.
-    #[error("No such directory in the synced folder: {0}")]
+    /// The path is not in the group's folder.
+    #[error("No such file or directory in the synced folder: {0}")]
     NoDirectory(RelPath),
-    /// A directory cannot be included while one of its ancestors is excluded.
-    #[error("{path} is inside the excluded directory {above}")]
-    ExcludedAbove {
-        /// The directory to include.
-        path: RelPath,
-        /// The excluded ancestor.
-        above: RelPath,
-    },
     /// The limit on the number of exclusions is reached.
     #[error("Too many excluded directories")]
     TooMany,

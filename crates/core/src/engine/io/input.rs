@@ -125,8 +125,12 @@ pub enum Input {
     Summary(DeviceId, Summary),
     /// Ask the connected members for events that this device lacks. It is not in sync until they have answered.
     Compare,
-    /// Fetch the files at and below a path before all others.
+    /// Download a path before all others, even if it is excluded. Below a directory that is synced, the exclusions are skipped.
     FetchFirst(RelPath),
+    /// The files that are needed fit on the disk, so the downloads after a join may begin.
+    HasRoom,
+    /// Store a [default size of the cache](crate::engine::SyncEngine::default_cache), unless there is one.
+    DefaultCache(u64),
     /// These files were moved to another synced folder. That confirms this device's mass change if it has no others.
     MovedOut(BTreeSet<RelPath>),
     /// Start or end opt-in mode, in which only included directories are downloaded. Files that are present stay and keep syncing.
@@ -180,6 +184,9 @@ pub enum Fact {
     GitTracked(BTreeMap<RelPath, bool>),
     /// While set, the local changes that are published are marked as one rewind.
     Rewinding(Option<Rewind>),
+    /// The files that the next restore of a mass change publishes without downloading them, if they are absent: a member syncs
+    /// each path, and can get its content.
+    KeptByMembers(BTreeMap<RelPath, ContentHash>),
     /// Why the ticket that the device was started with was refused; `None` once that is resolved.
     TicketRefused(Option<CommandError>),
     /// A page of an [`Output::KeptBack`] of an earlier run. Sent before the first ignore rules.

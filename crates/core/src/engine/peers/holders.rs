@@ -22,7 +22,7 @@ use crate::engine::context::Context;
 use crate::engine::folder::Folder;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{
-    CommandId, CopyDepth, CopyReport, CopyState, RefuseReason, Reply, Request, RequestFailed, Response,
+    CommandId, CopyDepth, CopyReport, CopyState, RefuseReason, Request, RequestFailed, Response,
 };
 use crate::ids::DeviceId;
 use crate::time::BootInstant;
@@ -155,9 +155,7 @@ impl Peers {
             && let Some(id) = folder.selection.eviction.as_ref().map(|eviction| eviction.id)
         {
             if let Some((_, report)) = self.take_check(id) {
-                let lacking = report.lacking.into_iter();
-                let obstacles = lacking.map(|(path, state)| (path, state.reason()));
-                folder.selection.report.obstacles.extend(obstacles);
+                folder.selection.note_lacking(report.lacking);
             }
             let is_asking = self.is_checking(id);
             let Some(mut eviction) = folder.selection.eviction.take_if(|_| !is_asking) else {
@@ -175,21 +173,17 @@ impl Peers {
                 };
                 self.start_check(id, scope, depth, global, folder, cx);
             } else if !is_refused
-                && folder
-                    .selection
-                    .evict_batch(&mut eviction, &folder.unpublished, &mut folder.work, cx)
+                && folder.selection.evict_batch(
+                    &mut eviction,
+                    &folder.unpublished,
+                    &mut folder.work,
+                    global,
+                    cx,
+                )
             {
                 folder.selection.eviction = Some(eviction);
             } else {
-                if is_refused {
-                    folder
-                        .selection
-                        .remove_exclusions(&eviction.added, &mut folder.ignoring, cx);
-                }
-                cx.reply(
-                    id,
-                    Ok(Reply::Excluded(std::mem::take(&mut folder.selection.report))),
-                );
+                folder.selection.end_eviction(&eviction, &mut folder.ignoring, cx);
             }
         }
     }

@@ -7,7 +7,9 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use p2p_sync_core::rel_path::RelPath;
 use p2p_sync_daemon_api::files::{MAX_MATCHES, NameFilter};
+use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, number, size};
+use tokio::time::timeout;
 
 use super::locks::Locks;
 use super::state::{self, State};
@@ -44,12 +46,15 @@ struct ViewParams<'a> {
     locks: Locks,
     may_change: bool,
     has_downloads: bool,
+    /// Whether this device leaves anything out. Otherwise every entry is pinned, which needs no badge.
+    shows_places: bool,
 }
 
 struct Row {
     path: RelPath,
     details: Details,
     state: Option<State>,
+    place: v1::Place,
     lock: Markup,
     /// Of a directory, including its contents.
     size: Option<u64>,
@@ -87,6 +92,8 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, query: &Query) -> Resul
         at,
         locks,
         has_downloads: at.is_none() && site.status().folder.is_some_and(|it| it.bytes_needed > 0),
+        shows_places: !site.status().folder.unwrap_or_default().left_out.is_empty()
+            || rows.iter().any(|row| row.place > v1::Place::Pinned),
         may_change: at.is_none() && site.may_write(),
     };
     let may_add = place.may_change && place.wanted.filter.is_empty();
@@ -128,20 +135,33 @@ async fn rows(site: &Site, wanted: &ListingQuery, listing: &Listing, locks: &Loc
         sizes.extend(parts.into_iter().map(|part| (part.path, part.bytes)));
     }
     let sizes = &sizes;
-    let rows = listing.rows.iter().map(|(path, details)| async move {
-        let is_dir = details.kind == Kind::Directory;
-        Row {
-            state: if is_now {
-                state::of(site, path, is_dir).await
-            } else {
-                None
-            },
-            lock: locks.on(path.as_bytes()),
-            size: sizes.get(path.as_bytes()).copied(),
-            path: path.clone(),
-            details: *details,
-        }
-    });
+    let paths = listing.rows.iter().filter(|_| is_now);
+    let paths = paths.map(|(path, details)| (path.clone(), details.kind == Kind::Directory));
+    let places = timeout(state::PATIENCE, site.files.places(paths.collect())).await;
+    let places = places
+        .into_iter()
+        .flatten()
+        .flatten()
+        .chain(std::iter::repeat(v1::Place::Unspecified));
+    let rows = listing
+        .rows
+        .iter()
+        .zip(places)
+        .map(|((path, details), place)| async move {
+            let is_dir = details.kind == Kind::Directory;
+            Row {
+                state: if is_now {
+                    state::of(site, path, is_dir).await
+                } else {
+                    None
+                },
+                place,
+                lock: locks.on(path.as_bytes()),
+                size: sizes.get(path.as_bytes()).copied(),
+                path: path.clone(),
+                details: *details,
+            }
+        });
     join_all(rows).await
 }
 
@@ -327,11 +347,13 @@ impl ViewParams<'_> {
             Kind::Directory => link(&self.visitor.at("/log"), "path", path),
             _ => self.of("/file", path) + "#versions",
         };
+        let is_pinned_dir = row.details.kind == Kind::Directory && row.place <= v1::Place::Pinned;
         let items = html! {
             @if self.has_bytes(row) { (menu::item(&self.of("/download", path), "download", "Download")) }
-            @if self.has_downloads && (row.details.kind == Kind::Directory || row.state.as_ref().is_some_and(|it| it.mood == ui::Mood::Busy)) {
+            @if self.has_downloads && (is_pinned_dir || row.is_busy()) {
                 (self.visitor.form(&files::from_listing(FETCH, &row.path, self.query), &html! { button.item { (ui::icon("download")) "Download first" } }))
             }
+            @if !row.is_busy() { (parts::items(self.visitor, self.query, &row.path, row.place)) }
             (menu::item(&history, "clock", "History"))
             @if self.may_change && row.details.is_on_disk {
                 (menu::changes(self.visitor, self.query, &self.locks, &row.path, row.details))
@@ -359,7 +381,7 @@ impl ViewParams<'_> {
                     (self.checkbox(row))
                     (self.picture(row))
                     div { a href=(self.target(row)) { (name) } (row.lock) }
-                    (badge(row))
+                    (self.badges(row))
                 } }
                 td.right.faint {
                     @match row.details.kind {
@@ -376,17 +398,28 @@ impl ViewParams<'_> {
     }
 
     fn card(&self, row: &Row) -> Markup {
-        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (self.checkbox(row)) (self.menu(row)) (badge(row)) (row.lock) } }
+        html! { li { a href=(self.target(row)) { (self.picture(row)) (self.name(row)) } (self.checkbox(row)) (self.menu(row)) (self.badges(row)) (row.lock) } }
+    }
+
+    /// The normal state is there only for screen readers. The place replaces the state of an excluded entry.
+    fn badges(&self, row: &Row) -> Markup {
+        let is_shown = |state: &&State| {
+            row.details.kind != Kind::Special
+                && (state.label != state::EXCLUDED || row.place == v1::Place::Unspecified)
+        };
+        html! {
+            @if let Some(state) = row.state.as_ref().filter(is_shown) {
+                span.sync-state.unseen[state.mood == Mood::Well] title=[(!state.detail.is_empty()).then_some(&state.detail)] {
+                    (ui::badge(state.mood, state.label))
+                }
+            }
+            @if self.shows_places && !row.is_busy() { (parts::badge(row.place)) }
+        }
     }
 }
 
-/// The normal state is there only for screen readers.
-fn badge(row: &Row) -> Markup {
-    html! {
-        @if let Some(state) = row.state.as_ref().filter(|_| row.details.kind != Kind::Special) {
-            span.sync-state.unseen[state.mood == Mood::Well] title=[(!state.detail.is_empty()).then_some(&state.detail)] {
-                (ui::badge(state.mood, state.label))
-            }
-        }
+impl Row {
+    fn is_busy(&self) -> bool {
+        self.state.as_ref().is_some_and(|state| state.mood == Mood::Busy)
     }
 }

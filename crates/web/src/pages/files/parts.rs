@@ -1,17 +1,20 @@
-//! The selective sync view: excluding and including directories.
+//! The selective sync view, and the actions that download entries, keep them or free their space.
 
 use futures::StreamExt as _;
 use maud::{Markup, html};
+use p2p_sync_core::rel_path::RelPath;
+use p2p_sync_proto::findings::Code;
 use p2p_sync_proto::v1;
 use p2p_sync_proto::words::{counted, escape, listed, size};
 use tonic::Status;
 
+use super::{from_listing, menu};
 use crate::auth::Visitor;
 use crate::http::{Query, link};
-use crate::paths::IGNORE_RULES;
+use crate::paths::{FETCH, IGNORE_RULES, TAKE_PART};
 use crate::sections::ignore_rules::rule_of;
 use crate::state::Site;
-use crate::ui::{self, Mood};
+use crate::ui::{self, Mood, icon};
 
 /// Files in the way, and files that stay, that are named.
 const MAX_NAMED: usize = 5;
@@ -25,7 +28,17 @@ pub(super) async fn list(site: &Site, path: &[u8]) -> v1::ListPartsResponse {
 
 /// Returns directories, each with a button that has it come or go; nothing if there are none.
 pub(super) async fn view(site: &Site, visitor: &Visitor, listed: &v1::ListPartsResponse) -> Markup {
-    let mut rows = Vec::new();
+    let (mut rows, status) = (Vec::new(), site.status());
+    if let Some(warning) = status.warning(Code::FOLDER_TOO_LARGE) {
+        return html! {
+            section {
+                h2 { "This folder does not fit" }
+                p { (warning.parts().sentence) "." }
+                p { "You can keep only some directories here, and download other files when you need them. Other devices keep everything." }
+                (visitor.form(TAKE_PART, &html! { button { "Take a part" } }))
+            }
+        };
+    }
     for part in &listed.parts {
         let rule = match part.held() {
             v1::PartHeld::No => rule_of(site, &part.path, true).await,
@@ -40,6 +53,7 @@ pub(super) async fn view(site: &Site, visitor: &Visitor, listed: &v1::ListPartsR
                 p.faint {
                     "Excluding a directory removes the local copy. Other devices keep theirs."
                     @if let Some(free) = listed.free_bytes { " " (size(free)) " free on this disk." }
+                    @if let Some(cache) = listed.cache_bytes { " Files that you download on demand may use " (size(cache)) "." }
                 }
                 table {
                     thead { tr { th { "Directory" } th.right { "Size" } th { "Status" } th { span.unseen { "Action" } } } }
@@ -62,7 +76,7 @@ fn row(visitor: &Visitor, part: &v1::FolderPart, rule: Option<&str>) -> Markup {
     html! {
         tr {
             td {
-                @if part.held() == v1::PartHeld::No { (escape(name)) "/" }
+                @if rule.is_some() { (escape(name)) "/" }
                 @else { a href=(link(&visitor.at("/directories"), "path", &part.path)) { (escape(name)) "/" } }
             }
             td.right { (size(part.bytes)) }
@@ -83,30 +97,88 @@ fn row(visitor: &Visitor, part: &v1::FolderPart, rule: Option<&str>) -> Markup {
     }
 }
 
-/// Shows what excluding a directory removes.
+/// Returns the badge of an entry's place.
+pub(super) fn badge(place: v1::Place) -> Markup {
+    let (label, detail) = match place {
+        v1::Place::Unspecified => return html! {},
+        v1::Place::Pinned => ("Pinned", "It stays on this device."),
+        v1::Place::Here => ("Here", "It is on this device until its space is needed."),
+        v1::Place::Partly => ("Partly here", "Some of its files are only on other devices."),
+        v1::Place::Elsewhere => ("Elsewhere", "It is not on this device."),
+    };
+    html! { span.sync-state.place title=(detail) { (ui::badge(Mood::Idle, label)) } }
+}
+
+/// Returns the menu items that change an entry's place.
+pub(super) fn items(visitor: &Visitor, listing: &Query, path: &RelPath, place: v1::Place) -> Markup {
+    use v1::Place::{Elsewhere, Here, Partly, Pinned};
+    let button = |to: &str, symbol: &str, label: &str| {
+        visitor.form(
+            &from_listing(to, path, listing),
+            &html! { button.item { (icon(symbol)) (label) } },
+        )
+    };
+    html! {
+        @if matches!(place, Elsewhere | Partly) { (button(FETCH, "download", "Download")) }
+        @if matches!(place, Elsewhere | Partly | Here) { (button("/take-in", "device", "Keep on this device")) }
+        @if matches!(place, Partly | Here | Pinned) {
+            (menu::item(&visitor.at(&from_listing("/leave-out", path, listing)), "offline", "Free up space\u{2026}"))
+        }
+    }
+}
+
+/// Shows what excluding a file or directory removes.
 pub(crate) async fn preview(site: &Site, visitor: &Visitor, query: &Query) -> Result<Markup, Status> {
     let path = query.get("path").unwrap_or_default();
     let request = v1::ListPartsRequest { path: path.to_vec() };
-    let listed = site.rpcs.choose().list_parts(request).await?.into_inner();
-    let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
-    let bytes = listed.loose_bytes + listed.parts.iter().map(|part| part.bytes).sum::<u64>();
+    let (what, confirmation) = match site.rpcs.choose().list_parts(request).await {
+        Err(error) if error.code() == tonic::Code::NotFound => ("this file".to_owned(), "Free up space"),
+        listed => {
+            let listed = listed?.into_inner();
+            let files = listed.loose_files + listed.parts.iter().map(|part| part.files).sum::<u64>();
+            let bytes = listed.loose_bytes + listed.parts.iter().map(|part| part.bytes).sum::<u64>();
+            (
+                format!("up to {} ({})", counted(files, "file", "files"), size(bytes)),
+                "Exclude directory",
+            )
+        }
+    };
     let fields = html! {
         ul.effects {
-            li { "This device removes its copy of up to " strong { (counted(files, "file", "files")) " (" (size(bytes)) ")" } "." }
-            li { "Nothing is removed unless a connected device has every one of them. Other devices keep their copies." }
-            li { "To get the files back, include the directory again." }
+            li { "This device removes its copy of " strong { (what) } "." }
+            li { "Nothing is removed unless a connected device has an intact copy. Other devices keep theirs." }
+            li { "You can download it again at any time." }
         }
-        (ui::confirm("Exclude directory", &visitor.at(&back(query))))
+        (ui::confirm(confirmation, &visitor.at(&back(query))))
     };
-    let form = visitor.form(&link("/leave-out", "path", path), &fields);
-    Ok(ui::dialog(&format!("Exclude {}", escape(path)), None, &form))
+    let mut action = link("/leave-out", "path", path);
+    if let Some(listing) = query.get("back") {
+        action = link(&action, "back", listing);
+    }
+    Ok(ui::dialog(
+        &format!("Exclude {}", escape(path)),
+        None,
+        &visitor.form(&action, &fields),
+    ))
 }
 
-/// Returns the view from which a directory was chosen.
+/// Returns the view from which an entry was chosen.
 pub(crate) fn back(query: &Query) -> String {
+    if query.get("back").is_some() {
+        return super::back(query);
+    }
     let path = query.get("path").unwrap_or_default();
     let end = path.iter().rposition(|b| *b == b'/').unwrap_or(0);
     link("/directories", "path", &path[..end])
+}
+
+/// Starts opt-in mode in a folder that does not fit.
+pub(crate) async fn take_part(site: &Site) -> Result<String, Status> {
+    site.rpcs
+        .selection()
+        .set_opt_in(v1::SetOptInRequest { opt_in: true })
+        .await?;
+    Ok("Include the directories that you want to keep on this device. Under Files, you can download any other file.".to_owned())
 }
 
 /// Has a directory come back, and says so.

@@ -13,10 +13,11 @@ use crate::state::changes::Withdrawn;
 use crate::ui::Mood;
 
 /// A busy folder's files are shown without a state after this time.
-const PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The start of every label of an ignored path.
 pub(super) const IGNORED: &str = "Ignored";
+pub(super) const EXCLUDED: &str = "Excluded";
 pub(super) const UNREADABLE: &str = "Unreadable";
 const NOT_SYNCED: &str = "Not synced";
 const UP_TO_DATE_HERE: &str = "Up to date here";
@@ -158,7 +159,7 @@ fn describe(why: v1::WhyResponse) -> State {
                 "All devices that sync this file have this version.",
             ),
         },
-        PathCause::Ignored => (Mood::Idle, "Excluded", ""),
+        PathCause::Ignored => (Mood::Idle, EXCLUDED, ""),
         PathCause::LocalOnly => (Mood::Look, "Only here", ""),
         PathCause::Unreadable => (Mood::Bad, UNREADABLE, ""),
         PathCause::NeedsLock => (Mood::Look, "Needs a lock", "Lock it to send the change."),

@@ -48,7 +48,13 @@ impl Rewinder {
         let rest = steps.split_off(moves.map_or(0, |last| last + 1));
         // Later steps assume that a move was made, so they leave both ends of a failed one alone.
         let mut unmoved = BTreeSet::new();
-        for (steps, is_last) in [(steps, false), (rest, true)] {
+        for (mut steps, is_last) in [(steps, false), (rest, true)] {
+            if is_last && !is_cancelled() {
+                steps.retain(|step| !is_within(step.path(), &unmoved));
+                for (step, failure) in self.take_absent(&mut steps, is_cancelled).await? {
+                    record(plan, step, failure, &mut unmoved);
+                }
+            }
             let mut steps = steps.into_iter().peekable();
             while steps.peek().is_some() && !is_cancelled() {
                 let mut batch = next_batch(&mut steps);
@@ -56,18 +62,10 @@ impl Rewinder {
                     !is_within(step.path(), &unmoved)
                         && step.moved_from().is_none_or(|it| !is_within(it, &unmoved))
                 });
-                for (step, failure) in self.take_steps(batch, Replacing::Checked(&mut found)).await? {
-                    match failure {
-                        None => plan.steps.push(step),
-                        Some(reason) => {
-                            unmoved.extend(
-                                step.moved_from()
-                                    .into_iter()
-                                    .flat_map(|from| [from.clone(), step.path().clone()]),
-                            );
-                            plan.left.insert(step.path().clone(), reason);
-                        }
-                    }
+                let mut results = self.take_absent_moves(&mut batch).await?;
+                results.extend(self.take_steps(batch, Replacing::Checked(&mut found)).await?);
+                for (step, failure) in results {
+                    record(plan, step, failure, &mut unmoved);
                 }
             }
             // A file that is edited before its move is published would lose its history.
@@ -202,6 +200,17 @@ impl Rewinder {
     }
 }
 
+/// Adds the result of a step to a plan, and both ends of a failed move to `unmoved`.
+fn record(plan: &mut Plan, step: RewindStep, failure: Option<Reason>, unmoved: &mut BTreeSet<RelPath>) {
+    let Some(reason) = failure else {
+        return plan.steps.push(step);
+    };
+    if let Some(from) = step.moved_from() {
+        unmoved.extend([from.clone(), step.path().clone()]);
+    }
+    plan.left.insert(step.path().clone(), reason);
+}
+
 /// `file` is the fingerprint of the file that was checked at the step's path.
 fn job(installer: &Installer, step: RewindStep, file: Option<Fingerprint>) -> InstallJob {
     match step {
@@ -244,7 +253,7 @@ pub(super) fn next_batch(
     batch
 }
 
-fn needed_content(step: &RewindStep) -> Option<Content> {
+pub(super) fn needed_content(step: &RewindStep) -> Option<Content> {
     let RewindStep::Put {
         entry: Entry { node, .. },
         was,

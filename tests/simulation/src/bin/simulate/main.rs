@@ -87,6 +87,9 @@ struct Options {
     /// Like --intent, with edits of the group's ignore file, late joiners, own saves and purges
     #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks", "intent"])]
     privacy: bool,
+    /// Like --intent, on devices that hold a part: downloads on demand, pins, a cache, and changes of absent files
+    #[arg(long, conflicts_with_all = ["restores", "roles", "twins", "locks", "disks", "intent", "privacy"])]
+    partial: bool,
     /// Print the plan of the first seed, or the given one, with concrete steps
     #[arg(long)]
     show: bool,
@@ -94,8 +97,12 @@ struct Options {
 
 impl Options {
     fn draw(&self, seed: u64) -> Plan {
-        if self.intent || self.privacy {
-            let draw = if self.privacy { Plan::privacy } else { Plan::intent };
+        let everyday = [
+            (self.intent, Plan::intent as fn(u64) -> Plan),
+            (self.privacy, Plan::privacy),
+            (self.partial, Plan::partial),
+        ];
+        if let Some((_, draw)) = everyday.into_iter().find(|(is_chosen, _)| *is_chosen) {
             return Plan {
                 vault: self.vault,
                 shared: self.shared,

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::MassChanges;
 use crate::engine::context::Context;
 use crate::engine::folder::work::Work;
+use crate::engine::global::draft::Draft;
 use crate::engine::io::{
     CommandError, CommandId, FetchFailure, InstallOutcome, Reply, RestoreFailure, RestoreOutcome,
     RestoreReport,
@@ -125,9 +126,26 @@ impl MassChanges {
         self.restoring = Some(run);
     }
 
+    pub(in crate::engine) fn set_kept_by_members(&mut self, files: BTreeMap<RelPath, ContentHash>) {
+        self.kept_by_members = files;
+    }
+
+    /// Returns the files that a restore is about to publish and no member syncs. Unless they stay here, they are in no folder.
+    pub(in crate::engine) fn unkept<'d>(&self, drafts: &'d [Draft]) -> impl Iterator<Item = &'d RelPath> {
+        let files = drafts
+            .iter()
+            .flat_map(|draft| &draft.items)
+            .filter_map(|item| match item {
+                Item::Put(put) if !put.entry.node.is_dir() => Some(&put.path),
+                _ => None,
+            });
+        files.filter(|path| !self.kept_by_members.contains_key(*path))
+    }
+
     /// Ends a restore whose last event is published.
     pub(in crate::engine) fn end_restore(&mut self, run: Restoring, cx: &mut Context<'_>) {
         reply_with_report(run.command, run.report, cx);
+        self.kept_by_members.clear();
         self.undoing = None;
     }
 

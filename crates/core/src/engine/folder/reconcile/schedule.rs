@@ -58,6 +58,7 @@ impl<'a, C: Connections> Scheduler<'a, C> {
         }
         if folder.state.phase != Phase::Running
             || folder.state.is_suspended()
+            || folder.selection.awaits_room
             || folder.waits_for_late_changes()
         {
             return;

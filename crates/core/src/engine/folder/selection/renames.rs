@@ -1,4 +1,4 @@
-//! Makes exclusions follow renamed directories. Inclusions follow by the same rules.
+//! Makes exclusions follow renamed directories and files. Inclusions follow by the same rules.
 //!
 //! The new name is excluded in the batch that stores the event, before any need is computed from it. The old name stays excluded
 //! until nothing old is left there, since a move can span several events. After that it is still remembered, because another
@@ -6,7 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{DirSet, MAX_EXCLUDED, Selection};
+use super::rules::PathSet;
+use super::{MAX_RULES, Selection};
 use crate::engine::context::{Context, Store};
 use crate::engine::global::GlobalState;
 use crate::fold::Version;
@@ -37,7 +38,7 @@ impl Selection {
         global: &GlobalState,
         cx: &mut Context<'_>,
     ) -> Option<NewNames> {
-        if moves.is_empty() && self.is_empty() {
+        if moves.is_empty() && self.rules.is_empty() {
             return None;
         }
         let group = global.replica.group.as_ref()?;
@@ -58,12 +59,15 @@ impl Selection {
             },
             cx.store(),
         );
-        let Self {
-            excluded, included, ..
-        } = self;
-        let is_excluded = excluded.follow(&renames, |to| !store.has_content_below(to), store);
-        let is_included =
-            (included.as_mut()).is_some_and(|set| set.follow(&renames, |to| is_new(to, store), store));
+        let rules = &mut self.rules;
+        // A synced file stays synced when an excluded one replaces it.
+        let is_free = |to: &RelPath| store.installed(to).is_none();
+        let is_excluded =
+            (rules.excluded).follow(&renames, |to| !store.has_content_below(to), is_free, store);
+        let is_included = rules
+            .included
+            .follow(&renames, |to| is_new(to, store), |_| true, store)
+            | rules.included.return_to_old_names(event);
         if is_excluded || is_included {
             self.save(cx);
         }
@@ -80,11 +84,8 @@ impl Selection {
         seq: u64,
         cx: &mut Context<'_>,
     ) -> bool {
-        let Self {
-            excluded, included, ..
-        } = self;
         let (mut is_retired, mut is_reused) = (false, false);
-        for set in std::iter::once(excluded).chain(included) {
+        for set in [&mut self.rules.excluded, &mut self.rules.included] {
             is_retired |= set.retire_old_names(cx.store());
             is_reused |= set.retire_reused_names(log, seq, cx.store());
         }
@@ -134,23 +135,29 @@ impl Selection {
     }
 }
 
-impl DirSet {
-    /// Adds the new names of the directories that an event renames; returns whether there were any. `may_be_target` says whether
-    /// a rename to a directory can be inferred.
+impl PathSet {
+    /// Adds the new names of the paths that an event renames; returns whether there were any. `may_be_target` says whether
+    /// a rename to a directory can be inferred, and `may_be_file` whether the rule of a file may go to a path.
     fn follow(
         &mut self,
         event: &EventMoves<'_>,
         may_be_target: impl Fn(&RelPath) -> bool,
+        may_be_file: impl Fn(&RelPath) -> bool,
         store: Store<'_>,
     ) -> bool {
         let at = (event.log.name, event.event.header.seq);
         let mut renames = self.recorded_renames(&event.moves, event.log);
+        let files = event
+            .files
+            .iter()
+            .filter(|(from, to)| from != to && self.paths.contains(*from) && may_be_file(to));
+        renames.extend(files.map(|&(from, to)| (from.clone(), to.clone())));
         self.suspect_renames(&event.files, at, may_be_target);
         renames.extend(self.confirmed_renames(event.event, at, store));
         let is_renamed = !renames.is_empty();
         let (old, mut new): (Vec<_>, Vec<_>) = renames.into_iter().unzip();
         // Old and new names coexist for a while.
-        new.truncate((2 * MAX_EXCLUDED).saturating_sub(self.dirs.len()));
+        new.truncate((2 * MAX_RULES).saturating_sub(self.paths.len()));
         self.renamed.extend(old.into_iter().map(|dir| (dir, at)));
         for dir in &new {
             self.insert(dir);
@@ -158,10 +165,26 @@ impl DirSet {
         is_renamed
     }
 
+    /// Adds the old names at which an event puts a file; returns whether there were any. Programs save a file by renaming it to a
+    /// backup and writing a new one.
+    fn return_to_old_names(&mut self, event: &VerifiedEvent) -> bool {
+        let before = self.paths.len();
+        for item in &event.body.items {
+            if let Item::Put(put) = item
+                && !put.entry.node.is_dir()
+                && self.renamed.contains_key(&put.path)
+                && self.paths.len() < 2 * MAX_RULES
+            {
+                self.insert(&put.path);
+            }
+        }
+        self.paths.len() > before
+    }
+
     /// Removes old names that now belong to another directory: all its files were written with or after the rename.
     /// `seq` is the newest event of `log`. Returns whether there were any.
     fn retire_reused_names(&mut self, log: &LogState, seq: u64, store: Store<'_>) -> bool {
-        let before = self.dirs.len();
+        let before = self.paths.len();
         for (dir, &(by, at)) in &self.renamed {
             let is_newer = |path: RelPath| {
                 let state = store.path_state(&path)?;
@@ -176,7 +199,7 @@ impl DirSet {
             };
             let next = |after: Option<&RelPath>| store.view.next_live_below(Some(dir), after);
             // The stored paths are tried first, since an old file ends the search.
-            if self.dirs.contains(dir)
+            if self.paths.contains(dir)
                 && std::iter::successors(next(None), |path| next(Some(path)))
                     .filter_map(is_newer)
                     .all(|is| is)
@@ -184,11 +207,11 @@ impl DirSet {
                 let verdicts: BTreeSet<bool> =
                     store.live_within(dir).into_iter().filter_map(is_newer).collect();
                 if verdicts == BTreeSet::from([true]) {
-                    self.dirs.remove(dir);
+                    self.paths.remove(dir);
                 }
             }
         }
-        self.dirs.len() < before
+        self.paths.len() < before
     }
 
     /// Returns the old and new name of each directory that these moves of a log's newest event affect.
@@ -198,7 +221,7 @@ impl DirSet {
             .iter()
             .filter(|(_, (by, seq))| *by != log.name && !log.has_seen(*by, *seq));
         let mut renames = BTreeSet::new();
-        for dir in self.dirs.iter().chain(concurrent.map(|(dir, _)| dir)) {
+        for dir in self.paths.iter().chain(concurrent.map(|(dir, _)| dir)) {
             let targets = moves
                 .iter()
                 .filter_map(|moved| dir.rebased(&moved.from, &moved.to));
@@ -217,7 +240,7 @@ impl DirSet {
     ) {
         let mut renames = BTreeSet::new();
         for (from, to) in files {
-            for dir in from.ancestors().filter(|dir| self.dirs.contains(dir)) {
+            for dir in from.ancestors().filter(|dir| self.paths.contains(dir)) {
                 let target = to
                     .as_bytes()
                     .strip_suffix(&from.as_bytes()[dir.as_bytes().len()..]);
@@ -226,7 +249,7 @@ impl DirSet {
         }
         for (dir, to) in renames {
             let continues = self.suspected.get(&dir).is_some_and(|(known, _)| *known == to);
-            if !self.dirs.contains(&to) && (continues || may_be_target(&to)) {
+            if !self.paths.contains(&to) && (continues || may_be_target(&to)) {
                 self.suspected.insert(dir, (to, at));
             }
         }
@@ -240,7 +263,7 @@ impl DirSet {
         store: Store<'_>,
     ) -> Vec<(RelPath, RelPath)> {
         self.suspected
-            .retain(|dir, (_, at)| self.dirs.contains(dir) && (at.0 != log || seq <= at.1 + DELETED_WITHIN));
+            .retain(|dir, (_, at)| self.paths.contains(dir) && (at.0 != log || seq <= at.1 + DELETED_WITHIN));
         let deletes = |dir: &RelPath| {
             event
                 .body
@@ -256,15 +279,15 @@ impl DirSet {
 
     /// Removes old names under which the ledger has nothing left; returns whether there were any.
     fn retire_old_names(&mut self, store: Store<'_>) -> bool {
-        let before = self.dirs.len();
+        let before = self.paths.len();
         for dir in self.renamed.keys() {
-            if self.dirs.contains(dir) && !store.is_live(dir) && !store.has_live_below(dir) {
-                self.dirs.remove(dir);
+            if self.paths.contains(dir) && !store.is_live(dir) && !store.has_live_below(dir) {
+                self.paths.remove(dir);
             }
         }
-        let is_changed = self.dirs.len() < before;
+        let is_changed = self.paths.len() < before;
         if is_changed && self.renamed.len() > MAX_RENAMED {
-            self.renamed.retain(|dir, _| self.dirs.contains(dir));
+            self.renamed.retain(|dir, _| self.paths.contains(dir));
         }
         is_changed
     }

@@ -76,6 +76,11 @@ impl TempFiles {
         self.discarded.append(&mut self.kept);
     }
 
+    /// Discards the kept files that are not wanted any more.
+    pub(in crate::engine::folder) fn discard_unwanted(&mut self, is_wanted: impl Fn(&ContentHash) -> bool) {
+        (self.discarded).extend(self.kept.extract_if(.., |content| !is_wanted(content)));
+    }
+
     /// Drops the discarded files. Those that have a user or are needed again stay, and are no longer discarded.
     pub(super) fn drop_discarded(&mut self, is_needed: impl Fn(&ContentHash) -> bool, cx: &mut Context<'_>) {
         let mut unused = std::mem::take(&mut self.discarded);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{Holding, Wish};
 use crate::engine::context::Context;
 use crate::engine::folder::Folder;
+use crate::engine::folder::exclusions::fetch_first;
 use crate::engine::folder::locks::prioritize_locked;
 use crate::engine::global::GlobalState;
 use crate::engine::io::{CommandId, LockReport, Request};
@@ -162,10 +163,15 @@ impl Holding {
         lock: LockNo,
         global: &GlobalState,
         folder: &mut Folder,
-        cx: &Context<'_>,
+        cx: &mut Context<'_>,
     ) -> Option<Item> {
         let wish = self.wishes.get(&lock)?;
         let granted = wish.granted.as_ref()?;
+        let path = wish.resource.path();
+        let is_absent = || cx.store().is_live(path) && cx.store().installed(path).is_none();
+        if !wish.resource.is_subtree() && folder.selection.excludes(path) && is_absent() {
+            fetch_first(folder, path, global, cx);
+        }
         prioritize_locked(&mut folder.work, &wish.resource, cx.store());
         let behind = match global.replica.missing(&granted.has) {
             Some(log) => Some(global.replica.group.as_ref().and_then(|group| group.device(log))),

@@ -106,6 +106,16 @@ pub(in crate::installer::versions) struct Expendable<'a> {
 }
 
 impl Saves {
+    /// Removes copies that a member holds until `bytes` are freed.
+    ///
+    /// # Errors
+    /// If the directory cannot be changed.
+    pub fn free_held(&self, bytes: u64) -> io::Result<()> {
+        let mut writer = self.writer()?;
+        writer.evict(bytes, &mut |_| None)?;
+        writer.flush()
+    }
+
     /// Records that a save has left the folder, or that its copy is removed after that.
     pub(super) fn note_gone(&self, content: &ContentHash) {
         let now = Some(self.now_ms());

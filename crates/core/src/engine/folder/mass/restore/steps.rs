@@ -110,7 +110,10 @@ impl MassChanges {
                 continue;
             };
             let ((log, path), store) = (target, cx.store());
-            match missing_content(deps, &put, store).map(|content| run.fetched.get(&content).cloned()) {
+            match self
+                .missing_content(deps, &put, store)
+                .map(|content| run.fetched.get(&content).cloned())
+            {
                 Some(None) => drop(run.queue.insert((log, path))),
                 // The last version may have been only on the device that deleted it.
                 Some(Some(Err(RestoreFailure::NoSource))) if are_all_connected => {
@@ -142,6 +145,22 @@ impl MassChanges {
             })
         });
         restore_drafts(ends.chain(puts.into_values().map(Item::Put)), run.answer)
+    }
+
+    /// Returns the content that must be fetched before a Put is published; `None` if the file is still in place, or a
+    /// member will have it.
+    fn missing_content(&self, deps: &MassDeps<'_>, put: &Put, store: Store<'_>) -> Option<ContentHash> {
+        let path = &put.path;
+        let is_kept = |content: &ContentHash| {
+            self.kept_by_members.get(path) == Some(content) && store.installed(path).is_none()
+        };
+        let is_installed = store
+            .installed(path)
+            .is_some_and(|have| have.entry.node == put.entry.node && !have.is_set_aside());
+        let is_changing = deps.unpublished.guard().covers(path)
+            || deps.unpublished.is_waiting(path)
+            || deps.work.is_busy(path);
+        content_of(&put.entry).filter(|content| (!is_installed || is_changing) && !is_kept(content))
     }
 
     fn plan_restore(
@@ -236,7 +255,7 @@ impl MassChanges {
                 continue;
             };
             run.batch.push(target);
-            let Some(content) = missing_content(deps, &put, cx.store()) else {
+            let Some(content) = self.missing_content(deps, &put, cx.store()) else {
                 continue;
             };
             let size = put.entry.node.size();
@@ -322,15 +341,4 @@ fn restore_drafts(items: impl Iterator<Item = Item>, answer: Restore) -> Vec<Dra
         draft.annotate(&answer);
         draft
     })
-}
-
-/// Returns the content that must be fetched before a Put is published; `None` if the file is still in place.
-fn missing_content(deps: &MassDeps<'_>, put: &Put, store: Store<'_>) -> Option<ContentHash> {
-    let path = &put.path;
-    let is_installed = store
-        .installed(path)
-        .is_some_and(|have| have.entry.node == put.entry.node && !have.is_set_aside());
-    let is_changing =
-        deps.unpublished.guard().covers(path) || deps.unpublished.is_waiting(path) || deps.work.is_busy(path);
-    content_of(&put.entry).filter(|_| !is_installed || is_changing)
 }
