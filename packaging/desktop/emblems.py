@@ -2,6 +2,8 @@
 
 Usage: emblems.py FOLDER
 
+Each line of input names a directory that is shown, in hexadecimal. The entries of the latest ones get their places.
+
 This is a separate process because Nautilus does not run the threads of its Python extensions while it is idle.
 """
 
@@ -11,16 +13,18 @@ import select
 import subprocess
 import sys
 import time
+from collections import deque
 from typing import Any
 
 SYNCCTL = ["syncctl", "--json", "--sync-dir", sys.argv[1]]
 # Seconds between two refreshes, and between two attempts to reach a stopped daemon.
 PAUSE, RETRY = 1, 10
+DIRECTORIES: deque[bytes] = deque(maxlen=4)
 
 
-def ask(key: str, *arguments: str) -> list[Any]:
+def ask(key: str, *arguments: str | bytes) -> Any:
     result = subprocess.run([*SYNCCTL, *arguments], capture_output=True, check=False)
-    return list(json.loads(result.stdout)[key]) if result.returncode == 0 else []
+    return json.loads(result.stdout)[key] if result.returncode == 0 else []
 
 
 def path_of(entry: dict[str, str]) -> str:
@@ -38,13 +42,30 @@ def emblems() -> dict[str, list[str]]:
         "conflict": conflicts + copies,
         "syncing": ask("files", "progress"),
     }
+    # Where nothing is left out, every entry is pinned.
+    if DIRECTORIES and dict(ask("folder", "status")).get("left_out"):
+        for entry in (entry for directory in DIRECTORIES for entry in ask("entries", "ls", "--", directory)):
+            entries.setdefault("elsewhere" if entry["place"] == "partly" else entry["place"], []).append(entry)
     return {name: sorted(map(path_of, found)) for name, found in entries.items() if found}
+
+
+def read_directories() -> bool:
+    """Reads the waiting input; returns False at its end."""
+    lines = os.read(sys.stdin.fileno(), 1 << 20).split()
+    for directory in (bytes.fromhex(line.decode()) for line in lines):
+        if directory in DIRECTORIES:
+            DIRECTORIES.remove(directory)
+        DIRECTORIES.append(directory)
+    return bool(lines)
 
 
 def follow(events: int) -> None:
     """Returns when the daemon or the caller has gone."""
     shown = None
-    while sys.stdin.fileno() not in select.select([sys.stdin.fileno(), events], [], [])[0] and os.read(events, 1 << 20):
+    while True:
+        ready = select.select([sys.stdin.fileno(), events], [], [])[0]
+        if not (read_directories() if sys.stdin.fileno() in ready else os.read(events, 1 << 20)):
+            break
         if (current := emblems()) != shown:
             print(json.dumps(shown := current), flush=True)
         time.sleep(PAUSE)
@@ -60,7 +81,7 @@ def main() -> None:
                 follow(watch.stdout.fileno())
             finally:
                 watch.terminate()
-        if select.select([sys.stdin], [], [], RETRY)[0]:
+        if select.select([sys.stdin], [], [], RETRY)[0] and not read_directories():
             return
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 from pathlib import Path
@@ -10,6 +11,8 @@ from typing import Any
 from gi.repository import Gio, GLib, GObject, Nautilus  # type: ignore[import-not-found]
 
 HELPERS = "/usr/lib/p2p-sync"
+# These emblems describe one entry. The others also cover everything below it.
+PLACES = ("pinned", "here", "elsewhere")
 
 
 def path_of(file: Any) -> Path:
@@ -31,12 +34,23 @@ class Folder:
         self.paths: dict[str, set[Path]] = {}
         # The emblems that Nautilus has got.
         self.shown: dict[Path, list[str]] = {}
+        self.directory: Path | None = None
         flags = Gio.SubprocessFlags.STDIN_PIPE | Gio.SubprocessFlags.STDOUT_PIPE | Gio.SubprocessFlags.STDERR_SILENCE
         self.helper = Gio.Subprocess.new(["python3", f"{HELPERS}/emblems.py", str(root)], flags)
         self.read(Gio.DataInputStream.new(self.helper.get_stdout_pipe()))
 
     def emblems(self, path: Path) -> list[str]:
-        return [f"p2p-sync-{name}" for name, paths in self.paths.items() if not paths.isdisjoint([path, *path.parents])]
+        above = [path, *path.parents]
+        found = [name for name, paths in self.paths.items() if not paths.isdisjoint(above[:1] if name in PLACES else above)]
+        return [f"p2p-sync-{name}" for name in found]
+
+    def show(self, directory: Path) -> None:
+        """Asks for the places of the entries in a directory."""
+        if directory != self.directory:
+            self.directory = directory
+            line = os.fsencode(directory).hex().encode() + b"\n"
+            with contextlib.suppress(GLib.Error):
+                self.helper.get_stdin_pipe().write_all(line, None)
 
     def read(self, stream: Any) -> None:
         stream.read_line_async(GLib.PRIORITY_LOW, None, self.update)
@@ -68,6 +82,8 @@ class P2pSync(GObject.GObject, Nautilus.MenuProvider, Nautilus.InfoProvider):  #
         if len(files) == 1:
             entries |= {} if files[0].is_directory() else {"edit": "Lock and Open"}
             entries["history"] = "History"
+        entries |= {"download": "Download"} if all(file.is_directory() for file in files) else {}
+        entries |= {"keep": "Keep on This Device", "free": "Free Up Space"}
         items = []
         for action, label in entries.items():
             command = [f"{HELPERS}/action", action, *(str(path_of(file)) for file in files)]
@@ -81,6 +97,7 @@ class P2pSync(GObject.GObject, Nautilus.MenuProvider, Nautilus.InfoProvider):  #
         if root not in self.folders:
             self.folders[root] = Folder(root)
         folder, path = self.folders[root], path_of(file)
+        folder.show(path.parent)
         folder.shown[path] = folder.emblems(path)
         for emblem in folder.shown[path]:
             file.add_emblem(emblem)

@@ -51,6 +51,21 @@ def locking_needs_no_terminal(group: Group) -> None:
         expect(call(0, DESKTOP / "action", "unlock", paths[0]), 0, "Unlock")
         is_shown('{"conflict": [')
     expect(call(0, DESKTOP / "action", "lock", paths[0].with_name("missing")), 1, "locking a missing file")
+    Path(group.devices[0].folder, "old").mkdir()
+    Path(group.devices[0].folder, "old", "file").write_text("old")
+    group.settle()
+    old = Path(group.devices[2].folder, "old")
+    with log.open("a") as output, subprocess.Popen(command, env=environment(2), stdin=subprocess.PIPE, stdout=output) as helper:
+        assert helper.stdin
+        helper.stdin.write(os.fsencode(old).hex().encode() + b"\n")
+        helper.stdin.flush()
+        expect(call(2, DESKTOP / "action", "free", old), 0, "Free Up Space")
+        is_shown('"elsewhere": ["old/file"]')
+        old.mkdir()
+        expect(call(2, DESKTOP / "action", "download", old), 0, "Download")
+        is_shown('"here": ["old/file"]')
+        expect(call(2, DESKTOP / "action", "keep", old / "file"), 0, "Keep on This Device")
+        is_shown('"pinned": ["old/file"]')
     expect([log.read_text().count(text) for text in ("xdg-open", "Open p2p-sync")], [1, 1], "programs and notices")
 
 
