@@ -8,7 +8,10 @@ const FILES: [&str; 4] = ["work/a", "work/b", "work/deep/c", "work/deep/d"];
 
 /// Returns a NAS and a laptop that excludes `work`.
 fn without_work() -> Result<Group> {
-    let group = Group::of(2)?;
+    exclude_work(Group::of(2)?)
+}
+
+fn exclude_work(group: Group) -> Result<Group> {
     for name in FILES {
         group[0].write(name, format!("{name:1000}"))?;
     }
@@ -133,23 +136,29 @@ fn a_deletion_and_an_edit_are_undone_without_a_download() -> Result<()> {
 }
 
 #[test]
-fn a_mass_deletion_is_undone_without_a_download() -> Result<()> {
-    let group = without_work()?;
-    let (nas, laptop) = (&group[0], &group[1]);
+fn a_mass_deletion_is_restored_without_a_download() -> Result<()> {
+    let group = exclude_work(Group::of(3)?)?;
+    let (nas, laptop, desk) = (&group[0], &group[1], &group[2]);
     let names: Vec<_> = (0..120).map(|number| format!("work/many/{number}")).collect();
+    let wait_for_files = |device: &Device| {
+        wait_until("the files", PATIENCE, || {
+            let missing = names.iter().find(|name| !device.path(name).exists());
+            Ok(missing.cloned().map_or(Ok(()), Err))
+        })?;
+        device.wait_in_sync()
+    };
     names.iter().try_for_each(|name| nas.write(name, name))?;
-    nas.wait_in_sync()?;
+    wait_for_files(desk)?;
     wait_for_places(laptop, "work/many", &["elsewhere"; 120].join(" "))?;
-    let received = laptop.status()?.0["bytes_in"].clone();
-    fs::remove_dir_all(nas.path("work/many"))?;
-    nas.wait_in_sync()?;
+    let received = || anyhow::Ok(laptop.status()?.0["bytes_in"].as_f64().unwrap_or(f64::NAN));
+    let before = received()?;
+    fs::remove_dir_all(desk.path("work/many"))?;
     wait_for_places(laptop, "work", "elsewhere elsewhere elsewhere")?;
-    laptop.ctl_ok(["undo", "--device", &nas.name, "--yes"])?;
-    wait_until("the files", PATIENCE, || {
-        let missing = names.iter().find(|name| !nas.path(name).exists());
-        Ok(missing.cloned().map_or(Ok(()), Err))
-    })?;
-    ensure!(laptop.status()?.0["bytes_in"] == received);
+    laptop.ctl_ok(["confirm-deletes", &desk.name, "--restore"])?;
+    wait_for_files(desk)?;
+    wait_for_files(nas)?;
+    // The shortest file has 11 bytes.
+    ensure!(received()? - before < 11.0);
     Ok(())
 }
 
